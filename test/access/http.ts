@@ -72,6 +72,14 @@ const access = [
     prepare: (a) => a.site.api('POST', 'rules', ruleOf(a)),
     effect: async (a) => !(await hasRule(a)),
   }),
+  route('POST /api/v1/access/import', ALTER, {
+    body: (a) => ({ users: [{ name: a.id, role: 'none', password: 'secret-of-another' }] }),
+    audit: 'import the user',
+    effect: (a) => a.shows('users', a.id),
+  }),
+  route('POST /api/v1/access/import, validating', ALTER, {
+    body: (a) => ({ users: [{ name: a.id, role: 'none' }], validateOnly: true }),
+  }),
   route('PUT /api/v1/quotas', ALTER, {
     body: (a) => ({ user: a.id, bytesIn: 1000 }),
     audit: '"bytesIn":1000',

@@ -10,12 +10,14 @@ export {
 } from '@robustmq/core';
 export { Access } from './access/access.ts';
 export type { AccessOptions, AccessSettings, ExternalAuthenticator } from './access/access-options.ts';
-export { type UserChange, userUnknown } from './access/access-store.ts';
+export { type ListedUser, type UserChange, userUnknown } from './access/access-store.ts';
 export type { AuditEvent } from './access/audit-event.ts';
 export {
   /** @deprecated */
   lruSet as setNewest,
 } from './access/lru-set.ts';
+export type { PasswordHash } from './access/password-hash.ts';
+export type { ImportedUser, ImportOptions, UserImportResult } from './access/user-import.ts';
 export type { UserRow } from './access/rows.ts';
 export {
   checkRule,

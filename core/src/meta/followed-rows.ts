@@ -1,7 +1,7 @@
 import { sleep } from '../async/sleep.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock, Logger, Random } from '../world.ts';
-import type { Meta, MetaGuard } from './port.ts';
+import { META_LIMITS, type Meta, type MetaGuard } from './port.ts';
 import type { RowCodec } from './row.ts';
 import { pagesOf } from './rows-of.ts';
 
@@ -9,6 +9,8 @@ import { pagesOf } from './rows-of.ts';
 const RETRY_DELAY_MS = 1000;
 /** Maximum attempts of a change that conflicts with concurrent changes of the same row. */
 const MAX_ATTEMPTS = 10;
+/** Each row takes a guard and a put. */
+const ROWS_PER_COMMIT = META_LIMITS.operations / 2;
 
 export interface FollowedRowsOptions<Row> {
   readonly meta: Meta;
@@ -95,6 +97,34 @@ export class FollowedRows<Row> {
     throw new StorageError('META_UNAVAILABLE', `${full} could not be updated because of repeated concurrent changes`, {
       outcome: 'none',
     });
+  }
+
+  /**
+   * Writes rows of up to 15 KiB, many per commit. Each is written only if it still has the given revision (0: no row).
+   * If the call fails, some of them may have been written.
+   * @returns the keys of the rows that had another revision
+   */
+  async putMany(rows: ReadonlyMap<string, FollowedRow<Row>>): Promise<Set<string>> {
+    const { meta, prefix, codec, random } = this.#options;
+    const conflicts = new Set<string>();
+    const waiting = [...rows];
+    while (waiting.length > 0) {
+      const batch = waiting.splice(0, ROWS_PER_COMMIT);
+      const result = await meta.commit({
+        id: random.uuid(),
+        guards: batch.map(([key, { revision }]) => ({ key: prefix + key, revision })),
+        puts: batch.map(([key, { row }]) => ({ key: prefix + key, value: codec.encode(row) })),
+      });
+      if (result.ok) {
+        for (const [key, { row }] of batch) this.take(key, row, result.revision);
+        this.#options.changed?.();
+        continue;
+      }
+      const failed = result.key.slice(prefix.length);
+      conflicts.add(failed);
+      waiting.unshift(...batch.filter(([key]) => key !== failed));
+    }
+    return conflicts;
   }
 
   /**

@@ -1,4 +1,4 @@
-import type { Access } from '@robustmq/broker-common';
+import type { Access, Rule } from '@robustmq/broker-common';
 import type { Logger } from '@robustmq/core';
 import type { Problem } from '../node/readiness.ts';
 import { ruleProblem } from './rule-problem.ts';
@@ -9,11 +9,17 @@ import { ruleProblem } from './rule-problem.ts';
  */
 export function watchStoredRules(access: Access, logger: Logger): () => Problem[] {
   let reported = new Set<string>();
+  // an import may store hundreds of thousands of rules, and each change leads here
+  const valid = new WeakSet<Rule>();
   const check = (): void => {
     const found = new Set<string>();
     for (const rule of access.storedRules()) {
+      if (valid.has(rule)) continue;
       const problem = ruleProblem(rule);
-      if (problem === undefined) continue;
+      if (problem === undefined) {
+        valid.add(rule);
+        continue;
+      }
       const key = JSON.stringify(rule);
       if (!reported.has(key)) logger.warn({ rule, why: problem.message }, 'a stored access rule can never match');
       found.add(key);

@@ -1,10 +1,18 @@
 /** Users and rules as the Admin API represents them. */
-import type { Rule } from '@robustmq/broker-common';
+import type { ImportedUser, ImportOptions, Rule, UserImportResult } from '@robustmq/broker-common';
 import type { JsonSchema, Role } from '@robustmq/core';
 import { ROLES } from '@robustmq/core/internal/cli';
 
 export const USERS: string = '/api/v1/users';
 export const RULES: string = '/api/v1/rules';
+export const ACCESS_IMPORT: string = '/api/v1/access/import';
+
+export const IMPORT_LIMITS = {
+  /** Of users, and of rules, per request. */
+  items: 1000,
+  /** Of a password, and of the user and the name in a rule. */
+  characters: 1024,
+} as const;
 
 export const QUOTAS: string = '/api/v1/quotas';
 
@@ -39,6 +47,22 @@ export interface UserJson {
   readonly name: string;
   readonly role: Role;
   readonly hasPassword: boolean;
+  /** The algorithm of the hash that the user was imported with, until its password changes. */
+  readonly importedHash?: string;
+}
+
+export interface AccessImportJson extends ImportOptions {
+  readonly users?: readonly ImportedUser[];
+  readonly rules?: readonly Rule[];
+}
+
+export interface AccessImportResultJson {
+  /** In the order of the request. `role` is the role that the user had before, if it existed. */
+  readonly users: readonly (UserImportResult & { readonly role?: Role })[];
+  /** The number of rules that did not exist. */
+  readonly rulesAdded: number;
+  /** The role of clients that do not log in. */
+  readonly anonymousRole: Role;
 }
 
 export interface RuleJson extends Rule {

@@ -27,10 +27,11 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
     documented({ summary: 'Users and their roles', responses: { 200: 'the users' } }),
     async (request): Promise<{ users: readonly UserJson[] }> => {
       allow(request, 'alter');
-      const users = [...access.users()].map(({ name, role, scram }) => ({
+      const users = [...access.users()].map(({ name, role, scram, passwordHash }) => ({
         name,
         role,
-        hasPassword: Object.keys(scram).length > 0,
+        hasPassword: Object.keys(scram).length > 0 || passwordHash !== undefined,
+        ...(passwordHash && { importedHash: passwordHash.algorithm }),
       }));
       return { users: users.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
     },

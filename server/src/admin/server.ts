@@ -3,6 +3,7 @@ import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-
 import { type Listener, RobustError, type Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import Fastify, { type FastifyInstance } from 'fastify';
+import { accessImportRoute } from './access-import-route.ts';
 import { accessRoutes } from './access-routes.ts';
 import { archiveRoutes } from './archive-routes.ts';
 import { auditChanges } from './audit-changes.ts';
@@ -123,6 +124,7 @@ export class AdminServer {
     snapshotRoutes(this.#app, context);
     clockRoutes(this.#app, context);
     accessRoutes(this.#app, context);
+    accessImportRoute(this.#app, context);
     clientRoutes(this.#app, context);
     clusterRoutes(this.#app, context);
     usageRoutes(this.#app, context);

@@ -53,6 +53,7 @@ const ENTRIES: readonly Entry[] = [
   [['client'], () => import('./commands/client.ts').then((m) => [m.clientLs, m.clientKick])],
   [['user'], () => import('./commands/user.ts').then((m) => [m.userLs, m.userAdd, m.userAlter, m.userDelete])],
   [['acl'], () => import('./commands/acl.ts').then((m) => [m.aclLs, m.aclAdd, m.aclDelete, m.aclExplain])],
+  [['import'], () => import('./commands/import-mosquitto.ts').then((m) => [m.importMosquitto])],
   [['quota'], () => import('./commands/quota.ts').then((m) => [m.quotaLs, m.quotaSet])],
   [['archive status'], () => import('./commands/archive-status.ts').then((m) => [m.archiveStatus])],
   [['archive ls', 'archive cat'], () => import('./commands/archive.ts').then((m) => [m.archiveLs, m.archiveCat])],

@@ -1,4 +1,5 @@
 import {
+  type FollowedRow,
   FollowedRows,
   type Meta,
   type Principal,
@@ -8,7 +9,9 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
+import { findNodeWithout } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
+import { hashCost, isSameHash, matchesHash, type PasswordHash } from './password-hash.ts';
 import { QuotaTracker, quotaKey } from './quotas.ts';
 import {
   DELETED_USER_PREFIX,
@@ -25,9 +28,10 @@ import {
   userCodec,
 } from './rows.ts';
 import { checkRule, type Rule, RuleBook } from './rules.ts';
+import { type ImportedUser, type ImportOptions, importedRow, planUserImport, type UserImportResult } from './user-import.ts';
 import { keysOfPassword } from './user-keys.ts';
+import { checkUserName } from './user-name.ts';
 
-export const ANONYMOUS_NAME = 'anonymous';
 const CHANGE_DEBOUNCE_MS = 200;
 
 export interface UserChange {
@@ -38,6 +42,14 @@ export interface UserChange {
    * creating one.
    */
   readonly exists?: boolean;
+}
+
+export interface ListedUser {
+  readonly name: string;
+  readonly role: Role;
+  readonly scram: UserRow['keys'];
+  /** Present while the user has the password that it was imported with. */
+  readonly passwordHash?: PasswordHash;
 }
 
 export interface KnownPrincipal extends Principal {
@@ -51,12 +63,16 @@ export interface KnownPrincipal extends Principal {
 /** This node's copy of the cluster's users, rules and quotas, which are stored in Meta. */
 export class AccessStore {
   readonly #options: AccessOptions;
+  #meta: Meta | undefined;
   #users: FollowedRows<UserRow> | undefined;
   #deletedUsers: FollowedRows<object> | undefined;
   #rules: FollowedRows<Rule> | undefined;
   #quotas: FollowedRows<Quota> | undefined;
   readonly #quotaTracker: QuotaTracker;
-  #ruleBook: RuleBook;
+  readonly #ruleBook: RuleBook;
+  /** The stored rules that are in the rule book, by key. */
+  readonly #bookedRules = new Map<string, Rule>();
+  #slowestHash: PasswordHash | undefined;
   readonly #listeners: (() => void)[] = [];
   #isNotifyScheduled = false;
 
@@ -69,10 +85,12 @@ export class AccessStore {
   async open(meta: Meta): Promise<void> {
     const { clock, random, logger } = this.#options;
     const common = { meta, clock, random, logger };
+    this.#meta = meta;
     this.#users = await FollowedRows.open({
       ...common,
       prefix: USER_PREFIX,
       codec: userCodec,
+      took: (_, known) => this.#noteHash(known?.row.passwordHash),
       changed: () => this.#scheduleNotify(),
     });
     this.#deletedUsers = await FollowedRows.open({
@@ -85,9 +103,9 @@ export class AccessStore {
       ...common,
       prefix: RULE_PREFIX,
       codec: ruleCodec,
-      changed: () => this.#readRules(),
+      took: (key, known) => this.#bookRule(key, known?.row),
+      changed: () => this.#scheduleNotify(),
     });
-    this.#readRules();
     this.#quotas = await FollowedRows.open({
       ...common,
       prefix: QUOTA_PREFIX,
@@ -107,6 +125,11 @@ export class AccessStore {
 
   get quotaTracker(): QuotaTracker {
     return this.#quotaTracker;
+  }
+
+  /** The most expensive imported hash that this node has seen since it started. */
+  get slowestHash(): PasswordHash | undefined {
+    return this.#slowestHash;
   }
 
   get hasNoUsers(): boolean {
@@ -129,10 +152,12 @@ export class AccessStore {
     return isReadmitted !== true && this.isDeleted(name);
   }
 
-  *users(): IterableIterator<{ readonly name: string; readonly role: Role; readonly scram: UserRow['keys'] }> {
-    for (const [name, { role, keys }] of this.#requireOpen(this.#users).entries()) yield { name, role, scram: keys };
+  *users(): IterableIterator<ListedUser> {
+    for (const [name, { keys, ...others }] of this.#requireOpen(this.#users).entries())
+      yield { name, scram: keys, ...others };
   }
 
+  /** Also removes an imported hash, since the password is changed or removed. */
   async setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void> {
     checkUserName(user);
     await this.#requireOpen(this.#users).change(user, (before) => {
@@ -148,14 +173,40 @@ export class AccessStore {
   async setUser(name: string, { role, password, exists }: UserChange): Promise<void> {
     checkUserName(name);
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
+    // setting the same password again keeps the imported hash, and so disconnects nobody
+    const hash = this.#users?.get(name)?.passwordHash;
+    const keptHash = password !== undefined && hash !== undefined && (await matchesHash(hash, password)) ? hash : undefined;
     await this.#requireOpen(this.#users).change(name, (before) => {
       if (exists === false && before !== undefined)
         throw new RobustError('USER_EXISTS', `user ${name} already exists`, {
           hint: `To change its role or password: robust-server user alter ${name}`,
         });
       if (exists === true && before === undefined) throw userUnknown(name);
-      return { role: role ?? before?.role ?? 'write', keys: { ...before?.keys, ...keys } };
+      const passwordHash = (password === undefined || isSameHash(before?.passwordHash, keptHash)) && before?.passwordHash;
+      return { role: role ?? before?.role ?? 'write', keys: { ...before?.keys, ...keys }, ...(passwordHash && { passwordHash }) };
     });
+  }
+
+  async importUsers(users: readonly ImportedUser[], options: ImportOptions): Promise<UserImportResult[]> {
+    const rows = this.#requireOpen(this.#users);
+    if (users.some(({ passwordHash }) => passwordHash !== undefined)) await this.#checkAllNodesReadHashes();
+    const results: UserImportResult[] = [];
+    const puts = new Map<string, FollowedRow<UserRow>>();
+    const seen = new Set<string>();
+    for (const user of users) {
+      const { name } = user;
+      const revision = rows.revisionOf(name);
+      const result: UserImportResult = seen.has(name)
+        ? { outcome: 'skipped', cause: 'invalid', message: 'it is listed twice' }
+        : await planUserImport(user, this.isDeleted(name) ? 'deleted' : rows.get(name), options);
+      seen.add(name);
+      results.push(result);
+      if (options.validateOnly !== true && (result.outcome === 'created' || result.outcome === 'replaced'))
+        puts.set(name, { row: await importedRow(user), revision });
+    }
+    const conflicts = await rows.putMany(puts);
+    const conflict = { outcome: 'skipped', cause: 'exists', message: 'it was changed during the import' } as const;
+    return results.map((result, at) => (conflicts.has(users[at]?.name ?? '') ? conflict : result));
   }
 
   async deleteUser(name: string): Promise<boolean> {
@@ -182,6 +233,15 @@ export class AccessStore {
     await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
+  async importRules(rules: readonly Rule[], { validateOnly }: ImportOptions): Promise<Rule[]> {
+    for (const rule of rules) checkRule(rule);
+    const rows = this.#requireOpen(this.#rules);
+    const keyed = rules.map((row) => [ruleKey(row), { row, revision: 0 }] as const);
+    const puts = new Map(keyed.filter(([key]) => rows.get(key) === undefined));
+    if (validateOnly !== true) for (const key of await rows.putMany(puts)) puts.delete(key);
+    return [...puts.values()].map(({ row }) => row);
+  }
+
   async deleteRule(rule: Rule): Promise<boolean> {
     const rules = this.#requireOpen(this.#rules);
     const existed = rules.get(ruleKey(rule)) !== undefined;
@@ -202,10 +262,28 @@ export class AccessStore {
     await this.#requireOpen(this.#quotas).change(key, () => (rates.length === 0 ? undefined : quota));
   }
 
-  #readRules(): void {
-    const stored = this.#rules === undefined ? [] : [...this.#rules.entries()].map(([, rule]) => rule);
-    this.#ruleBook = new RuleBook([...this.#options.settings.rules, ...stored]);
-    this.#scheduleNotify();
+  /** An older node would refuse the password, and drop the hash when it changes the user's role. */
+  async #checkAllNodesReadHashes(): Promise<void> {
+    const older = await findNodeWithout(this.#requireOpen(this.#meta), 'password-hashes');
+    if (older === undefined) return;
+    throw new RobustError('NOT_SUPPORTED', `node ${older} runs an older release, which cannot read imported passwords`, {
+      hint: 'Upgrade or remove that node first',
+    });
+  }
+
+  #noteHash(hash: PasswordHash | undefined): void {
+    if (hash === undefined) return;
+    if (this.#slowestHash === undefined || hashCost(hash) > hashCost(this.#slowestHash)) this.#slowestHash = hash;
+  }
+
+  #bookRule(key: string, rule: Rule | undefined): void {
+    const before = this.#bookedRules.get(key);
+    if (before !== undefined) this.#ruleBook.delete(before);
+    if (rule === undefined) this.#bookedRules.delete(key);
+    else {
+      this.#bookedRules.set(key, rule);
+      this.#ruleBook.add(rule);
+    }
   }
 
   #readQuotas(): void {
@@ -226,13 +304,6 @@ export class AccessStore {
     if (rows !== undefined) return rows;
     throw new RobustError('NODE_STARTING', 'users are not loaded yet', { retryable: true });
   }
-}
-
-function checkUserName(name: string): void {
-  if (name !== ANONYMOUS_NAME && /^[^\p{C}*,]{1,200}$/u.test(name) && name === name.trim()) return;
-  throw new RobustError('USER_INVALID', `${JSON.stringify(name.slice(0, 50))} is not a valid user name`, {
-    hint: 'Use 1 to 200 characters without commas or *; the name anonymous is reserved',
-  });
 }
 
 export function userUnknown(name: string): RobustError {

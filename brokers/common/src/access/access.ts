@@ -15,11 +15,12 @@ import type {
 } from '@robustmq/core';
 import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
-import { AccessStore, ANONYMOUS_NAME, type UserChange } from './access-store.ts';
+import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
-import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
+import type { ImportedUser, ImportOptions, UserImportResult } from './user-import.ts';
+import { ANONYMOUS_NAME } from './user-name.ts';
 
 /** Authenticates and authorizes clients of every protocol, using the cluster's users and rules. */
 export class Access implements Authenticator, Authorizer, AccessControl {
@@ -124,7 +125,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   // ------------------------------------------------------------------ users and rules at run time
 
-  users(): IterableIterator<{ readonly name: string; readonly role: Role; readonly scram: UserRow['keys'] }> {
+  users(): IterableIterator<ListedUser> {
     return this.#store.users();
   }
 
@@ -146,6 +147,24 @@ export class Access implements Authenticator, Authorizer, AccessControl {
    */
   setUser(name: string, change: UserChange): Promise<void> {
     return this.#store.setUser(name, change);
+  }
+
+  /**
+   * Creates users of another broker, many per commit. After a failure, repeat the call: it changes only what is missing.
+   * @returns one result per user, in order
+   * @throws NOT_SUPPORTED if a node of the cluster cannot read imported hashes
+   */
+  importUsers(users: readonly ImportedUser[], options: ImportOptions = {}): Promise<UserImportResult[]> {
+    return this.#store.importUsers(users, options);
+  }
+
+  /**
+   * Adds rules, many per commit.
+   * @returns those that did not exist
+   * @throws RULE_INVALID, before any is added
+   */
+  importRules(rules: readonly Rule[], options: ImportOptions = {}): Promise<Rule[]> {
+    return this.#store.importRules(rules, options);
   }
 
   /**

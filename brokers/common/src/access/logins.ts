@@ -1,18 +1,13 @@
 import type { Login, Principal, ScramKeys, ScramMechanism } from '@robustmq/core';
 import { DEFAULT_TENANT } from '../topics/tenancy.ts';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
-import { type AccessStore, ANONYMOUS_NAME, type KnownPrincipal } from './access-store.ts';
+import type { AccessStore, KnownPrincipal } from './access-store.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
-import { PasswordCache } from './password-cache.ts';
+import { PasswordChecks } from './password-checks.ts';
 import type { UserRow } from './rows.ts';
-import { fits, keysOfNobody } from './scram.ts';
-import { secretBytes } from './secrets.ts';
-import { Semaphore } from './semaphore.ts';
-import { hasAllKeys } from './user-keys.ts';
-
-/** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
-const MAX_CONCURRENT_DERIVATIONS = 2;
+import { isPasswordUnchanged } from './user-keys.ts';
+import { ANONYMOUS_NAME } from './user-name.ts';
 
 export interface LoginsOptions {
   readonly access: AccessOptions;
@@ -27,13 +22,10 @@ export class Logins {
   readonly #store: AccessStore;
   readonly #isAllowedToConnect: LoginsOptions['mayConnect'];
   readonly #failedLogins: FailedLogins;
-  readonly #passwordCache = new PasswordCache();
-  readonly #deriving = new Semaphore(MAX_CONCURRENT_DERIVATIONS);
-  /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
-  readonly #secret = secretBytes(32);
+  readonly #passwords: PasswordChecks;
   readonly #externals: readonly ExternalAuthenticator[];
-  /** The keys that a principal's user had when it logged in with a password. */
-  readonly #loginKeys = new WeakMap<Principal, UserRow['keys']>();
+  /** A principal's user as it was when it logged in with a password. */
+  readonly #userAtLogin = new WeakMap<Principal, UserRow | undefined>();
 
   constructor({ access, store, externals, mayConnect }: LoginsOptions) {
     this.#options = access;
@@ -41,6 +33,7 @@ export class Logins {
     this.#externals = externals;
     this.#isAllowedToConnect = mayConnect;
     this.#failedLogins = new FailedLogins(access.clock);
+    this.#passwords = new PasswordChecks(store, access.clock);
   }
 
   unnamed(login: Login): Principal | undefined {
@@ -93,10 +86,10 @@ export class Logins {
       const unnamed = this.#principalWithoutUserName(login);
       return unnamed === undefined ? this.#refuse(host) : this.#admitIfAllowed(unnamed);
     }
-    const keys = this.#store.user(user)?.keys;
-    const isRight = await this.#verifyPassword(user, password ?? '');
+    const before = this.#store.user(user);
+    const isRight = await this.#passwords.verify(user, password);
     // the password may have changed while it was checked
-    return this.#completeLogin(login, isRight && hasAllKeys(this.#store.user(user)?.keys ?? {}, keys ?? {}));
+    return this.#completeLogin(login, isRight && isPasswordUnchanged(this.#store.user(user), before));
   }
 
   async proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
@@ -123,30 +116,17 @@ export class Logins {
     const { user, host } = login;
     if (!isRight || user === undefined) return this.#refuse(host);
     const principal = this.#principal(login, user);
-    this.#loginKeys.set(principal, this.#store.user(user)?.keys ?? {});
+    this.#userAtLogin.set(principal, this.#store.user(user));
     return this.#admitIfAllowed(principal);
   }
 
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys {
-    return this.#store.user(user)?.keys[mechanism] ?? keysOfNobody(mechanism, user, this.#secret);
+    return this.#passwords.scramKeys(user, mechanism);
   }
 
   /** Whether the principal logged in with a password that has since been changed or removed. */
   hasStalePassword(principal: Principal): boolean {
-    const keys = this.#loginKeys.get(principal);
-    return keys !== undefined && !hasAllKeys(this.#store.user(principal.name)?.keys ?? {}, keys);
-  }
-
-  async #verifyPassword(user: string, password: Uint8Array | string): Promise<boolean> {
-    // Kafka's tools may have set only one of the mechanisms
-    const has = this.#store.user(user)?.keys;
-    const mechanism =
-      has?.['SCRAM-SHA-256'] === undefined && has?.['SCRAM-SHA-512'] ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
-    const keys = this.scramKeys(user, mechanism);
-    if (this.#passwordCache.has(user, password, keys.storedKey)) return true;
-    const isRight = await this.#deriving.run(() => fits(mechanism, keys, password));
-    if (isRight) this.#passwordCache.add(user, password, keys.storedKey);
-    return isRight;
+    return !isPasswordUnchanged(this.#store.user(principal.name), this.#userAtLogin.get(principal));
   }
 
   /** The principal has no role: a user's role is looked up on each request. */

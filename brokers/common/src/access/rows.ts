@@ -14,6 +14,7 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
+import type { PasswordHash } from './password-hash.ts';
 import type { Rule } from './rules.ts';
 
 export const USER_PREFIX = 'user/';
@@ -23,25 +24,32 @@ export const QUOTA_PREFIX = 'quota/';
 
 export interface UserRow {
   readonly role: Role;
-  /** By mechanism. A user without keys has no password, and logs in with a certificate or a token. */
+  /** By mechanism. A user without keys or a hash has no password, and logs in with a certificate or a token. */
   readonly keys: { readonly [M in ScramMechanism]?: ScramKeys };
+  /**
+   * Imported from another broker, and kept until the password changes. Any keys are of the same password. Earlier
+   * releases ignore this field, and so refuse the password.
+   */
+  readonly passwordHash?: PasswordHash;
 }
 
 /** The JSON form of a user row. Salts and keys are in base64. */
 interface StoredUser {
   readonly role: Role;
   readonly keys: Readonly<Record<string, readonly [salt: string, iterations: number, stored: string, server: string]>>;
+  readonly passwordHash?: PasswordHash;
 }
 
-const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys }) => {
+const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash }) => {
   if (!isOneOf(ROLES, role) || typeof keys !== 'object' || keys === null) throw new Error('a field is missing');
-  return { role, keys: keys as StoredUser['keys'] }; // the cast is safe because `encode` below wrote the keys
+  // the cast is safe because `encode` below wrote the row
+  return { role, keys, ...(passwordHash !== undefined && { passwordHash }) } as StoredUser;
 });
 
 export const userCodec: RowCodec<UserRow> = {
-  encode: ({ role, keys }) =>
+  encode: ({ keys, ...others }) =>
     storedUser.encode({
-      role,
+      ...others,
       keys: Object.fromEntries(
         Object.entries(keys).map(([mechanism, { salt, iterations, storedKey, serverKey }]) => [
           mechanism,
@@ -50,9 +58,9 @@ export const userCodec: RowCodec<UserRow> = {
       ),
     }),
   decode: (value, key) => {
-    const { role, keys } = storedUser.decode(value, key);
+    const { keys, ...others } = storedUser.decode(value, key);
     return {
-      role,
+      ...others,
       keys: Object.fromEntries(
         Object.entries(keys).map(([mechanism, [salt, iterations, stored, server]]) => [
           mechanism,

@@ -73,12 +73,21 @@ export class RuleBook {
   readonly #byUser = new Map<string, { readonly rule: Rule; readonly matchesHost: HostMatcher }[]>();
 
   constructor(rules: Iterable<Rule>) {
-    for (const rule of rules) {
-      const known = this.#byUser.get(rule.user);
-      const entry = { rule, matchesHost: hostMatcher(rule.host) };
-      if (known === undefined) this.#byUser.set(rule.user, [entry]);
-      else known.push(entry);
-    }
+    for (const rule of rules) this.add(rule);
+  }
+
+  add(rule: Rule): void {
+    const known = this.#byUser.get(rule.user);
+    const entry = { rule, matchesHost: hostMatcher(rule.host) };
+    if (known === undefined) this.#byUser.set(rule.user, [entry]);
+    else known.push(entry);
+  }
+
+  /** Takes the object that was added. Equal rules stay. */
+  delete(rule: Rule): void {
+    const others = (this.#byUser.get(rule.user) ?? []).filter((entry) => entry.rule !== rule);
+    if (others.length === 0) this.#byUser.delete(rule.user);
+    else this.#byUser.set(rule.user, others);
   }
 
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
@@ -103,13 +112,22 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
   if (rule.operation !== 'all' && rule.operation !== operation) return false;
   if (resource.type !== 'mqtt-topic')
     return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
-  if (rule.resource === 'mqtt-topic') return filtersMeet(expandFilter(rule.name, principal, '+'), resource.name);
+  if (rule.resource === 'mqtt-topic') return deniesFilter(rule.name, principal, resource.name);
   // a topic name is also a valid MQTT topic name
   return (
     rule.resource === 'topic' &&
     (filtersMeet(rule.name, resource.name) ||
       (resource.topics?.() ?? []).some((topic) => matchesName(rule.name, topic)))
   );
+}
+
+function deniesFilter(denied: string, principal: Principal, filter: string): boolean {
+  if (filtersMeet(expandFilter(denied, principal, '+'), filter)) return true;
+  // a value with a `/` spans several levels, which `+` does not match
+  const { name, clientId = '' } = principal;
+  if (!denied.includes('%') || !(name.includes('/') || clientId.includes('/'))) return false;
+  const literal = denied.replaceAll(/%[uc]/g, (which) => (which === '%u' ? name : clientId));
+  return filtersMeet(literal, filter);
 }
 
 function isAllowed(rule: Rule, principal: Principal, operation: Operation, resource: Resource): boolean {

@@ -1,4 +1,5 @@
 import type { ScramKeys, ScramMechanism } from '@robustmq/core';
+import { isSameHash, matchesHash } from './password-hash.ts';
 import type { UserRow } from './rows.ts';
 import { fits, scramKeys } from './scram.ts';
 
@@ -17,13 +18,32 @@ export async function keysOfPassword(password: string, current: UserKeys = {}): 
   return keys;
 }
 
+export function hasScramKeys({ keys }: UserRow): boolean {
+  return Object.keys(keys).length > 0;
+}
+
+export function hasPassword(user: UserRow): boolean {
+  return hasScramKeys(user) || user.passwordHash !== undefined;
+}
+
+/** Whether the user has this password and no other. */
+export async function isPasswordOf(user: UserRow, password: string): Promise<boolean> {
+  if (!hasScramKeys(user)) return user.passwordHash !== undefined && matchesHash(user.passwordHash, password);
+  for (const mechanism of MECHANISMS) {
+    const keys = user.keys[mechanism];
+    if (keys !== undefined && !(await fits(mechanism, keys, password))) return false;
+  }
+  return true;
+}
+
 /**
- * Whether every earlier key is still current, which means that the password is unchanged. Adding a mechanism does not
- * count as a change; replacing or removing one does.
+ * Whether every earlier key and hash is still current. Adding a mechanism does not count as a change; replacing or
+ * removing one does.
  */
-export function hasAllKeys(current: UserKeys, earlier: UserKeys): boolean {
+export function isPasswordUnchanged(current: UserRow | undefined, earlier: UserRow | undefined): boolean {
+  if (earlier?.passwordHash !== undefined && !isSameHash(current?.passwordHash, earlier.passwordHash)) return false;
   return MECHANISMS.every((mechanism) => {
-    const [now, then] = [current[mechanism], earlier[mechanism]];
+    const [now, then] = [current?.keys[mechanism], earlier?.keys[mechanism]];
     return then === undefined || (now !== undefined && Buffer.compare(now.storedKey, then.storedKey) === 0);
   });
 }

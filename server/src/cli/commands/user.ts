@@ -26,7 +26,7 @@ export const userLs: Command = {
       users.length > 0
         ? table(
             ['USER', 'ROLE', 'PASSWORD'],
-            users.map(({ name, role, hasPassword }) => [printable(name), role, hasPassword ? 'yes' : 'no']),
+            users.map((user) => [printable(user.name), user.role, passwordCell(user)]),
           )
         : 'No users yet, so clients are not asked to log in. Create one with: robust-server user add USER\n',
     );
@@ -86,6 +86,11 @@ export const userDelete: Command = {
     );
   },
 };
+
+function passwordCell({ hasPassword, importedHash }: UserJson): string {
+  if (importedHash !== undefined) return `imported (${importedHash})`;
+  return hasPassword ? 'yes' : 'no';
+}
 
 function userPath({ operands }: Call): string {
   return `${USERS}/${encodeURIComponent(operands[0] ?? '')}`;

@@ -1,0 +1,91 @@
+import { type Clock, type ScramKeys, type ScramMechanism, sleep } from '@robustmq/core';
+import type { AccessStore } from './access-store.ts';
+import { PasswordCache } from './password-cache.ts';
+import { matchesHash, type PasswordHash } from './password-hash.ts';
+import { fits, keysOfNobody } from './scram.ts';
+import { secretBytes } from './secrets.ts';
+import { Semaphore } from './semaphore.ts';
+import { hasScramKeys } from './user-keys.ts';
+
+/** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
+const MAX_CONCURRENT_DERIVATIONS = 2;
+
+/** Checks passwords against users' SCRAM keys or imported hashes, without revealing which users exist. */
+export class PasswordChecks {
+  readonly #store: AccessStore;
+  readonly #clock: Clock;
+  readonly #cache = new PasswordCache();
+  readonly #deriving = new Semaphore(MAX_CONCURRENT_DERIVATIONS);
+  /** Imported hashes can be slow. They use one thread at most, so that other users do not queue behind them. */
+  readonly #hashing = new Semaphore(1);
+  /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
+  readonly #secret = secretBytes(32);
+  #slowest: { readonly hash: PasswordHash; readonly durationMs: Promise<number> } | undefined;
+
+  constructor(store: AccessStore, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  scramKeys(user: string, mechanism: ScramMechanism): ScramKeys {
+    return this.#store.user(user)?.keys[mechanism] ?? keysOfNobody(mechanism, user, this.#secret);
+  }
+
+  async verify(user: string, password: Uint8Array | string | undefined): Promise<boolean> {
+    const row = this.#store.user(user);
+    const hash = row === undefined || hasScramKeys(row) ? undefined : row.passwordHash;
+    const startedAt = this.#clock.now();
+    if (hash !== undefined && password !== undefined && (await this.#verifyHash(user, hash, password))) return true;
+    const hashingMs = this.#clock.now() - startedAt;
+    // A user with only a hash has dummy keys, like an unknown user, so both failures include this work.
+    if (await this.#verifyKeys(user, password ?? '')) return true;
+    await this.#padFailure(hashingMs);
+    return false;
+  }
+
+  async #verifyHash(user: string, hash: PasswordHash, password: Uint8Array | string): Promise<boolean> {
+    const version = Buffer.from(JSON.stringify(hash));
+    if (this.#cache.has(user, password, version)) return true;
+    const isRight = await this.#runHash(
+      // many devices may share a user, and an earlier one in the queue may have filled the cache
+      async () => this.#cache.has(user, password, version) || (await matchesHash(hash, password)),
+    );
+    if (isRight) this.#cache.add(user, password, version);
+    return isRight;
+  }
+
+  async #verifyKeys(user: string, password: Uint8Array | string): Promise<boolean> {
+    // Kafka's tools may have set only one of the mechanisms
+    const has = this.#store.user(user)?.keys;
+    const mechanism =
+      has?.['SCRAM-SHA-256'] === undefined && has?.['SCRAM-SHA-512'] ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
+    const keys = this.scramKeys(user, mechanism);
+    if (this.#cache.has(user, password, keys.storedKey)) return true;
+    const isRight = await this.#deriving.run(() => fits(mechanism, keys, password));
+    if (isRight) this.#cache.add(user, password, keys.storedKey);
+    return isRight;
+  }
+
+  /**
+   * Makes every failure last as long as a check of the slowest imported hash. That hash is timed once; computing it for
+   * each failure would let unknown users occupy the thread.
+   */
+  async #padFailure(hashingMs: number): Promise<void> {
+    const hash = this.#store.slowestHash;
+    if (hash === undefined) return;
+    if (this.#slowest?.hash !== hash) this.#slowest = { hash, durationMs: this.#deriving.run(() => this.#time(hash)) };
+    const remainingMs = (await this.#slowest.durationMs) - hashingMs;
+    if (remainingMs >= 1) await sleep({ clock: this.#clock }, remainingMs);
+  }
+
+  async #time(hash: PasswordHash): Promise<number> {
+    const startedAt = this.#clock.now();
+    // a hash that cannot be computed must not fail the logins of other users
+    await matchesHash(hash, 'timing').catch(() => false);
+    return this.#clock.now() - startedAt;
+  }
+
+  #runHash(task: () => Promise<boolean>): Promise<boolean> {
+    return this.#hashing.run(() => this.#deriving.run(task));
+  }
+}
