@@ -17,7 +17,6 @@ export {
   lruSet as setNewest,
 } from './access/lru-set.ts';
 export type { PasswordHash } from './access/password-hash.ts';
-export type { ImportedUser, ImportOptions, UserImportResult } from './access/user-import.ts';
 export type { UserRow } from './access/rows.ts';
 export {
   checkRule,
@@ -46,6 +45,7 @@ export {
   /** @deprecated */
   Semaphore as Turns,
 } from './access/semaphore.ts';
+export type { ImportedUser, ImportOptions, UserImportResult } from './access/user-import.ts';
 export { DelayedMessages } from './delayed/delayed-messages.ts';
 export type { DelayedMessagesOptions } from './delayed/delayed-options.ts';
 export { intakeRefusal } from './delayed/intake-topic.ts';

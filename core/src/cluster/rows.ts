@@ -60,7 +60,13 @@ export interface NodeRow extends NodeTraits {
 }
 
 export const NODES = 'node/';
-export const NODE_FEATURES: readonly string[] = ['disposable', 'direct-writes', 'archive-tiers', 'added-engines', 'password-hashes'];
+export const NODE_FEATURES: readonly string[] = [
+  'disposable',
+  'direct-writes',
+  'archive-tiers',
+  'added-engines',
+  'password-hashes',
+];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   const { session, state } = json;

@@ -12,15 +12,13 @@ import { checkBody } from './topic-routes.ts';
 export function accessImportRoute(app: FastifyInstance, { access }: AdminContext): void {
   app.post(
     ACCESS_IMPORT,
-    {
-      ...documented({
-        summary: "Adds rules, and then users with another broker's password hashes; can be repeated",
-        body: IMPORT_SCHEMA,
-        responses: { 200: 'the outcome for each user', 400: 'error' },
-      }),
+    documented({
+      summary: "Adds rules, and then users with another broker's password hashes; can be repeated",
+      body: IMPORT_SCHEMA,
+      responses: { 200: 'the outcome for each user', 400: 'error' },
       // the automatic audit line would contain hashes, and name only the first few users
       config: { isUnaudited: true },
-    },
+    }),
     async (request): Promise<AccessImportResultJson> => {
       allow(request, 'alter');
       const body = checkBody<AccessImportJson>(request.body, IMPORT_SCHEMA);
@@ -31,7 +29,9 @@ export function accessImportRoute(app: FastifyInstance, { access }: AdminContext
       };
       return importAccess(access, body, audit).catch((error: unknown) => {
         const names = (body.users ?? []).map(({ name }) => name);
-        audit(`failed, and may have been applied: import ${body.rules?.length ?? 0} rules and ${JSON.stringify(names)}`);
+        audit(
+          `failed, and may have been applied: import ${body.rules?.length ?? 0} rules and ${JSON.stringify(names)}`,
+        );
         throw error;
       });
     },

@@ -43,7 +43,8 @@ export function parseAclFile(bytes: Uint8Array): AclFile {
     if (!['user', 'topic', 'pattern'].includes(keyword)) fail('a line must begin with user, topic, pattern or #');
     else if (rest === '') fail(`${keyword} needs a name`);
     else if (/[\uFFFD\p{Cc}]/u.test(rest)) fail('the line has a tab or control character, or is not UTF-8');
-    else if (rest.length > IMPORT_LIMITS.characters) fail(`the line has more than ${IMPORT_LIMITS.characters} characters`);
+    else if (rest.length > IMPORT_LIMITS.characters)
+      fail(`the line has more than ${IMPORT_LIMITS.characters} characters`);
     else if (keyword === 'user') {
       const user = users.get(rest) ?? { line, entries: [] };
       users.set(rest, user);

@@ -23,7 +23,7 @@ export interface AclRules {
 export interface AclUsers {
   /** The names in the password file. */
   readonly names: Iterable<string>;
-  /** Names that may be someone else in this cluster. They get their denials but not their grants. */
+  /** Users that are not imported. Their names may belong to someone else here. They get their denials but not their grants. */
   readonly withheld: ReadonlySet<string>;
 }
 
@@ -34,7 +34,11 @@ export function rulesOfAcl(acl: AclFile, { names, withheld }: AclUsers): AclRule
     const entries = acl.users.get(name)?.entries ?? [];
     if (name === ANONYMOUS || name === EVERYONE)
       for (const { line } of entries)
-        translation.report(line, 'skipped', `mosquitto takes the user ${name} literally, and that name is reserved here`);
+        translation.report(
+          line,
+          'skipped',
+          `mosquitto takes the user ${name} literally, and that name is reserved here`,
+        );
     else translation.addClient(name, entries, withheld.has(name));
   }
   return translation.result();

@@ -37,10 +37,11 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
     sendUsers(some, role, (users) => send({ users, ...options }));
 
   const planned = await importUsers(entries, { overwrite, validateOnly: true });
-  const listed = new Set(entries.map(({ name }) => name));
+  const listed = new Set(passwords?.names);
   const unlisted = [...(acl?.users ?? [])].flatMap(([name, { line }]) => (listed.has(name) ? [] : [{ name, line }]));
   const others = await importUsers(unlisted, { validateOnly: true });
-  const withheld = new Set([...planned.filter(isSkipped), ...others.filter(isDeleted)].map(({ entry }) => entry.name));
+  const withheld = new Set([...listed, ...others.filter(isDeleted).map(({ entry }) => entry.name)]);
+  for (const { entry, result } of planned) if (result.outcome !== 'skipped') withheld.delete(entry.name);
   const { rules = [], findings = [] } = acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld });
 
   let added = 0;
@@ -97,10 +98,6 @@ function* batchesOf<Item>(items: readonly Item[]): Generator<Item[]> {
   if (batch.length > 0) yield batch;
 }
 
-function isSkipped({ result }: Outcome): boolean {
-  return result.outcome === 'skipped';
-}
-
 function isDeleted({ result }: Outcome): boolean {
   return result.outcome === 'skipped' && result.cause === 'deleted';
 }
@@ -119,7 +116,9 @@ const ADVICE = {
 function userFinding({ entry: { line, name }, result }: Outcome): Finding[] {
   const about = `user ${quoted(name)}`;
   if (result.outcome === 'replaced')
-    return [{ file: 'passwords', line, kind: 'note', message: `${about} replaces the existing user, whose rules stay` }];
+    return [
+      { file: 'passwords', line, kind: 'note', message: `${about} replaces the existing user, whose rules stay` },
+    ];
   if (result.outcome !== 'skipped') return [];
   return [{ file: 'passwords', line, kind: 'skipped', message: `${about}: ${result.message}${ADVICE[result.cause]}` }];
 }

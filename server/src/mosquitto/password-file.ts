@@ -12,6 +12,8 @@ export interface PasswordEntry extends Credential {
 
 export interface PasswordFile {
   readonly entries: readonly PasswordEntry[];
+  /** Also of users whose lines were skipped. */
+  readonly names: readonly string[];
   readonly findings: readonly Finding[];
 }
 
@@ -43,13 +45,14 @@ export function parsePasswordFile(bytes: Uint8Array, allowsPlainText: boolean): 
     if (typeof credential !== 'string') entries.push({ line, name, ...credential });
     else for (const each of same) skip(each.line, `user ${quoted(name)}: ${credential}`);
   }
-  return { entries, findings };
+  return { entries, names: [...byName.keys()], findings };
 }
 
 /** @returns the problem, if the value is unusable */
 function credentialOf(value: string, allowsPlainText: boolean): Credential | string {
   if (value === '') return 'it has no password';
-  if (value.length > IMPORT_LIMITS.characters) return `the password has more than ${IMPORT_LIMITS.characters} characters`;
+  if (value.length > IMPORT_LIMITS.characters)
+    return `the password has more than ${IMPORT_LIMITS.characters} characters`;
   // mosquitto ignores anything after a second colon
   const passwordHash = hashOf(trimBlanks(value.split(':', 1)[0] ?? ''));
   if (passwordHash !== undefined) return { passwordHash };

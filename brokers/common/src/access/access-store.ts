@@ -28,7 +28,13 @@ import {
   userCodec,
 } from './rows.ts';
 import { checkRule, type Rule, RuleBook } from './rules.ts';
-import { type ImportedUser, type ImportOptions, importedRow, planUserImport, type UserImportResult } from './user-import.ts';
+import {
+  type ImportedUser,
+  type ImportOptions,
+  importedRow,
+  planUserImport,
+  type UserImportResult,
+} from './user-import.ts';
 import { keysOfPassword } from './user-keys.ts';
 import { checkUserName } from './user-name.ts';
 
@@ -175,15 +181,21 @@ export class AccessStore {
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
     // setting the same password again keeps the imported hash, and so disconnects nobody
     const hash = this.#users?.get(name)?.passwordHash;
-    const keptHash = password !== undefined && hash !== undefined && (await matchesHash(hash, password)) ? hash : undefined;
+    const keptHash =
+      password !== undefined && hash !== undefined && (await matchesHash(hash, password)) ? hash : undefined;
     await this.#requireOpen(this.#users).change(name, (before) => {
       if (exists === false && before !== undefined)
         throw new RobustError('USER_EXISTS', `user ${name} already exists`, {
           hint: `To change its role or password: robust-server user alter ${name}`,
         });
       if (exists === true && before === undefined) throw userUnknown(name);
-      const passwordHash = (password === undefined || isSameHash(before?.passwordHash, keptHash)) && before?.passwordHash;
-      return { role: role ?? before?.role ?? 'write', keys: { ...before?.keys, ...keys }, ...(passwordHash && { passwordHash }) };
+      const passwordHash =
+        (password === undefined || isSameHash(before?.passwordHash, keptHash)) && before?.passwordHash;
+      return {
+        role: role ?? before?.role ?? 'write',
+        keys: { ...before?.keys, ...keys },
+        ...(passwordHash && { passwordHash }),
+      };
     });
   }
 
@@ -266,9 +278,13 @@ export class AccessStore {
   async #checkAllNodesReadHashes(): Promise<void> {
     const older = await findNodeWithout(this.#requireOpen(this.#meta), 'password-hashes');
     if (older === undefined) return;
-    throw new RobustError('NOT_SUPPORTED', `node ${older} runs an older release, which cannot read imported passwords`, {
-      hint: 'Upgrade or remove that node first',
-    });
+    throw new RobustError(
+      'NOT_SUPPORTED',
+      `node ${older} runs an older release, which cannot read imported passwords`,
+      {
+        hint: 'Upgrade or remove that node first',
+      },
+    );
   }
 
   #noteHash(hash: PasswordHash | undefined): void {

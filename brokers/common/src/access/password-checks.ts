@@ -34,9 +34,9 @@ export class PasswordChecks {
   async verify(user: string, password: Uint8Array | string | undefined): Promise<boolean> {
     const row = this.#store.user(user);
     const hash = row === undefined || hasScramKeys(row) ? undefined : row.passwordHash;
-    const startedAt = this.#clock.now();
+    const startedAt = this.#clock.monotonic();
     if (hash !== undefined && password !== undefined && (await this.#verifyHash(user, hash, password))) return true;
-    const hashingMs = this.#clock.now() - startedAt;
+    const hashingMs = this.#clock.monotonic() - startedAt;
     // A user with only a hash has dummy keys, like an unknown user, so both failures include this work.
     if (await this.#verifyKeys(user, password ?? '')) return true;
     await this.#padFailure(hashingMs);
@@ -79,10 +79,10 @@ export class PasswordChecks {
   }
 
   async #time(hash: PasswordHash): Promise<number> {
-    const startedAt = this.#clock.now();
+    const startedAt = this.#clock.monotonic();
     // a hash that cannot be computed must not fail the logins of other users
     await matchesHash(hash, 'timing').catch(() => false);
-    return this.#clock.now() - startedAt;
+    return this.#clock.monotonic() - startedAt;
   }
 
   #runHash(task: () => Promise<boolean>): Promise<boolean> {

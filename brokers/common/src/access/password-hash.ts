@@ -6,7 +6,11 @@ import { promisify } from 'node:util';
 export type PasswordHash = { readonly salt: string; readonly hash: string } & (
   | {
       /** One digest of the password and the salt, in the order named. mosquitto's `$6$`, and RabbitMQ's three. */
-      readonly algorithm: 'sha512-password-salt' | 'sha256-salt-password' | 'sha512-salt-password' | 'md5-salt-password';
+      readonly algorithm:
+        | 'sha512-password-salt'
+        | 'sha256-salt-password'
+        | 'sha512-salt-password'
+        | 'md5-salt-password';
     }
   | { readonly algorithm: 'pbkdf2-sha512'; readonly iterations: number }
   | {

@@ -3,7 +3,7 @@ import type { Role } from '@robustmq/core';
 import { isSameHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
 import type { UserRow } from './rows.ts';
 import { hasPassword, isPasswordOf, keysOfPassword } from './user-keys.ts';
-import { USER_NAME_HINT, isUserName } from './user-name.ts';
+import { isUserName, USER_NAME_HINT } from './user-name.ts';
 
 /** A user of another broker. It has a password, a hash, or neither. */
 export interface ImportedUser {

@@ -1,10 +1,9 @@
-import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import type { X509Certificate } from 'node:crypto';
 import type { TlsValues } from '@robustmq/core/config';
+import { certificatesIn } from './certificate-chain.ts';
 
 const DAY_MS = 86_400_000;
 const WARN_MS = 14 * DAY_MS;
-const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /**
  * Warnings about certificates that have expired or will soon. Open connections are unaffected, so nothing else would
@@ -24,12 +23,7 @@ export function expiryWarnings({ certificate, clientAuthorities }: TlsValues, no
 }
 
 function sortedByExpiry(file: string | undefined): X509Certificate[] {
-  try {
-    const texts = file === undefined ? [] : (readFileSync(file, 'latin1').match(PEM) ?? []);
-    return texts.map((text) => new X509Certificate(text)).sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
-  } catch {
-    return []; // reported where the files are loaded for use
-  }
+  return certificatesIn(file).sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
 }
 
 function expiryNotice({ validFrom, validTo }: X509Certificate, now: number): string | undefined {

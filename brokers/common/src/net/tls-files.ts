@@ -4,6 +4,7 @@ import { createSecureContext, type SecureContextOptions, type TlsOptions } from 
 import { type Clock, type Listener, type Logger, RobustError, type Timer } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import { errorMessage } from '@robustmq/core/internal';
+import { chainWarning } from './certificate-chain.ts';
 import { expiryWarnings } from './certificate-expiry.ts';
 
 /** Slow polling is enough, because certificates are renewed weeks before they expire. */
@@ -60,7 +61,7 @@ export type TlsWatch = (() => void) & Required<Pick<Listener, 'certificateWarnin
 
 /**
  * Calls `changed` with the files' contents once any of them has changed and they are valid together. Also warns before
- * a certificate expires.
+ * a certificate expires, and about an incomplete chain.
  */
 export function watchTlsFiles(
   settings: TlsValues,
@@ -78,6 +79,10 @@ export function watchTlsFiles(
   let loggedWarnings: string[] = [];
   let warnings: string[] | undefined;
   let timer: Timer;
+  const checkChain = (): void => {
+    const warning = chainWarning(settings);
+    if (warning !== undefined) logger.warn({ setting }, warning);
+  };
   const poll = (): void => {
     const now = files.map(fileVersion).join();
     if (now !== known) {
@@ -85,6 +90,7 @@ export function watchTlsFiles(
         changed(readTlsFiles(settings, setting));
         known = now;
         logger.info({ setting }, 'certificates have changed and are in use');
+        checkChain();
       } catch (error) {
         // one of the files may not be written yet; the old certificates stay in use
         if (logged !== now) logger.warn({ err: error, setting }, 'certificates have changed and cannot be used');
@@ -96,6 +102,7 @@ export function watchTlsFiles(
     loggedWarnings = warnings;
     timer = clock.timer(POLL_INTERVAL_MS, poll);
   };
+  checkChain();
   timer = clock.timer(POLL_INTERVAL_MS, poll);
   return Object.assign(() => timer.cancel(), {
     certificateWarnings() {
