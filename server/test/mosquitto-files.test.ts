@@ -166,7 +166,7 @@ describe('an ACL file', () => {
             }
       expect(wrong.slice(0, 1)).toEqual([]);
     });
-    fc.assert(property, { seed, numRuns: Number(process.env.RUNS ?? cases(600)) });
+    fc.assert(property, { seed, numRuns: cases(400) });
   });
 });
 

@@ -179,7 +179,7 @@ async function startOriginal(site, lines = []) {
   // started by root, mosquitto would otherwise change to a user that cannot read the folder
   const own = [`user ${userInfo().username}`, `password_file ${site}/passwd`, `acl_file ${site}/acl`];
   const { port, stop } = await startMosquitto([...own, ...lines]);
-  let stopping;
+  let stopping: Promise<void> | undefined;
   const stopOnce = () => {
     stopping ??= stop();
     return stopping;

@@ -62,8 +62,16 @@ class Translation {
     this.#noteOverruled(own, denials, (grant, denial) => filtersMeet(grant.filter, denial.filter));
     this.#noteOverruled([...own, ...this.#patterns], own.filter(isDenial).filter(beginsWithWildcard), isDollarTopic);
     for (const pattern of this.#patterns) {
-      if (isDenial(pattern)) continue;
       const hasName = pattern.filter.includes('%u');
+      if (isDenial(pattern)) {
+        if (hasName && /[/+#]/.test(user))
+          this.report(
+            pattern.line,
+            'note',
+            `for the user ${quoted(user)}, %u in this denial also matches any one level`,
+          );
+        continue;
+      }
       // mosquitto has no %u for an anonymous client, and applies no pattern to a name with a wildcard
       if (user === ANONYMOUS ? hasName : /[+#]/.test(user) && !hasName) this.#cancel(user, pattern, own);
       else if (hasName && user.includes('/') && !/[+#]/.test(user) && !isWithheld) this.#spellOut(user, pattern);
