@@ -183,6 +183,33 @@ export interface ConnectedClients {
   disconnect(clientId: string): number;
   /** The persistent sessions that this node is responsible for. */
   sessions?(query: SessionQuery): Promise<readonly SessionInfo[]>;
+  /** This node's bridges to other brokers. */
+  bridges?(): readonly BridgeInfo[];
+}
+
+/** A bridge to another broker, as one node sees it. Only the node that runs it reports the counts. */
+export interface BridgeInfo {
+  readonly name: string;
+  /**
+   * `standby`: the node has the bridge in its configuration and does not run it. `removed`: no live node has it, but
+   * its position is still stored.
+   */
+  readonly state: 'connected' | 'disconnected' | 'standby' | 'removed';
+  /** `host:port` of the other broker. */
+  readonly address?: string;
+  /** Differs between nodes whose settings for the bridge differ. Secrets do not affect it. */
+  readonly settingsHash?: string;
+  /** When the state began, as wall time in ms. */
+  readonly since?: number;
+  /** Offsets that it has yet to read and send. */
+  readonly lag?: number;
+  /** Messages since the node started. */
+  readonly sent?: number;
+  readonly received?: number;
+  readonly dropped?: number;
+  /** Offsets that retention removed before it had read them. */
+  readonly skipped?: number;
+  readonly lastError?: { readonly message: string; readonly at: number };
 }
 
 export interface SessionQuery {

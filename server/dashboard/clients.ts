@@ -1,6 +1,7 @@
 import type { SessionInfo, Subscriptions } from '@robustmq/core';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
+import type { BridgesJson } from '../src/admin/bridge-routes.ts';
 import type { ClientsJson, SessionsJson } from '../src/admin/client-routes.ts';
 import { url, useJson } from './api.ts';
 import { Field } from './form.ts';
@@ -42,7 +43,29 @@ export function Clients(): View {
     row(h(Field, { label: 'Search client ids', changed })),
     card('Connected', connected),
     card('Persistent MQTT sessions', persistentSessions),
+    h(Bridges, null),
   ];
+}
+
+/** Shown only if there are any. */
+function Bridges(): View {
+  const now = useNow();
+  return whenLoaded(
+    useJson<BridgesJson>(url(['bridges'])),
+    ({ bridges }) =>
+      bridges.length > 0 &&
+      card(
+        'Bridges to other MQTT brokers',
+        table(bridges, {
+          Bridge: ({ name }) => name,
+          To: ({ address, node }) => (node === undefined ? address : `${address} from node ${node}`),
+          State: ({ state, since }) => (since === undefined ? state : `${state} for ${duration(now - since)}`),
+          '#Lag': ({ lag }) => lag !== undefined && count(lag),
+          '#Dropped': ({ dropped }) => dropped !== undefined && count(dropped),
+          'Last error': ({ lastError }) => lastError && `${duration(now - lastError.at)} ago: ${lastError.message}`,
+        }),
+      ),
+  );
 }
 
 function expiryOf({ awaySince, expiryMs }: SessionInfo, now: number): string {

@@ -23,6 +23,7 @@ export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
 export { ConnectionGate } from './net/connection-gate.ts';
 export { ConnectionSet } from './net/connection-set.ts';
+export { addressOf } from './net/endpoint.ts';
 export { watchIsolation } from './net/isolation-watch.ts';
 export { PacketReservation } from './net/packet-reservation.ts';
 export { reachableNodes } from './net/reachable-nodes.ts';

@@ -28,7 +28,9 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
-import { withBridge } from './bridge.ts';
+import { withBridge } from './amq-topic.ts';
+import { Bridges } from './bridges/bridges.ts';
+import { BRIDGE_CLIENT_PREFIX } from './bridges/local-client.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { Connection, type ConnectionServices, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
@@ -62,6 +64,7 @@ export class MqttBroker implements Broker {
   readonly #clients = new Map<string, Connection>();
   readonly #retained: Retained;
   readonly #clusterGroups: ClusterGroups | undefined;
+  readonly #bridges: Bridges;
   readonly #gate: ConnectionGate;
   readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
@@ -71,6 +74,7 @@ export class MqttBroker implements Broker {
     const { config: settings, clock, logger, metrics, storage, memory } = ctx;
     this.#ctx = ctx;
     this.#retained = retained;
+    this.#bridges = new Bridges(ctx);
     this.#sweep = new DeadlineSweep(clock);
     this.#feed = new LiveFeed({
       protocol: PROTOCOL,
@@ -178,6 +182,7 @@ export class MqttBroker implements Broker {
       },
       identify: (login) => {
         const { authenticator, authorizer } = ctx;
+        if (login.clientId?.startsWith(BRIDGE_CLIENT_PREFIX) === true) return undefined;
         // in MQTT 5 a password, such as a token, may come without a name
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login(login);
@@ -196,6 +201,7 @@ export class MqttBroker implements Broker {
       },
       mayRead: (principal, name) => wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
       newClientId: () => `auto-${ctx.random.uuid()}`,
+      hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),
     };
     this.#unwatchIsolation = watchIsolation(ctx, () => void this.#disconnectAll());
@@ -211,6 +217,7 @@ export class MqttBroker implements Broker {
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
     try {
       ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
+      await broker.#bridges.start(broker.#services);
       broker.#listeners = await openListeners({
         protocol: PROTOCOL,
         settings: config,
@@ -235,6 +242,7 @@ export class MqttBroker implements Broker {
 
   readonly clients: ConnectedClients = {
     list: () => this.#connections.list(),
+    bridges: () => this.#bridges.list(),
     sessions: (query) => this.#services.sessions.list(query),
     disconnect: (clientId) => {
       const connection = this.#clients.get(clientId);
@@ -244,6 +252,7 @@ export class MqttBroker implements Broker {
   };
 
   async drain(): Promise<void> {
+    this.#bridges.close();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.hold();
     await this.#services.publishing.drain();
@@ -258,6 +267,7 @@ export class MqttBroker implements Broker {
 
   async #close(): Promise<void> {
     this.#unwatchIsolation();
+    this.#bridges.close();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
     await this.#services.sessions.close();

@@ -31,6 +31,7 @@ import { Qos2Receiver } from './qos2-receiver.ts';
 import { publishReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
+import type { ResumedSession } from './session/commands.ts';
 import { foundSession, PersistentSession } from './session/persistent-session.ts';
 import type { SessionChange, SessionEnd, SessionPort, SessionRequest, SubscriptionRequest } from './session/port.ts';
 import { maySubscribe } from './session/read-rights.ts';
@@ -50,6 +51,8 @@ export interface ConnectionServices extends MqttServices {
   attach(clientId: string, connection: Connection): void;
   detach(clientId: string, connection: Connection): void;
   closed(connection: Connection): void;
+  /** Whether a bridge of this cluster has sent the message before. It is then acknowledged and dropped. */
+  readonly hasReturned: ((message: Message) => boolean) | undefined;
 }
 
 export class Connection implements SessionPort, TransportOwner {
@@ -172,6 +175,10 @@ export class Connection implements SessionPort, TransportOwner {
       if (token !== 0) onStored(this.session, token, REASON.success);
       return;
     }
+    if (this.#services.hasReturned?.(message) === true) {
+      if (token !== 0) onStored(this.session, token, REASON.success);
+      return;
+    }
     if (message.qos === 2 && this.#persistent !== undefined) {
       this.#transport.block(this.#receive(this.#persistent, message, token, packetId));
       return;
@@ -233,7 +240,7 @@ export class Connection implements SessionPort, TransportOwner {
     else this.#log.ended(fields, 'an MQTT connection has ended');
     const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
     this.#persistent?.leave(end);
-    if (awayMs > 0) this.#services.feed.hold(this.#subscriber.inbox, awayMs);
+    if (awayMs > 0) this.holdFeed(awayMs);
     this.#subscriber.leave(awayMs);
     this.#qos2?.close();
     this.#services.detach(this.session.clientId, this);
@@ -256,6 +263,22 @@ export class Connection implements SessionPort, TransportOwner {
 
   socketClosed(): void {
     this.#services.closed(this);
+  }
+
+  // The protected members are for a bridge's local client.
+  protected get subscriber(): Subscriber {
+    return this.#subscriber;
+  }
+
+  protected opened(_resumed: ResumedSession | undefined): void {}
+
+  protected holdFeed(awayMs: number): void {
+    this.#services.feed.hold(this.#subscriber.inbox, awayMs);
+  }
+
+  /** A refusal is logged, since not every client can be told the reason. */
+  protected messageRefused(refusal: RobustError, topic: string): void {
+    this.#log.warn({ peer: this.#address, topic: topic.slice(0, 200), why: refusal.message }, 'a message was refused');
   }
 
   /** @throws ConnectRefused */
@@ -322,6 +345,7 @@ export class Connection implements SessionPort, TransportOwner {
       this.#clean = new CleanSession(own);
       if (this.#ended) this.#clean.leave();
     }
+    this.opened(left);
     onOpened(this.session, found && foundSession(found, storage));
     this.#transport.connected();
     if (left === undefined) this.#subscriber.resumeFrom = undefined;
@@ -348,15 +372,11 @@ export class Connection implements SessionPort, TransportOwner {
     else this.session.kick(REASON.serverBusy, `the session cannot be stored: ${failure.message}`);
   }
 
-  /** Called when a message is stored or refused. A refusal is logged, since not every client can be told the reason. */
+  /** Called when a message is stored or refused. */
   #onPublishResult(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
     const reason = refusal === undefined ? success : publishReason(refusal);
     if (reason === REASON.notAuthorized) this.#services.traffic.denied.value++;
-    if (refusal !== undefined)
-      this.#log.warn(
-        { peer: this.#address, topic: topic.slice(0, 200), why: refusal.message },
-        'a message was refused',
-      );
+    if (refusal !== undefined) this.messageRefused(refusal, topic);
     if (token === 0) return;
     try {
       onStored(this.session, token, reason);

@@ -1,7 +1,8 @@
 /** MQTT 3.1, 3.1.1 and 5 over the shards of a node. */
 import { checkListeners, TopicMapping } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
-import { checkAmqpFilters } from './bridge.ts';
+import { checkAmqpFilters } from './amq-topic.ts';
+import { checkBridges } from './bridges/check-settings.ts';
 import { MqttBroker } from './broker.ts';
 import { type MqttSettings, settingsSchema } from './settings.ts';
 
@@ -13,10 +14,11 @@ const mqtt: BrokerDefinition<MqttSettings> = defineBroker<MqttSettings>({
   reportsChanges: true,
   version: '0.1.0',
   configSchema: settingsSchema,
-  checkConfig: ({ listeners, mappings, catchAll, amqpFilters }) => {
+  checkConfig: ({ listeners, mappings, catchAll, amqpFilters, bridges }) => {
     checkListeners(listeners);
     new TopicMapping(mappings, catchAll);
     checkAmqpFilters(amqpFilters);
+    checkBridges(bridges);
   },
   open: (ctx) => MqttBroker.open(ctx),
 });

@@ -1,6 +1,7 @@
 import { type ListenerSettings, listenersSchema, type MappingRule } from '@robustmq/broker-common';
 import type { JsonSchema } from '@robustmq/core';
 import { INSECURE_SCHEMA } from '@robustmq/core/internal';
+import { type BridgeSettings, bridgesSchema } from './bridges/settings.ts';
 
 export interface MqttSettings {
   readonly host: string;
@@ -22,6 +23,7 @@ export interface MqttSettings {
   readonly mappings: readonly MappingRule[];
   readonly amqpVirtualHost?: string;
   readonly amqpFilters?: readonly string[];
+  readonly bridges?: readonly BridgeSettings[];
 }
 
 export const settingsSchema: JsonSchema = {
@@ -141,6 +143,7 @@ export const settingsSchema: JsonSchema = {
       description:
         'Topic filters: a message from amq.topic goes to MQTT only if one matches its MQTT name. If unset, all messages do.',
     },
+    bridges: bridgesSchema,
     mappings: {
       type: 'array',
       default: [],

@@ -62,6 +62,7 @@ function withRedactedUrls(value: Json): Json {
 }
 
 function maskSecrets(values: Json | undefined, schema: JsonSchema): void {
+  if (Array.isArray(values) && isObject(schema.items)) for (const item of values) maskSecrets(item, schema.items);
   if (!isObject(values)) return;
   const { properties = {} } = schema as { readonly properties?: Readonly<Record<string, JsonSchema>> };
   for (const [name, property] of Object.entries(properties)) {

@@ -1,6 +1,7 @@
 import {
   type Appended,
   type ArchiveStatus,
+  type BridgeInfo,
   type Clock,
   type ConnectedClient,
   type ConnectedClients,
@@ -62,6 +63,10 @@ export class OwnReports {
     // a node owns shards before its brokers are open, and must not report those as empty
     if (broker === undefined && this.#parts.readiness.phase === 'starting') throw notReady();
     return (await broker?.sessions?.(query)) ?? [];
+  }
+
+  bridges(_none: undefined): BridgeInfo[] {
+    return this.#parts.clients().flatMap((broker) => broker.bridges?.() ?? []);
   }
 
   disconnect(clientId: string): number {

@@ -1,6 +1,7 @@
 /** Paths of the Admin API. They are separate from the routes, so that the CLI need not load the server. */
 
 export const ARCHIVE: string = '/api/v1/archive';
+export const BRIDGES: string = '/api/v1/bridges';
 export const CLIENTS: string = '/api/v1/clients';
 export const CLOCK: string = '/api/v1/clock';
 export const CLUSTER: string = '/api/v1/cluster';

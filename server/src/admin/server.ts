@@ -9,6 +9,7 @@ import { archiveRoutes } from './archive-routes.ts';
 import { auditChanges } from './audit-changes.ts';
 import { authenticateClients } from './authenticate.ts';
 import { limitBodies } from './bodies.ts';
+import { bridgeRoutes } from './bridge-routes.ts';
 import { brokerPaths, brokerRoutes } from './broker-routes.ts';
 import { BrowserGuard } from './browser-guard.ts';
 import { clientRoutes } from './client-routes.ts';
@@ -126,6 +127,7 @@ export class AdminServer {
     accessRoutes(this.#app, context);
     accessImportRoute(this.#app, context);
     clientRoutes(this.#app, context);
+    bridgeRoutes(this.#app, context);
     clusterRoutes(this.#app, context);
     usageRoutes(this.#app, context);
     costRoutes(this.#app, context);

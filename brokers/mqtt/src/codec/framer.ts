@@ -82,6 +82,11 @@ export class Framer {
     return this.#complete(this.#body.subarray(0, this.#length));
   }
 
+  /** Gives up the incomplete packet, and returns what has arrived of its body. The caller must skip the rest. */
+  abandon(): Uint8Array {
+    return this.#complete(this.#body?.subarray(0, this.#bodyBytes) ?? EMPTY);
+  }
+
   /** Reads as much of the type and length as has arrived. */
   #header(): boolean {
     while (this.#at < this.#chunk.length) {

@@ -152,6 +152,12 @@ const BY_ID: ReadonlyMap<number, Property> = new Map(ALL_PROPERTIES.map((propert
 const BY_NAME: ReadonlyMap<PropertyName, Property> = new Map(
   ALL_PROPERTIES.map((property) => [property.name, property]),
 );
+/** For the packets of another broker, whose properties a bridge does not need to validate. */
+export const ANY_PROPERTY: PropertyRules = {
+  packet: 'broker',
+  allowed: new Set(BY_NAME.keys()),
+  otherwise: REASON.protocolError,
+};
 /** The properties that clients look for first are written first. The spec allows any order. */
 const WRITTEN_FIRST: readonly PropertyName[] = ['topicAliasMaximum', 'maximumPacketSize', 'receiveMaximum'];
 const WRITE_ORDER: readonly PropertyName[] = [

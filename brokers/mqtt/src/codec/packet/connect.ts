@@ -89,7 +89,7 @@ function decodeRest(firstByte: number, reader: ByteReader, version: Version): Co
 }
 
 /** Mosquitto's bridges set the top bit of the protocol level, and other brokers do the same. */
-const BRIDGE_FLAG = 0x80;
+export const BRIDGE_FLAG = 0x80;
 
 function readVersion(reader: ByteReader): { version: Version; isBridge: boolean } {
   const name = reader.string();

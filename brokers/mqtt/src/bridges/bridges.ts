@@ -1,0 +1,224 @@
+import { crc32 } from 'node:zlib';
+import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
+import { reachableNodes } from '@robustmq/broker-common/internal';
+import { type BridgeInfo, type BrokerContext, isStorageError, type Logger, RobustError } from '@robustmq/core';
+import { Condition, JSON_CODEC, Loop, Service, settlesWithin } from '@robustmq/core/internal';
+import type { ConnectionServices } from '../connection.ts';
+import type { MqttSettings } from '../settings.ts';
+import { BridgeCounters } from './counters.ts';
+import { secureContextOf } from './dial.ts';
+import { BRIDGE_CLIENT_PREFIX, LocalClient } from './local-client.ts';
+import { LoopMarks } from './loop-marks.ts';
+import { BridgeRows, type StoredRow } from './rows.ts';
+import { RunningBridge } from './running-bridge.ts';
+import type { BridgeSettings } from './settings.ts';
+
+const ROUND_INTERVAL_MS = 1000;
+/** A node without bridges only looks for the remains of removed ones. */
+const IDLE_ROUND_INTERVAL_MS = 60_000;
+/** How long the position of a removed bridge is kept, in case it was removed by mistake or its node is down. */
+const KEEP_REMOVED_MS = 7 * 86_400_000;
+/** How long a starting node waits for its bridges to subscribe, before it accepts clients. */
+const START_TIMEOUT_MS = 5000;
+const CALL_TIMEOUT_MS = 2000;
+
+interface Configured {
+  readonly settings: BridgeSettings;
+  readonly logger: Logger;
+  readonly counters: BridgeCounters;
+  running?: RunningBridge | undefined;
+}
+
+/**
+ * The bridges of one node. A row in Meta names the node that runs each bridge. Another node that has the bridge in its
+ * configuration takes the row when that node is down or no longer has the bridge.
+ */
+export class Bridges {
+  /** Whether a client's message has been through this cluster before. Undefined if no bridge marks messages. */
+  readonly hasReturned: ((message: Message) => boolean) | undefined;
+  readonly #ctx: BrokerContext<MqttSettings>;
+  readonly #configured = new Map<string, Configured>();
+  readonly #marks: LoopMarks;
+  /** Asks a node whether it has a bridge in its configuration. */
+  readonly #service: Service<string, boolean>;
+  /** The rows of bridges that no live node has. */
+  #removed = new Map<string, StoredRow>();
+  #services: ConnectionServices | undefined;
+  #loop: Loop | undefined;
+  #stopServing: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(ctx: BrokerContext<MqttSettings>) {
+    const { bridges = [] } = ctx.config;
+    this.#ctx = ctx;
+    this.#marks = new LoopMarks(ctx.node.clusterId);
+    this.#service = new Service(ctx.nodes, `${ctx.instance}.bridges`, { request: JSON_CODEC, response: JSON_CODEC });
+    for (const settings of bridges) this.#configure(settings);
+    if (bridges.some(({ loopDetection }) => loopDetection)) {
+      const returned = ctx.metrics.counter(
+        'robust_mqtt_bridge_returned_total',
+        'Messages that another broker published here and that were dropped, because a bridge had sent them from here',
+      );
+      this.hasReturned = (message) => this.#marks.hasReturned(message.topic, message) && ++returned.value > 0;
+    }
+  }
+
+  /** @throws TLS_INVALID, NOT_SUPPORTED */
+  async start(services: ConnectionServices): Promise<void> {
+    const { meta, random, clock, logger } = this.#ctx;
+    const isUsed = this.#configured.size > 0;
+    for (const { settings } of this.#configured.values()) secureContextOf(settings);
+    if (meta === undefined) {
+      if (!isUsed) return;
+      throw new RobustError('NOT_SUPPORTED', 'bridges need Meta', {
+        hint: 'Open the broker with `meta` in its context',
+      });
+    }
+    const rows = new BridgeRows(meta, random);
+    const roundEnded = new Condition();
+    const round = (): Promise<void> => this.#round(rows).finally(() => roundEnded.notifyAll());
+    this.#services = services;
+    this.#stopServing = this.#service.serve((name) => this.#configured.has(name));
+    const intervalMs = isUsed ? ROUND_INTERVAL_MS : IDLE_ROUND_INTERVAL_MS;
+    this.#loop = new Loop({ name: 'bridges', intervalMs, clock, logger, round });
+    this.#loop.run();
+    if (!isUsed) return;
+    const started = () => Promise.all([...this.#configured.values()].map(({ running }) => running?.started));
+    await settlesWithin(clock, START_TIMEOUT_MS, roundEnded.wait().then(started));
+  }
+
+  list(): BridgeInfo[] {
+    const configured = [...this.#configured.values()].map(({ settings, counters, running }): BridgeInfo => {
+      const { name, address } = settings;
+      const known = { name, address, settingsHash: hashOf(settings) };
+      if (running === undefined) return { ...known, state: 'standby' };
+      return {
+        ...known,
+        state: running.isConnected ? 'connected' : 'disconnected',
+        since: running.since,
+        lag: running.lag,
+        sent: counters.forwarded.out.value,
+        received: counters.forwarded.in.value,
+        dropped: counters.dropped,
+        skipped: counters.skipped.value,
+        ...(running.lastError && { lastError: running.lastError }),
+      };
+    });
+    const removed = [...this.#removed].map(([name, { removedAt = 0 }]): BridgeInfo => {
+      return { name, state: 'removed', since: removedAt };
+    });
+    return [...configured, ...removed];
+  }
+
+  /** Stops all bridges. Other nodes take them over, because this one no longer answers for them. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    void this.#loop?.stop();
+    for (const bridge of this.#configured.values()) this.#stop(bridge);
+    this.#stopServing?.();
+  }
+
+  #configure(settings: BridgeSettings): void {
+    const { metrics } = this.#ctx;
+    const labels = { bridge: settings.name };
+    const logger = this.#ctx.logger.child(labels);
+    const bridge: Configured = { settings, logger, counters: new BridgeCounters(settings.name, this.#ctx, logger) };
+    this.#configured.set(settings.name, bridge);
+    metrics.gauge(
+      'robust_mqtt_bridge_connected',
+      '1 if this node runs a bridge to another MQTT broker and it is connected',
+      () => Number(bridge.running?.isConnected === true),
+      labels,
+    );
+    metrics.gauge(
+      'robust_mqtt_bridge_lag',
+      'Offsets that a bridge to another MQTT broker has yet to read and send, on the node that runs it',
+      () => bridge.running?.lag ?? 0,
+      labels,
+    );
+  }
+
+  async #round(rows: BridgeRows): Promise<void> {
+    const { storage, node } = this.#ctx;
+    if (storage.isIsolated?.() === true) {
+      for (const bridge of this.#configured.values()) this.#stop(bridge);
+      return;
+    }
+    const stored = await rows.all();
+    for (const [name, bridge] of this.#configured) {
+      const row = stored.get(name);
+      const isOwn = row?.node === node.id && row.removedAt === undefined;
+      if (!isOwn) this.#stop(bridge);
+      if (isOwn || (await this.#claim(rows, name, row))) this.#run(bridge, rows);
+    }
+    const removed = new Map<string, StoredRow>();
+    for (const [name, row] of stored) {
+      if (this.#configured.has(name)) continue;
+      if (row.removedAt !== undefined) removed.set(name, row);
+      await this.#retire(rows, name, row);
+    }
+    this.#removed = removed;
+  }
+
+  async #claim(rows: BridgeRows, name: string, row: StoredRow | undefined): Promise<boolean> {
+    if (row !== undefined && row.removedAt === undefined && (await this.#isRunBy(row.node, name))) return false;
+    return !this.#isClosed && rows.replace(name, row, { node: this.#ctx.node.id, subscribed: row?.subscribed ?? [] });
+  }
+
+  /** Marks a bridge that its node no longer runs, and deletes its session and row if no node takes it in time. */
+  async #retire(rows: BridgeRows, name: string, row: StoredRow): Promise<void> {
+    const { clock, logger } = this.#ctx;
+    if (row.removedAt === undefined) {
+      if (await this.#isRunBy(row.node, name)) return;
+      if (await rows.replace(name, row, { ...row, removedAt: clock.wall() })) this.#loop?.run();
+    } else if (clock.wall() - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
+      const local = this.#newLocalClient(logger);
+      await local.connect(this.#localClientId(name), 'delete').finally(() => local.session.end('deleted', true));
+      if (await rows.replace(name, row, undefined)) this.#loop?.run();
+      logger.info({ bridge: name }, 'deleted the position of a bridge that was removed from the configuration');
+    }
+  }
+
+  /** While the cluster counts a node as up, it keeps its bridges even if it does not answer. */
+  async #isRunBy(node: number, name: string): Promise<boolean> {
+    const { storage } = this.#ctx;
+    if (node === this.#ctx.node.id || !reachableNodes(storage).some(({ id }) => id === node)) return false;
+    return this.#service
+      .call(node, name, { timeoutMs: CALL_TIMEOUT_MS })
+      .catch((error: unknown) => !isStorageError(error, 'NOT_SUPPORTED'));
+  }
+
+  #run(bridge: Configured, rows: BridgeRows): void {
+    if (this.#isClosed) return;
+    bridge.running ??= new RunningBridge({
+      ...bridge,
+      ctx: this.#ctx,
+      marks: this.#marks,
+      rows,
+      localClientId: this.#localClientId(bridge.settings.name),
+      newLocalClient: () => this.#newLocalClient(bridge.logger),
+    });
+  }
+
+  #stop(bridge: Configured): void {
+    bridge.running?.stop();
+    bridge.running = undefined;
+  }
+
+  /** All MQTT brokers of a node share one session store, so the id includes the broker's name. */
+  #localClientId(name: string): string {
+    return `${BRIDGE_CLIENT_PREFIX}${this.#ctx.instance}/${name}`;
+  }
+
+  #newLocalClient(logger: Logger): LocalClient {
+    if (this.#services === undefined) throw new Error('the bridges have not been started');
+    return new LocalClient(this.#services, new ClientLog(new LogLimit(this.#ctx.clock), logger, 'bridge'));
+  }
+}
+
+/** Lets nodes be compared. It leaves out the password, and the TLS files, whose paths may differ. */
+function hashOf({ remotePassword: _, tls, ...settings }: BridgeSettings): string {
+  const keys = [...Object.keys(settings), ...Object.keys(settings.topics[0] ?? {}), 'tls'].sort();
+  return crc32(JSON.stringify({ ...settings, tls: tls !== undefined }, keys)).toString(16);
+}

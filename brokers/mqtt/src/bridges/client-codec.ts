@@ -1,0 +1,105 @@
+/** The client's side of MQTT: the packets that the server's codec does not write or read. */
+import { ByteReader } from '../codec/byte-reader.ts';
+import { ByteWriter, frame } from '../codec/byte-writer.ts';
+import type { Connack } from '../codec/packet/connack.ts';
+import { BRIDGE_FLAG, type Version } from '../codec/packet/connect.ts';
+import { decodePacket } from '../codec/packet/packet.ts';
+import type { Puback } from '../codec/packet/puback.ts';
+import type { Pubcomp } from '../codec/packet/pubcomp.ts';
+import type { Publish } from '../codec/packet/publish.ts';
+import type { Pubrec } from '../codec/packet/pubrec.ts';
+import type { Pubrel } from '../codec/packet/pubrel.ts';
+import { ANY_PROPERTY, type Properties, readProperties, writeProperties } from '../codec/properties.ts';
+import { REASON } from '../codec/reason-codes.ts';
+import { protocolError } from '../errors.ts';
+import type { Filters } from './topic-rules.ts';
+
+export const PINGREQ: Uint8Array = Uint8Array.of(0xc0, 0);
+export const DISCONNECT: Uint8Array = Uint8Array.of(0xe0, 0);
+
+/** The packets that carry and acknowledge messages, which are the same in both directions. */
+export type MessagePacket = Publish | Puback | Pubrec | Pubrel | Pubcomp;
+
+export type ServerPacket =
+  | MessagePacket
+  | Connack
+  | { readonly type: 'suback' | 'unsuback'; readonly codes: readonly number[] }
+  | { readonly type: 'pingresp' }
+  | { readonly type: 'disconnect'; readonly reason: number };
+
+export interface ConnectRequest {
+  readonly version: Version;
+  readonly clientId: string;
+  readonly cleanStart: boolean;
+  /** In seconds, as is `keepAlive`. */
+  readonly sessionExpiry: number;
+  readonly keepAlive: number;
+  readonly isBridge?: boolean;
+  readonly username?: string | undefined;
+  readonly password?: string | undefined;
+}
+
+export function encodeConnect(request: ConnectRequest): Buffer {
+  const { version, cleanStart, sessionExpiry, username, password } = request;
+  const flags = (username === undefined ? 0 : 0x80) | (password === undefined ? 0 : 0x40) | (cleanStart ? 0x02 : 0);
+  const writer = new ByteWriter().string('MQTT').u8(request.isBridge ? version | BRIDGE_FLAG : version);
+  writer.u8(flags).u16(request.keepAlive);
+  if (version === 5) writeProperties(writer, { sessionExpiry }, new ByteWriter());
+  for (const text of [request.clientId, username, password]) if (text !== undefined) writer.string(text);
+  return frame(0x10, writer.take());
+}
+
+/** No Local, Retain As Published, and retained messages only for a subscription that is new. */
+const BRIDGE_OPTIONS = 0x04 | 0x08 | 0x10;
+
+export function encodeSubscribe(packetId: number, filters: Filters, version: Version): Buffer {
+  const writer = withoutProperties(packetId, version);
+  for (const [filter, qos] of filters) writer.string(filter).u8(version === 5 ? qos | BRIDGE_OPTIONS : qos);
+  return frame(0x82, writer.take());
+}
+
+export function encodeUnsubscribe(packetId: number, filters: readonly string[], version: Version): Buffer {
+  const writer = withoutProperties(packetId, version);
+  for (const filter of filters) writer.string(filter);
+  return frame(0xa2, writer.take());
+}
+
+/** @throws MqttError */
+export function decodeServerPacket(firstByte: number, body: Uint8Array, version: Version): ServerPacket {
+  const type = firstByte >> 4;
+  // the five types from PUBLISH to PUBCOMP
+  if (type >= 3 && type <= 7) return decodePacket(firstByte, body, version) as MessagePacket;
+  const reader = new ByteReader(body);
+  // a broker without MQTT 5 refuses it with a CONNACK of 3.1.1, which has no properties
+  const properties = (): Properties =>
+    version === 5 && reader.remaining > 0 ? readProperties(reader, ANY_PROPERTY) : {};
+  switch (type) {
+    case 2:
+      return { type: 'connack', sessionPresent: (reader.u8() & 1) === 1, code: reader.u8(), properties: properties() };
+    case 9:
+    case 11:
+      reader.u16();
+      properties();
+      return { type: type === 9 ? 'suback' : 'unsuback', codes: [...reader.rest().subarray(0, MAX_CODES)] };
+    case 13:
+      return { type: 'pingresp' };
+    case 14:
+      return { type: 'disconnect', reason: reader.remaining > 0 ? reader.u8() : REASON.success };
+    default:
+      throw protocolError(`the other side sent packet type ${type}, which an MQTT broker does not send`);
+  }
+}
+
+/** More than a bridge has filters. */
+const MAX_CODES = 1000;
+
+/** A reason code for people: `not authorized (0x87)`. */
+export function reasonText(code: number): string {
+  const [name = 'reason'] = Object.entries(REASON).find(([, value]) => value === code) ?? [];
+  return `${name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)} (0x${code.toString(16)})`;
+}
+
+function withoutProperties(packetId: number, version: Version): ByteWriter {
+  const writer = new ByteWriter().u16(packetId);
+  return version === 5 ? writer.u8(0) : writer;
+}

@@ -1,0 +1,62 @@
+import { LogLimit } from '@robustmq/broker-common';
+import type { Clock, Counter, Logger, Metrics } from '@robustmq/core';
+
+export type Direction = 'in' | 'out';
+const DROP_REASONS = ['refused', 'too_large', 'loop', 'no_rule'] as const;
+export type DropReason = (typeof DROP_REASONS)[number];
+
+/** Counts one bridge's messages, and logs dropped ones once a minute for each reason. */
+export class BridgeCounters {
+  readonly forwarded: Readonly<Record<Direction, Counter>>;
+  readonly skipped: Counter;
+  readonly failures: Counter;
+  readonly #dropped = new Map<string, Counter>();
+  readonly #logger: Logger;
+  readonly #limit: LogLimit;
+
+  constructor(bridge: string, { metrics, clock }: { metrics: Metrics; clock: Clock }, logger: Logger) {
+    this.#logger = logger;
+    this.#limit = new LogLimit(clock);
+    const forwarded = (direction: Direction): Counter =>
+      metrics.counter('robust_mqtt_bridge_messages_total', 'Messages that a bridge to another MQTT broker passed on', {
+        bridge,
+        direction,
+      });
+    this.forwarded = { in: forwarded('in'), out: forwarded('out') };
+    this.skipped = metrics.counter(
+      'robust_mqtt_bridge_skipped_total',
+      'Offsets that retention removed before a bridge to another MQTT broker had read them',
+      { bridge },
+    );
+    this.failures = metrics.counter(
+      'robust_mqtt_bridge_failures_total',
+      'Times a bridge to another MQTT broker failed to connect or lost its connection',
+      { bridge },
+    );
+    for (const direction of ['in', 'out'])
+      for (const reason of DROP_REASONS) {
+        const counter = metrics.counter(
+          'robust_mqtt_bridge_dropped_total',
+          'Messages that a bridge to another MQTT broker did not pass on',
+          { bridge, direction, reason },
+        );
+        this.#dropped.set(`${direction} ${reason}`, counter);
+      }
+  }
+
+  get dropped(): number {
+    return [...this.#dropped.values()].reduce((sum, { value }) => sum + value, 0);
+  }
+
+  drop(direction: Direction, reason: DropReason, topic: string, why?: string): void {
+    const kind = `${direction} ${reason}`;
+    const counter = this.#dropped.get(kind);
+    if (counter !== undefined) counter.value++;
+    const fields = this.#limit.admit(kind, '');
+    if (fields !== undefined)
+      this.#logger.warn(
+        { ...fields, direction, reason, topic: topic.slice(0, 200), why },
+        'a bridge dropped a message',
+      );
+  }
+}

@@ -1,0 +1,238 @@
+import { Duplex } from 'node:stream';
+import { ANONYMOUS, type ClientLog, type LiveFeed, type Message } from '@robustmq/broker-common';
+import { isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
+import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
+import type { Publish } from '../codec/packet/publish.ts';
+import { REASON } from '../codec/reason-codes.ts';
+import { Connection, type ConnectionServices } from '../connection.ts';
+import { onStored } from '../handlers/publish.ts';
+import type { ResumedSession } from '../session/commands.ts';
+import type { SessionEnd } from '../session/port.ts';
+import type { Positions, StoredShardOffset } from '../session/records.ts';
+import { FAILURE } from '../session/session.ts';
+import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
+import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
+import { MAX_WINDOW } from './settings.ts';
+import type { Filters } from './topic-rules.ts';
+
+/** Client ids with this prefix are refused on the listeners, so that no client can take a bridge's session. */
+export const BRIDGE_CLIENT_PREFIX = '$bridge/';
+
+/** Whoever may edit the configuration decides what a bridge reads and writes, so access rules do not apply. */
+const PRINCIPAL: Principal = { ...ANONYMOUS, name: '$bridge', role: 'admin' };
+const NEVER_EXPIRES = 0xffff_ffff;
+/** A message published under this name is acknowledged in its turn, and not stored. */
+const DISCARDED = '$bridge/discarded';
+const MAX_UNREAD_BYTES = 262_144;
+/** Errors that the same message would get again. */
+const PERMANENT = [
+  'BATCH_TOO_LARGE',
+  'BATCH_INVALID',
+  'SCHEMA_MISMATCH',
+  'KEY_MISSING',
+  'TOPIC_INVALID',
+  'TOPIC_UNKNOWN',
+  'INVALID_ARGUMENT',
+  'PRIORITY_MISMATCH',
+] as const;
+
+export interface LocalEvents {
+  packet(packet: MessagePacket): void;
+  /** An incoming message was refused for good. It is still acknowledged. */
+  refused(name: string, why: string): void;
+  /** The session reads again after {@link LocalClient.isBehind}. */
+  drained(): void;
+}
+
+/**
+ * A bridge's side on this broker: a connection without a socket, with a persistent session. The session provides the
+ * stored positions, redelivery, QoS 2 and failover. Packets from it are handed over as objects. Packets to it pass
+ * through the transport as bytes, which applies backpressure.
+ */
+export class LocalClient extends Connection {
+  /** Resolves to the reason when the connection has ended. */
+  readonly ended: Promise<string>;
+  /** Whether the session existed before. */
+  isResumed = false;
+  /** Where the session continued to read. */
+  resumedAt: readonly StoredShardOffset[] = [];
+  readonly #stream: Duplex;
+  readonly #feed: LiveFeed;
+  /** The filters that the session had when it was resumed. */
+  #storedFilters: readonly string[] = [];
+  #onEnded: ((why: string) => void) | undefined;
+  #events: LocalEvents | undefined;
+  /** Packets that the session sent before {@link forwardTo}. */
+  #early: MessagePacket[] = [];
+  #unread: Uint8Array[] = [];
+  #unreadBytes = 0;
+  #isWritable = false;
+  #onReply: ((reply: Outgoing) => void) | undefined;
+
+  constructor(services: ConnectionServices, log: ClientLog) {
+    const stream = new Duplex({
+      readableHighWaterMark: MAX_UNREAD_BYTES,
+      read: () => queueMicrotask(() => this.#events?.drained()),
+      write: (_chunk, _encoding, done) => done(),
+    });
+    const address = { host: 'bridge', port: 0 };
+    super(stream, servicesOfBridge(services), log, { ...address, endpoint: address, listener: 'bridge' });
+    this.#stream = stream;
+    this.#feed = services.feed;
+    this.ended = new Promise((resolve) => (this.#onEnded = resolve));
+  }
+
+  /** Opens the session, or deletes it. @throws if it cannot be opened now */
+  async connect(clientId: string, action: 'resume' | 'delete'): Promise<void> {
+    const cleanStart = action === 'delete';
+    const sessionExpiry = cleanStart ? 0 : NEVER_EXPIRES;
+    await this.#request(encodeConnect({ version: 5, clientId, cleanStart, sessionExpiry, keepAlive: 0 }));
+  }
+
+  /** Makes these the session's only subscriptions. Those that it already has keep their backlog. */
+  async setFilters(filters: Filters): Promise<void> {
+    const obsolete = this.#storedFilters.filter((filter) => !filters.has(filter));
+    if (obsolete.length > 0) await this.#request(encodeUnsubscribe(1, obsolete, 5));
+    if (filters.size > 0) await this.#request(encodeSubscribe(1, filters, 5));
+  }
+
+  forwardTo(events: LocalEvents): void {
+    this.#events = events;
+    for (const packet of this.#early.splice(0)) events.packet(packet);
+  }
+
+  /** Whether the session has more unprocessed packets than it should be given. */
+  get isBehind(): boolean {
+    return this.#unreadBytes + this.#stream.readableLength > MAX_UNREAD_BYTES;
+  }
+
+  /** Lets the session send messages, or holds them back in the log. */
+  setWritable(isWritable: boolean): void {
+    if (isWritable === this.#isWritable || this.hasEnded) return;
+    this.#isWritable = isWritable;
+    // the session sends at once when it becomes writable, and the caller may be within such a call
+    if (isWritable) queueMicrotask(() => this.#isWritable && !this.hasEnded && this.session.writable(true));
+    else this.session.writable(false);
+  }
+
+  receive(packet: MessagePacket): void {
+    this.#push(encodePacket(packet, 5));
+  }
+
+  /** Acknowledges an incoming message without storing it, in order with the others. */
+  discard(packet: Publish): void {
+    if (packet.qos > 0) this.receive({ ...packet, topic: DISCARDED, properties: {}, payload: new Uint8Array(0) });
+  }
+
+  /** The first unsent message of each shard, and the unacknowledged ones. */
+  positions(): Positions {
+    return this.subscriber.currentPositions();
+  }
+
+  /** The first offset of each shard that is not in the session's queue either. */
+  unread(): Map<Shard, number> {
+    return this.#feed.positions(this.subscriber.inbox);
+  }
+
+  override send(packet: Outgoing): void {
+    switch (packet.type) {
+      case 'connack':
+        this.session.writable(false);
+        this.session.isNoLocal = true;
+        this.#onReply?.(packet);
+        return;
+      case 'suback':
+      case 'unsuback':
+        this.#onReply?.(packet);
+        return;
+      case 'pingresp':
+      case 'disconnect':
+        return;
+      default:
+        if (this.#events === undefined) this.#early.push(packet);
+        else this.#events.packet(packet);
+    }
+  }
+
+  protected override opened(resumed: ResumedSession | undefined): void {
+    this.isResumed = resumed !== undefined;
+    this.resumedAt = resumed?.next ?? [];
+    this.#storedFilters = resumed?.filters.map(({ filter }) => filter) ?? [];
+  }
+
+  override publish(message: Message, token: number, packetId: number): void {
+    if (message.topic !== DISCARDED) super.publish(message, token, packetId);
+    else if (token !== 0) onStored(this.session, token, REASON.success);
+  }
+
+  override publishDenied(topic: string): void {
+    this.#events?.refused(topic, 'the name is reserved');
+  }
+
+  override close(end: SessionEnd): void {
+    super.close(end);
+    this.#stream.destroy();
+    this.#onEnded?.(end.why);
+  }
+
+  /** After a temporary failure the connection ends without an acknowledgement, so the other broker sends it again. */
+  protected override messageRefused(error: RobustError, topic: string): void {
+    if (isStorageError(error, ...PERMANENT)) this.#events?.refused(topic, error.message);
+    else this.session.lost(`an incoming message cannot be stored now: ${error.message}`);
+  }
+
+  /** A bridge that ends has moved to another node or reconnects at once, so nothing is indexed for it. */
+  protected override holdFeed(): void {}
+
+  async #request(packet: Uint8Array): Promise<void> {
+    const reply = new Promise<Outgoing>((resolve) => (this.#onReply = resolve));
+    this.#push([packet]);
+    const result = await Promise.race([reply, this.ended]);
+    if (typeof result === 'string') throw new Error(result);
+    if (result.type === 'connack' && result.code >= FAILURE) throw new Error(await this.ended);
+    if (result.type === 'suback' && result.codes.some((code) => code >= FAILURE))
+      throw new Error('the bridge cannot subscribe on this broker now');
+  }
+
+  /** Never delivers within the call, because the session may be sending. */
+  #push(chunks: readonly Uint8Array[]): void {
+    if (this.#unread.length === 0) queueMicrotask(() => this.#flush());
+    for (const chunk of chunks) {
+      this.#unread.push(chunk);
+      this.#unreadBytes += chunk.length;
+    }
+  }
+
+  #flush(): void {
+    const bytes = Buffer.concat(this.#unread);
+    this.#unread = [];
+    this.#unreadBytes = 0;
+    if (this.hasEnded) return;
+    this.#stream.push(bytes);
+    this.#events?.drained();
+  }
+}
+
+/** The limits for clients do not apply. The size of incoming messages is limited on the remote link. */
+function servicesOfBridge(services: ConnectionServices): ConnectionServices {
+  return {
+    ...services,
+    settings: {
+      ...services.settings,
+      maxPacketBytes: MAX_MQTT_PACKET_BYTES,
+      maxSessionExpiryMs: NEVER_EXPIRES * 1000,
+      maxKeepAliveMs: 0,
+      maxInflight: MAX_WINDOW,
+      maxSubscriptions: Number.POSITIVE_INFINITY,
+      receiveMaximum: 65_535,
+    },
+    identify: () => PRINCIPAL,
+    isValid: () => true,
+    isDeleted: () => false,
+    meter: () => undefined,
+    authorize: () => true,
+    mayRead: () => true,
+    hasReturned: undefined,
+    closed: () => {},
+  };
+}

@@ -1,0 +1,196 @@
+import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
+import { Backoff, errorMessage } from '@robustmq/core/internal';
+import { Backlog } from './backlog.ts';
+import type { BridgeCounters } from './counters.ts';
+import { dial } from './dial.ts';
+import type { LocalClient } from './local-client.ts';
+import { type LoopMarks, shortId } from './loop-marks.ts';
+import { RemoteSession } from './remote-session.ts';
+import type { BridgeRows, StoredRow } from './rows.ts';
+import { Suspects } from './send-window.ts';
+import type { BridgeSettings } from './settings.ts';
+import { type Filters, TopicRules } from './topic-rules.ts';
+
+const FIRST_RESTART_DELAY_MS = 1000;
+/** A connection that lasted this long was healthy, and the delay between attempts starts again. */
+const STABLE_MS = 30_000;
+const MEASURE_INTERVAL_MS = 1000;
+/** Stretches the interval for a bridge that reads many shards. */
+const MEASURE_MS_PER_SHARD = 10;
+
+export interface RunningBridgeOptions {
+  readonly ctx: BrokerContext<{ readonly maxPacketBytes: number }>;
+  readonly settings: BridgeSettings;
+  readonly logger: Logger;
+  readonly counters: BridgeCounters;
+  readonly marks: LoopMarks;
+  readonly rows: BridgeRows;
+  readonly localClientId: string;
+  newLocalClient(): LocalClient;
+}
+
+/** A bridge on the node that runs it. It connects again and again until it is stopped. */
+export class RunningBridge {
+  isConnected = false;
+  /** Wall time at which it last connected, lost its connection or started. */
+  since: number;
+  lastError: { readonly message: string; readonly at: number } | undefined;
+  /** Resolves when the local session is open for the first time, or the first attempt has failed. */
+  readonly started: Promise<void>;
+  #onStarted: (() => void) | undefined;
+  readonly #options: RunningBridgeOptions;
+  readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
+  readonly #suspects = new Suspects();
+  readonly #backlog: Backlog;
+  readonly #stop = new AbortController();
+  #local: LocalClient | undefined;
+  /** Whether the local session has its subscriptions, so that its positions can be measured. */
+  #isOpen = false;
+  #remote: RemoteSession | undefined;
+  /** Whether the last connection that reached the other broker got as far as its subscriptions. */
+  #isSubscribed = false;
+
+  constructor(options: RunningBridgeOptions) {
+    const { ctx, settings, logger, counters } = options;
+    this.#options = options;
+    this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
+    this.#backlog = new Backlog({ storage: ctx.storage, logger, skipped: counters.skipped });
+    this.since = ctx.clock.wall();
+    this.started = new Promise((resolve) => (this.#onStarted = resolve));
+    void this.#run();
+    void this.#measure();
+  }
+
+  get lag(): number {
+    return this.#backlog.lag;
+  }
+
+  /** Closes both connections. The session stores its positions as it ends. */
+  stop(): void {
+    this.#stop.abort();
+    this.#remote?.close('the bridge is stopping');
+    this.#closeLocal();
+  }
+
+  async #run(): Promise<void> {
+    const { ctx, settings } = this.#options;
+    const { signal } = this.#stop;
+    const backoff = new Backoff(
+      Math.min(FIRST_RESTART_DELAY_MS, settings.maxRestartDelayMs),
+      settings.maxRestartDelayMs,
+    );
+    while (!signal.aborted) {
+      const began = ctx.clock.monotonic();
+      const why = await this.#attempt().catch(errorMessage);
+      this.#onStarted?.();
+      if (signal.aborted) return;
+      const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
+      if (wasStable || this.#remote?.hasProgressed) backoff.reset();
+      this.#failed(why);
+      // the jitter keeps many sites from reconnecting to their hub at the same moment
+      await this.#sleep(backoff.next() * (0.75 + ctx.random.next() / 4));
+    }
+  }
+
+  /** @returns why the connection ended */
+  async #attempt(): Promise<string> {
+    const { ctx, settings, counters, marks } = this.#options;
+    this.#remote = undefined;
+    // A node that was paused may have been replaced. It must not take the sessions back from its successor.
+    const row = await this.#ownRow();
+    const local = await this.#openLocal();
+    this.#onStarted?.();
+    this.#stop.signal.throwIfAborted();
+    // this connection may create an empty session at the other broker, and end before it has subscribed
+    const socket = dial(settings).once('connect', () => (this.#isSubscribed = false));
+    const remote = new RemoteSession(socket, local, {
+      clock: ctx.clock,
+      settings,
+      version: settings.protocolVersion === 'mqttv50' ? 5 : 4,
+      clientId: settings.remoteClientId ?? `robustmq.${shortId(ctx.node.clusterId)}.${settings.name}`,
+      maxPacketBytes: ctx.config.maxPacketBytes,
+      maxInflight: settings.maxInflight,
+      rules: this.#rules,
+      marks: settings.loopDetection ? marks : undefined,
+      suspects: this.#suspects,
+      counters,
+      subscribed: new Map(row.subscribed),
+      isSubscribed: this.#isSubscribed,
+      established: (subscribed, refused) => this.#established(row, subscribed, refused),
+    });
+    this.#remote = remote;
+    const why = await remote.ended;
+    if (remote.hasRelayed) this.#closeLocal();
+    return why;
+  }
+
+  async #ownRow(): Promise<StoredRow> {
+    const { rows, settings, ctx } = this.#options;
+    const row = await rows.get(settings.name);
+    if (row?.node !== ctx.node.id) throw new Error('another node has taken over the bridge');
+    return row;
+  }
+
+  /** The session is open while the other broker is unreachable, so that the backlog can be measured. */
+  async #openLocal(): Promise<LocalClient> {
+    if (this.#isOpen && this.#local?.hasEnded === false) return this.#local;
+    this.#closeLocal();
+    this.#stop.signal.throwIfAborted();
+    const local = this.#options.newLocalClient();
+    this.#local = local;
+    void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
+    await local.connect(this.#options.localClientId, 'resume');
+    if (!local.isResumed) this.#suspects.clear();
+    await local.setFilters(this.#rules.out.filters);
+    if (local.hasEnded) throw new Error(await local.ended);
+    this.#isOpen = true;
+    return local;
+  }
+
+  #closeLocal(): void {
+    this.#isOpen = false;
+    this.#local?.session.end('the bridge has disconnected', true);
+    this.#local = undefined;
+  }
+
+  #established(row: StoredRow, subscribed: Filters, refused: readonly string[]): void {
+    const { ctx, settings, logger, rows } = this.#options;
+    this.isConnected = true;
+    this.#isSubscribed = true;
+    this.since = ctx.clock.wall();
+    logger.info({ address: settings.address }, 'a bridge is connected');
+    if (refused.length > 0) this.#report(`the other broker refused the subscription to ${refused.join(', ')}`);
+    if (JSON.stringify([...subscribed]) === JSON.stringify(row.subscribed)) return;
+    rows
+      .replace(settings.name, row, { ...row, subscribed: [...subscribed] })
+      .catch((err) => logger.debug({ err }, "a bridge's subscriptions were not stored; it will subscribe again"));
+  }
+
+  #failed(why: string): void {
+    const { ctx, counters } = this.#options;
+    counters.failures.value++;
+    if (this.isConnected) this.since = ctx.clock.wall();
+    this.#report(why, this.isConnected);
+    this.isConnected = false;
+  }
+
+  #report(message: string, isNews = false): void {
+    const { ctx, settings, logger } = this.#options;
+    if (isNews || message !== this.lastError?.message)
+      logger.warn({ address: settings.address, why: message }, 'a bridge has a problem');
+    this.lastError = { message, at: ctx.clock.wall() };
+  }
+
+  async #measure(): Promise<void> {
+    await this.started;
+    while (!this.#stop.signal.aborted) {
+      const local = this.#isOpen && this.#local?.hasEnded === false ? this.#local : undefined;
+      const shards = local === undefined ? 0 : await this.#backlog.measure(local);
+      await this.#sleep(Math.max(MEASURE_INTERVAL_MS, shards * MEASURE_MS_PER_SHARD));
+    }
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return sleep({ clock: this.#options.ctx.clock, signal: this.#stop.signal }, delayMs);
+  }
+}

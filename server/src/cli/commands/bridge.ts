@@ -1,0 +1,36 @@
+import type { BridgeJson, BridgesJson } from '../../admin/bridge-routes.ts';
+import { BRIDGES } from '../../admin/paths.ts';
+import { AdminClient } from '../admin-client.ts';
+import { ADMIN_FLAG, type Command, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
+import { printable, table } from '../table.ts';
+
+export const bridgeLs: Command = {
+  name: 'bridge ls',
+  summary: 'List the bridges to other MQTT brokers, with their state, lag and last error',
+  flags: { ...ADMIN_FLAG, json: JSON_FLAG },
+  async run(call) {
+    const { bridges, silent } = await new AdminClient(call).json<BridgesJson>('GET', BRIDGES);
+    warnIfIncomplete(call, silent);
+    const isCluster = bridges.some(({ node }) => node !== undefined);
+    const heads = ['BRIDGE', 'ADDRESS', 'STATE', 'LAG', 'SENT', 'RECEIVED', 'DROPPED', ...(isCluster ? ['NODE'] : [])];
+    const rows = bridges.map(({ name, address, state, lag, sent, received, dropped, node }) =>
+      [name, address, state, lag, sent, received, dropped, ...(isCluster ? [node] : [])].map(
+        (cell) => `${cell ?? '-'}`,
+      ),
+    );
+    return printResult(call, bridges, () =>
+      rows.length === 0
+        ? 'No bridges. Add them to brokers.mqtt.bridges in the configuration.\n'
+        : table(heads, rows) + bridges.flatMap(notesOf).join(''),
+    );
+  },
+};
+
+function notesOf({ name, state, lastError, skipped = 0, differing }: BridgeJson): string[] {
+  return [
+    lastError && `last error at ${new Date(lastError.at).toISOString()}: ${printable(lastError.message)}`,
+    skipped > 0 && `retention removed ${skipped} offsets before they were sent`,
+    differing.length > 0 && `its settings differ on node ${differing.join(', ')}, and would change in a failover`,
+    state === 'removed' && 'no live node has it in its configuration; its position is deleted after 7 days',
+  ].flatMap((note) => (note ? `${name}: ${note}\n` : []));
+}
