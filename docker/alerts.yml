@@ -67,6 +67,15 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: '{{ $labels.instance }} cannot write dead letters' }
+      - alert: RobustMqttBridgeDown
+        expr: robust_mqtt_bridge_disconnected > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} is not connected' }
+      - alert: RobustMqttBridgeLosingMessages
+        expr: increase(robust_mqtt_bridge_skipped_total[15m]) > 0 or increase(robust_mqtt_bridge_dropped_total{reason=~"refused|too_large"}[15m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} has lost messages' }
       - alert: RobustOverloaded
         expr: nodejs_eventloop_lag_p99_seconds{job="robustmq"} > 0.1
         for: 10m

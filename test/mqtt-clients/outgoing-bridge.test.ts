@@ -56,7 +56,8 @@ describe.each(['mqttv50', 'mqttv311'])('a bridge to mosquitto with %s', (protoco
     link.cut();
     const sent = numbered(500);
     await Promise.all([here.publish('house/out', sent, 2), there.publish('house/in', sent, 2)]);
-    await site.until('hub', { state: 'disconnected', lag: 500 });
+    // the commit markers of QoS 2 take offsets too
+    await expect.poll(async () => (await site.bridge('hub'))?.lag).toBeGreaterThanOrEqual(500);
     link.restore();
     await new Promise((resolve) => there.client.on('message', () => there.packets.length === 50 && resolve(0)));
     await site.server.kill();

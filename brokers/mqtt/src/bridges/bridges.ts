@@ -132,6 +132,12 @@ export class Bridges {
       labels,
     );
     metrics.gauge(
+      'robust_mqtt_bridge_disconnected',
+      '1 if this node runs a bridge to another MQTT broker and it is not connected',
+      () => Number(bridge.running?.isConnected === false),
+      labels,
+    );
+    metrics.gauge(
       'robust_mqtt_bridge_lag',
       'Offsets that a bridge to another MQTT broker has yet to read and send, on the node that runs it',
       () => bridge.running?.lag ?? 0,
