@@ -266,6 +266,8 @@ export interface ConsumerGroups {
 
 export interface ConsumerGroup {
   readonly group: string;
+  /** The group protocol, if there are several: `classic` or `consumer` for Kafka. */
+  readonly type?: string;
   /** As the protocol names it: `Stable`, `Empty`, ... */
   readonly state: string;
   readonly members: number;

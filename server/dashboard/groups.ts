@@ -16,6 +16,7 @@ export function Groups(): View {
     return [
       table(found.slice(skip, skip + PAGE_SIZE), {
         Group: ({ group }) => link(group, 'groups', group),
+        Protocol: ({ type }) => type ?? '',
         State: ({ state }) => state,
         '#Members': ({ members }) => count(members),
         '#Lag': ({ lag }) => lagText(lag),
@@ -29,8 +30,8 @@ export function Groups(): View {
 
 export function Group({ name }: { readonly name: string }): View {
   const [skip, setSkip] = useState(0);
-  const group = whenLoaded(useJson<GroupDetailsJson>(url(['groups', name])), ({ state, lag, consumers, positions }) => [
-    note(`${state} · lag ${lagText(lag)}`),
+  const group = whenLoaded(useJson<GroupDetailsJson>(url(['groups', name])), ({ type, protocol, state, lag, consumers, positions }) => [
+    note([state, `lag ${lagText(lag)}`, type && `${type} protocol`, protocol && `assignor ${protocol}`].filter(Boolean).join(' · ')),
     card(
       'Positions',
       table(positions.slice(skip, skip + PAGE_SIZE), {

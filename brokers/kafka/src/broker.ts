@@ -16,6 +16,7 @@ import { Connection, type ConnectionServices } from './connection.ts';
 import { Coordinators } from './coordinator/coordinators.ts';
 import { FetchReadAhead } from './fetch/read-ahead.ts';
 import { FilteredTopics } from './filtered/filtered-topics.ts';
+import { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import { consumerGroups } from './groups/consumer-groups.ts';
 import { createMetrics } from './metrics.ts';
 import { SocketPort } from './net/socket-port.ts';
@@ -60,6 +61,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     validation,
     readAhead,
     filtered,
+    patterns: new TopicPatterns(ctx.storage, ctx.clock),
     settings: config,
     clock: ctx.clock,
     random: ctx.random,

@@ -22,6 +22,8 @@ export interface KafkaSettings {
   readonly groupInitialRebalanceDelayMs: number;
   readonly groupMinSessionTimeoutMs: number;
   readonly groupMaxSessionTimeoutMs: number;
+  readonly groupConsumerSessionTimeoutMs?: number;
+  readonly groupConsumerHeartbeatIntervalMs?: number;
   readonly groupMaxMembers: number;
   readonly offsetMetadataMaxBytes: number;
   readonly offsetsRetentionMs: number;
@@ -117,6 +119,21 @@ export const settingsSchema: JsonSchema = {
       default: 1_800_000,
       description: 'Longest `session.timeout.ms` that a member may ask for.',
     },
+    groupConsumerSessionTimeoutMs: {
+      type: 'integer',
+      minimum: 1000,
+      maximum: 86_400_000,
+      default: 45_000,
+      description: 'A member with `group.protocol=consumer` is removed after this long without a heartbeat.',
+    },
+    groupConsumerHeartbeatIntervalMs: {
+      type: 'integer',
+      minimum: 50,
+      maximum: 60_000,
+      default: 5000,
+      description:
+        'How often a member with `group.protocol=consumer` sends a heartbeat, and so how soon it notices a change. At most a third of the session timeout is used.',
+    },
     groupMaxMembers: {
       type: 'integer',
       minimum: 1,
@@ -177,6 +194,8 @@ export const DEFAULT_SETTINGS: KafkaSettings & Required<Omit<KafkaSettings, 'adv
   groupInitialRebalanceDelayMs: 500,
   groupMinSessionTimeoutMs: 6000,
   groupMaxSessionTimeoutMs: 1_800_000,
+  groupConsumerSessionTimeoutMs: 45_000,
+  groupConsumerHeartbeatIntervalMs: 5000,
   groupMaxMembers: 2000,
   offsetMetadataMaxBytes: 4096,
   offsetsRetentionMs: 604_800_000,

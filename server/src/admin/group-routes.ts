@@ -37,6 +37,8 @@ const RESET_GROUP: JsonSchema = {
 /** One group in the list of consumer groups. */
 export interface GroupJson {
   readonly group: string;
+  /** The group protocol. Absent if the coordinator runs an older release. */
+  readonly type?: string;
   readonly state: string;
   readonly members: number;
   readonly lag: Lag;
@@ -83,8 +85,9 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
       const groups = answers.flatMap(({ answer }) => answer);
       const visible = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
       const lags = await lagOfAll(context);
-      const rows = visible.map(({ group, state, members }) => ({
+      const rows = visible.map(({ group, type, state, members }) => ({
         group,
+        ...(type !== undefined && { type }),
         state,
         members,
         lag: lags.get(group) ?? NO_LAG,

@@ -7,6 +7,13 @@ import { type Api, defineApi } from './api.ts';
 /** KIP-511: letters, digits, `.` and `-`, an alphanumeric at both ends. */
 const SOFTWARE_NAME_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 
+/** `group.version` 1 announces the consumer group protocol of KIP-848. */
+const FEATURES = {
+  supportedFeatures: [{ name: 'group.version', minVersion: 1, maxVersion: 1 }],
+  finalizedFeaturesEpoch: 0,
+  finalizedFeatures: [{ name: 'group.version', minVersionLevel: 1, maxVersionLevel: 1 }],
+};
+
 export const apiVersions: Api = defineApi({
   key: 18,
   name: 'ApiVersions',
@@ -19,7 +26,7 @@ export const apiVersions: Api = defineApi({
         return { errorCode: ERRORS.INVALID_REQUEST, apiKeys: [] };
       logger.debug({ clientSoftwareName, clientSoftwareVersion }, 'Kafka client');
     }
-    return { errorCode: ERRORS.NONE, apiKeys: versionRanges(services.apis) };
+    return { errorCode: ERRORS.NONE, apiKeys: versionRanges(services.apis), ...FEATURES };
   },
 });
 

@@ -27,6 +27,8 @@ import { metadata } from '../admin/metadata.ts';
 import { fetch } from '../fetch/fetch.ts';
 import { listOffsets } from '../fetch/list-offsets.ts';
 import { offsetForLeaderEpoch } from '../fetch/offset-for-leader-epoch.ts';
+import { consumerGroupDescribe } from '../groups/consumer/consumer-group-describe.ts';
+import { consumerGroupHeartbeat } from '../groups/consumer/consumer-group-heartbeat.ts';
 import { deleteGroups } from '../groups/delete-groups.ts';
 import { describeGroups } from '../groups/describe-groups.ts';
 import { heartbeat } from '../groups/heartbeat.ts';
@@ -86,6 +88,8 @@ export const apis: ApiRegistry = register([
   listGroups,
   deleteGroups,
   offsetDelete,
+  consumerGroupHeartbeat,
+  consumerGroupDescribe,
   saslHandshake,
   apiVersions,
   createTopics,

@@ -47,7 +47,7 @@ function cleanUpGroup(groups: Groups, group: Group, topics: CleanupCommand['topi
   deleteMatchingOffsets(group, shouldDelete, step);
   deleteDepartedMembers(group, step);
   const { storedHead: head, storedMembers } = group;
-  const isOver = group.phase === 'Empty' && group.offsets.size === 0 && storedMembers.size === 0;
+  const isOver = group.isEmpty && group.offsets.size === 0 && storedMembers.size === 0;
   const isInTransaction = groups.pending.positions(group.id).length > 0;
   if (head !== null && isOver && !isInTransaction && (head.emptySince ?? 0) + EMPTY_GROUP_RETENTION_MS <= step.now)
     step.records.push(headRecord(group.id, null));
@@ -63,12 +63,13 @@ function expiryCheck(
 ): (topicId: string, committed: CommittedOffset) => boolean {
   const isOver = ({ at, expiresAt }: CommittedOffset, since: number): boolean =>
     now >= (expiresAt ?? Math.max(at, since) + settings.offsetsRetentionMs);
-  if (group.phase === 'Empty') {
+  if (group.isEmpty) {
     // in a group that never had members, retention starts at the commit time
     const since = group.protocolType === '' ? 0 : (group.storedHead?.emptySince ?? 0);
     return (_, committed) => isOver(committed, since);
   }
-  const subscribed = group.phase === 'Stable' && group.protocolType === CONSUMER ? group.subscriptions() : undefined;
+  const isSettled = group.consumer !== undefined || (group.phase === 'Stable' && group.protocolType === CONSUMER);
+  const subscribed = isSettled ? group.subscriptions() : undefined;
   if (subscribed === undefined) return () => false;
   return (topicId, committed) => {
     const name = names.get(topicId);

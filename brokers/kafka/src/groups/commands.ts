@@ -1,6 +1,9 @@
 /** The commands that the group state machine accepts, and their answers. */
 import type { StateHost } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
+import type { ConsumerHeartbeatCommand, DescribedConsumerGroup } from './consumer/commands.ts';
+import type { ConsumerGroupState } from './consumer/consumer-group.ts';
+import type { TopicLookup } from './consumer/subscriptions.ts';
 import type { DescribedMember, JoinAnswer, Phase, Protocol, SyncAnswer } from './members.ts';
 import type { CommittedOffset, Position } from './records.ts';
 import type { Reply } from './step-context.ts';
@@ -13,8 +16,10 @@ export type GroupCommand =
   | SyncCommand
   | HeartbeatCommand
   | LeaveCommand
+  | ConsumerHeartbeatCommand
   | CommitCommand
   | OffsetsCommand
+  | MemberOffsetsCommand
   | EndOffsetsCommand
   | DescribeCommand
   | DeleteCommand
@@ -43,6 +48,8 @@ export interface JoinCommand {
   readonly requiresKnownMemberId: boolean;
   /** The client supports being the leader without computing an assignment. */
   readonly canSkipAssignment: boolean;
+  /** Used only if the group has the consumer protocol, as in the two commands below. */
+  readonly lookup: TopicLookup;
   readonly to: Reply<JoinAnswer>;
 }
 
@@ -57,6 +64,7 @@ export interface SyncCommand {
   readonly protocol: string | null;
   /** Keyed by member id. Only the leader sends them. */
   readonly assignments: ReadonlyMap<string, Uint8Array>;
+  readonly lookup: TopicLookup;
   readonly to: Reply<SyncAnswer>;
 }
 
@@ -66,6 +74,7 @@ export interface HeartbeatCommand {
   readonly generation: number;
   readonly memberId: string;
   readonly instanceId: string | null;
+  readonly lookup: TopicLookup;
   readonly to: Reply<ErrorName>;
 }
 
@@ -91,10 +100,12 @@ export interface LeaveAnswer {
 export interface CommitCommand {
   readonly type: 'commit';
   readonly group: string;
-  /** -1: the client is not a member and assigns partitions manually. */
+  /** The generation or member epoch. -1: the client is not a member and assigns partitions manually. */
   readonly generation: number;
   readonly memberId: string;
   readonly instanceId: string | null;
+  /** The request has a version that knows the errors of the consumer protocol. */
+  readonly supportsMemberEpochs?: boolean;
   /** -1: use the configured retention. */
   readonly retentionMs: number;
   /** If set, the offsets take effect when this transaction commits. */
@@ -117,6 +128,14 @@ export interface OffsetsCommand {
   /** `null`: all positions. */
   readonly positions: readonly Position[] | null;
   readonly requireStable?: boolean;
+}
+
+/** Like {@link OffsetsCommand}, from a member that must have the current epoch. */
+export interface MemberOffsetsCommand extends Omit<OffsetsCommand, 'type' | 'to'> {
+  readonly type: 'memberOffsets';
+  readonly memberId: string;
+  readonly epoch: number;
+  readonly to: Reply<readonly FetchedOffset[] | ErrorName>;
 }
 
 export interface FetchedOffset extends Position {
@@ -147,6 +166,8 @@ export interface DescribedGroup {
   readonly protocolType: string;
   readonly protocol: string | null;
   readonly members: readonly DescribedMember[];
+  /** Set if the group uses the consumer protocol. The other fields then describe an empty group. */
+  readonly consumer?: DescribedConsumerGroup;
 }
 
 export interface DeleteCommand {
@@ -177,8 +198,9 @@ export interface ListCommand {
 export interface ListedGroup {
   readonly group: string;
   readonly protocolType: string;
-  readonly phase: Phase;
+  readonly phase: Phase | ConsumerGroupState;
   readonly members: number;
+  readonly groupType: 'classic' | 'consumer';
 }
 
 export interface CleanupCommand {

@@ -13,6 +13,7 @@ import type { ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import type { DescribedGroup, FetchedOffset, GroupCoordinator, ListedGroup } from './commands.ts';
+import { withNames } from './consumer/describe.ts';
 import { assignedPartitions, CONSUMER } from './consumer-protocol.ts';
 import { splitIntoSteps } from './offset-commit.ts';
 
@@ -33,7 +34,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
         const some = committed.slice(at, at + MAX_CONCURRENT_END_LOOKUPS);
         positions.push(...(await Promise.all(some.map((one) => withEnd(storage, one)))));
       }
-      return { ...detailsOf(id, group), positions };
+      return { ...detailsOf(id, group, storage), positions };
     },
     async reset(id, positions) {
       assertInactive(id, await describeGroup(groups, id));
@@ -105,8 +106,8 @@ async function listGroups(groups: GroupCoordinator, which: 'all' | 'loaded' = 'a
   return (await Promise.all(answers)).flat();
 }
 
-function summaryOf({ group, phase, members }: ListedGroup): ConsumerGroup {
-  return { group, state: phase, members };
+function summaryOf({ group, phase, members, groupType }: ListedGroup): ConsumerGroup {
+  return { group, type: groupType, state: phase, members };
 }
 
 async function describeGroup(groups: GroupCoordinator, id: string): Promise<DescribedGroup> {
@@ -117,8 +118,28 @@ async function describeGroup(groups: GroupCoordinator, id: string): Promise<Desc
   return group;
 }
 
-function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails, 'positions'> {
-  const { phase, protocolType, protocol, members } = group;
+function detailsOf(
+  id: string,
+  group: DescribedGroup,
+  storage: StorageAdapter,
+): Omit<ConsumerGroupDetails, 'positions'> {
+  const { phase, protocolType, protocol, members, consumer } = group;
+  if (consumer !== undefined)
+    return {
+      group: id,
+      type: 'consumer',
+      state: consumer.state,
+      members: consumer.members.length,
+      protocol: consumer.members.length > 0 ? consumer.assignor : '',
+      consumers: consumer.members.map(({ id, clientId, clientHost, assigned }) => ({
+        id,
+        clientId,
+        host: clientHost,
+        assigned: withNames(assigned, consumer, storage).flatMap(({ topicName, partitions }) =>
+          partitions.map((shard) => ({ topic: topicName, shard })),
+        ),
+      })),
+    };
   const consumers = members.map(({ memberId, clientId, clientHost, assignment }) => {
     const assigned = protocolType === CONSUMER ? (assignedPartitions(assignment) ?? []) : [];
     return {
@@ -129,7 +150,7 @@ function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails
     };
   });
   return {
-    ...summaryOf({ group: id, protocolType, phase, members: members.length }),
+    ...summaryOf({ group: id, protocolType, phase, members: members.length, groupType: 'classic' }),
     protocol: protocol ?? '',
     consumers,
   };
@@ -165,8 +186,8 @@ async function withEnd(
   }
 }
 
-function assertInactive(id: string, { phase }: DescribedGroup): void {
-  if (phase !== 'Empty') throw activeGroupError(id);
+function assertInactive(id: string, { phase, consumer }: DescribedGroup): void {
+  if ((consumer?.state ?? phase) !== 'Empty') throw activeGroupError(id);
 }
 
 function unknownGroupError(id: string): RobustError {

@@ -56,7 +56,7 @@ function removeShareGroup(queue: string, context: RequestContext): Promise<Error
 export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, step: StepContext): void {
   const group = groups.get(id);
   if (group === undefined) step.answer(to, 'GROUP_ID_NOT_FOUND');
-  else if (group.phase !== 'Empty') step.answer(to, 'NON_EMPTY_GROUP');
+  else if (!group.isEmpty) step.answer(to, 'NON_EMPTY_GROUP');
   else if (
     !groups.pending.forget(id, step) ||
     !deleteMatchingOffsets(group, () => true, step) ||

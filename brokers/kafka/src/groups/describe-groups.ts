@@ -6,6 +6,7 @@ import { describeGroupsRequest, describeGroupsResponse } from '../schema/describ
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { DescribeCommand, DescribedGroup } from './commands.ts';
+import { describeConsumerGroup } from './consumer/describe.ts';
 import type { Groups } from './groups.ts';
 import type { StepContext } from './step-context.ts';
 
@@ -37,6 +38,8 @@ async function describe(name: string, context: RequestContext) {
       }));
   if (answer === null) return unknownGroupResult(failure('GROUP_ID_NOT_FOUND', `Group ${name} not found.`), context);
   if (isFailure(answer)) return errorResult(answer, '', context);
+  if (answer.consumer !== undefined)
+    return unknownGroupResult(failure('GROUP_ID_NOT_FOUND', `Group ${name} is not a classic group.`), context);
   return {
     errorCode: ERRORS.NONE as number,
     groupState: answer.phase as string,
@@ -72,5 +75,6 @@ export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand
     return;
   }
   const { phase, protocolType, protocol } = group;
-  step.answer(to, { phase, protocolType, protocol, members: group.describeMembers() });
+  const consumer = group.consumer && { consumer: describeConsumerGroup(group.consumer) };
+  step.answer(to, { phase, protocolType, protocol, members: group.describeMembers(), ...consumer });
 }

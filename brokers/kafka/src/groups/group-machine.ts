@@ -1,20 +1,26 @@
 /**
- * Consumer groups under Kafka's classic protocol, as a pure state machine that turns a command into records and
- * replies. `rebalance.ts` implements the group phases, and each API's logic is next to its handler.
+ * Consumer groups as a pure state machine that turns a command into records and replies. `rebalance.ts` implements the
+ * phases of the classic protocol, and each API's logic is next to its handler. `consumer/` has the protocol of KIP-848.
  */
 import type { Machine } from '@robustmq/broker-common';
 import { cleanUp } from './cleanup.ts';
 import type { GroupCommand } from './commands.ts';
+import { classicHeartbeat, classicJoin, classicLeave, classicSync } from './consumer/classic-members.ts';
+import { GroupChange, renewDeadlines } from './consumer/group-change.ts';
+import { consumerHeartbeat, expireMembers } from './consumer/membership.ts';
+import { downgradeIfReady } from './consumer/migration.ts';
+import { groupFromRows } from './consumer/rows.ts';
 import { deleteGroup } from './delete-groups.ts';
 import { describeGroup } from './describe-groups.ts';
 import { Groups } from './groups.ts';
 import { handleHeartbeat } from './heartbeat.ts';
-import { join } from './join-group.ts';
+import { join, validateJoin } from './join-group.ts';
 import { leave } from './leave-group.ts';
 import { list } from './list-groups.ts';
+import type { Group } from './members.ts';
 import { deleteOffsets } from './offset-delete.ts';
-import { commit, fetchOffsets } from './offsets.ts';
-import { applyTimeouts, handleDisconnect } from './rebalance.ts';
+import { commit, fetchMemberOffsets, fetchOffsets } from './offsets.ts';
+import { applyTimeouts, handleDisconnect, rebalance } from './rebalance.ts';
 import { type GroupSettings, type Out, type Reply, StepContext } from './step-context.ts';
 import { sync } from './sync-group.ts';
 
@@ -27,12 +33,11 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
     apply: (groups, record) => groups.apply(record),
     handle(groups, command, now) {
       const step = new StepContext(settings, now);
-      dispatch(groups, command, step);
+      if (!serveClassicMember(groups, command, step)) dispatch(groups, command, step);
       const group = 'group' in command ? groups.get(command.group) : undefined;
-      // these commands only extend a session timeout, which is rechecked when due, so skip the scan of all members
-      const onlyExtendsSession =
-        command.type === 'heartbeat' || command.type === 'commit' || command.type === 'endOffsets';
-      if (group !== undefined && !(onlyExtendsSession && group.members.size > 0)) groups.settle(group, step);
+      // a session timeout is rechecked when it is due, so extending it needs no scan of all members
+      if (group !== undefined && !(group.size > 0 && onlyExtendsSession(group, command, step)))
+        groups.settle(group, step);
       return step;
     },
     due: (groups) => groups.due.next,
@@ -43,14 +48,15 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
         if (id === undefined) break;
         const group = groups.get(id);
         if (group === undefined) continue;
-        applyTimeouts(group, step);
+        if (group.consumer === undefined) applyTimeouts(group, step);
+        else expireMembers(group, group.consumer, step);
         groups.settle(group, step);
       }
       return step;
     },
     loaded(groups, now) {
       for (const group of [...groups]) {
-        group.restore(now);
+        restore(group, new StepContext(settings, now));
         groups.schedule(group);
       }
     },
@@ -63,6 +69,41 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
       return waiting.map((to) => ({ to: to as Reply<unknown>, answer: undefined }));
     },
   };
+}
+
+function onlyExtendsSession({ consumer }: Group, { type }: GroupCommand, { records }: StepContext): boolean {
+  if (type === 'heartbeat') return consumer === undefined && records.length === 0;
+  return type === 'commit' || type === 'endOffsets' || (type === 'consumerHeartbeat' && records.length === 0);
+}
+
+/** Rebuilds the members from the stored rows, and restarts their timeouts. This writes and answers nothing. */
+function restore(group: Group, step: StepContext): void {
+  const head = group.storedHead;
+  const consumer = head === null ? undefined : groupFromRows(group.id, head, group.storedMembers);
+  if (consumer === undefined) {
+    group.restore(step.now);
+    if (head?.needsRebalance === true && group.size > 0) rebalance(group, step);
+    return;
+  }
+  group.useConsumerProtocol(consumer);
+  for (const member of consumer.members.values()) renewDeadlines(consumer, member, step);
+}
+
+/** Handles a request of the classic protocol to a group that has members and uses the consumer protocol. */
+function serveClassicMember(groups: Groups, command: GroupCommand, step: StepContext): boolean {
+  const group = 'group' in command ? groups.get(command.group) : undefined;
+  if (group?.consumer === undefined || group.size === 0) return false;
+  const change = new GroupChange(group.consumer, step);
+  if (command.type === 'join' && validateJoin(groups, command, step) === undefined)
+    step.answer(command.to, classicJoin(change, command));
+  else if (command.type === 'sync') step.answer(command.to, classicSync(change, command));
+  else if (command.type === 'heartbeat') step.answer(command.to, classicHeartbeat(change, command));
+  else if (command.type === 'leave') step.answer(command.to, { error: 'NONE', members: classicLeave(change, command) });
+  else return false;
+  change.store();
+  // a member that has just joined gets its assignment first
+  if (command.type !== 'join') downgradeIfReady(group, step);
+  return true;
 }
 
 function dispatch(groups: Groups, command: GroupCommand, step: StepContext): void {
@@ -78,6 +119,12 @@ function dispatch(groups: Groups, command: GroupCommand, step: StepContext): voi
       break;
     case 'leave':
       leave(groups, command, step);
+      break;
+    case 'consumerHeartbeat':
+      consumerHeartbeat(groups, command, step);
+      break;
+    case 'memberOffsets':
+      fetchMemberOffsets(groups, command, step);
       break;
     case 'commit':
       commit(groups, command, step);

@@ -4,6 +4,7 @@ import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { heartbeatRequest, heartbeatResponse } from '../schema/heartbeat.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { HeartbeatCommand } from './commands.ts';
+import { topicLookup } from './consumer/topic-lookup.ts';
 import type { Groups } from './groups.ts';
 import { renewSession } from './rebalance.ts';
 import type { StepContext } from './step-context.ts';
@@ -24,6 +25,7 @@ export const heartbeat: Api = defineApi({
           generation,
           memberId,
           instanceId,
+          lookup: topicLookup(context),
           to,
         }));
     const error = typeof answer === 'string' ? answer : answer.error;

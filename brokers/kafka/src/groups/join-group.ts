@@ -4,6 +4,7 @@ import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { joinGroupRequest, joinGroupResponse } from '../schema/join-group.ts';
 import { callGroupAndWait, groupFor } from './call-group.ts';
 import type { JoinCommand } from './commands.ts';
+import { topicLookup } from './consumer/topic-lookup.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type Protocol } from './members.ts';
@@ -57,6 +58,7 @@ export const joinGroup: Api = defineApi({
           freshId: `${name}-${services.random.uuid()}`,
           requiresKnownMemberId: version >= 4,
           canSkipAssignment: version >= 9,
+          lookup: topicLookup(context),
           to,
         }));
     const result = isFailure(answer) ? joinError(answer.error, memberId) : answer;
@@ -93,6 +95,8 @@ export function join(groups: Groups, command: JoinCommand, step: StepContext): v
     return;
   }
   const group = groups.add(command.group);
+  // a group of the consumer protocol gets here only if it is empty
+  if (group.consumer !== undefined) group.useClassicProtocol(group.consumer.epoch);
   const member = group.members.get(memberId);
   if (!hasCapacity(group, member, command, step)) {
     if (member !== undefined) remove(group, member, step);
@@ -116,7 +120,7 @@ export function join(groups: Groups, command: JoinCommand, step: StepContext): v
 }
 
 /** Checks that do not depend on the group's phase or members. */
-function validateJoin(groups: Groups, command: JoinCommand, { settings }: StepContext): ErrorName | undefined {
+export function validateJoin(groups: Groups, command: JoinCommand, { settings }: StepContext): ErrorName | undefined {
   const { sessionTimeoutMs } = command;
   if (command.group === '') return 'INVALID_GROUP_ID';
   if (sessionTimeoutMs < settings.groupMinSessionTimeoutMs || sessionTimeoutMs > settings.groupMaxSessionTimeoutMs)

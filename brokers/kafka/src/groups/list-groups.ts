@@ -50,7 +50,7 @@ function matchesFilter(filter: readonly string[], value: string): boolean {
 async function allGroups(context: RequestContext): Promise<readonly TypedGroup[] | KafkaFailure> {
   const { groups, queues } = context.services;
   try {
-    const classic = await groups.requestAll<ListedGroup>((to) => ({ type: 'list', to }));
+    const listed = await groups.requestAll<ListedGroup>((to) => ({ type: 'list', to }));
     const share = (await queues.list('here')).map(({ name, members }) => ({
       group: name,
       protocolType: 'share',
@@ -58,17 +58,17 @@ async function allGroups(context: RequestContext): Promise<readonly TypedGroup[]
       members,
       groupType: 'share',
     }));
-    return [...classic.map((group) => ({ ...group, groupType: 'classic' })), ...share];
+    return [...listed, ...share];
   } catch (error) {
     return coordinatorFailure(error, context);
   }
 }
 
-type TypedGroup = ListedGroup & { readonly groupType: string };
+type TypedGroup = Omit<ListedGroup, 'groupType'> & { readonly groupType: string };
 
 export function list(groups: Groups, { to }: ListCommand, step: StepContext): void {
   const listed: ListedGroup[] = [];
-  for (const { id, protocolType, phase, members } of groups)
-    listed.push({ group: id, protocolType, phase, members: members.size });
+  for (const { id, protocolType, state, size, consumer } of groups)
+    listed.push({ group: id, protocolType, phase: state, members: size, groupType: consumer ? 'consumer' : 'classic' });
   step.answer(to, listed);
 }

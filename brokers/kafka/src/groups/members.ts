@@ -1,4 +1,5 @@
 import type { ErrorName } from '../error-codes.ts';
+import type { ConsumerGroup, ConsumerGroupState } from './consumer/consumer-group.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { CommittedOffset, StoredHead, StoredMember } from './records.ts';
 import type { Reply } from './step-context.ts';
@@ -78,6 +79,9 @@ export class Group {
   /** By topic id and partition. */
   readonly offsets: Map<string, Map<number, CommittedOffset>> = new Map();
 
+  /** Set while the group uses the consumer protocol. The fields below then describe an empty classic group. */
+  consumer: ConsumerGroup | undefined;
+
   phase: Phase = 'Empty';
   generation = 0;
   protocolType = '';
@@ -106,12 +110,26 @@ export class Group {
   /** Whether the group has no state and can be dropped. */
   get isUnused(): boolean {
     return (
+      this.consumer === undefined &&
       this.members.size === 0 &&
       this.pendingMembers.size === 0 &&
       this.storedHead === null &&
       this.storedMembers.size === 0 &&
       this.offsets.size === 0
     );
+  }
+
+  /** The number of members, under either protocol. */
+  get size(): number {
+    return (this.consumer ?? this).members.size;
+  }
+
+  get state(): Phase | ConsumerGroupState {
+    return this.consumer?.state ?? this.phase;
+  }
+
+  get isEmpty(): boolean {
+    return this.phase === 'Empty' && this.size === 0;
   }
 
   get longestRebalanceMs(): number {
@@ -122,6 +140,7 @@ export class Group {
 
   /** The time of the group's next timeout. */
   get dueAt(): number {
+    if (this.consumer !== undefined) return this.consumer.dueAt;
     let due = Math.min(this.joinDeadline, this.syncDeadline);
     for (const { expiresAt } of this.members.values()) due = Math.min(due, expiresAt);
     for (const until of this.pendingMembers.values()) due = Math.min(due, until);
@@ -170,6 +189,7 @@ export class Group {
 
   /** The topics that the members subscribe to, or undefined if they cannot be determined. */
   subscriptions(): ReadonlySet<string> | undefined {
+    if (this.consumer !== undefined) return this.consumer.subscribedNames();
     if (this.protocolType !== CONSUMER) return undefined;
     const all = new Set<string>();
     for (const member of this.members.values()) {
@@ -192,6 +212,26 @@ export class Group {
     }));
   }
 
+  useConsumerProtocol(consumer: ConsumerGroup): void {
+    this.consumer = consumer;
+    this.phase = 'Empty';
+    this.protocolType = CONSUMER;
+    this.protocol = null;
+    this.leader = null;
+    this.members.clear();
+    this.instances.clear();
+    this.pendingMembers.clear();
+    this.initialDelay = undefined;
+    this.joinDeadline = Number.POSITIVE_INFINITY;
+    this.syncDeadline = Number.POSITIVE_INFINITY;
+  }
+
+  /** Leaves an empty classic group. */
+  useClassicProtocol(generation: number): void {
+    this.consumer = undefined;
+    this.generation = generation;
+  }
+
   applyMember(id: string, stored: StoredMember | null): void {
     const { instanceId = null } = stored ?? this.storedMembers.get(id) ?? {};
     if (stored !== null) {
@@ -203,7 +243,7 @@ export class Group {
     if (instanceId !== null && this.storedInstances.get(instanceId) === id) this.storedInstances.delete(instanceId);
   }
 
-  /** Restores the last stable state after a replay. */
+  /** Restores the last stable state of a classic group after a replay. */
   restore(now: number): void {
     const head = this.storedHead;
     if (head === null) return;

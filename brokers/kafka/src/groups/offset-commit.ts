@@ -37,7 +37,7 @@ export const offsetCommit: Api = defineApi({
     } = request;
     const committer = isFailure(group)
       ? group.error
-      : { group: group.id, generation, memberId, instanceId, retentionMs };
+      : { group: group.id, generation, memberId, instanceId, retentionMs, supportsMemberEpochs: context.version >= 9 };
     return commitOffsets(request.topics, committer, context, true);
   },
 });

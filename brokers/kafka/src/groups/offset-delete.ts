@@ -94,7 +94,7 @@ export function deleteOffsets(
     return;
   }
   // if the metadata cannot be parsed, assume that the group subscribes to every topic
-  const read = group.phase === 'Empty' ? new Set<string>() : group.subscriptions();
+  const read = group.isEmpty ? new Set<string>() : group.subscriptions();
   const subscribed = new Set(positions.map(({ topic }) => topic).filter((topic) => read?.has(topic) ?? true));
   keepWithoutOffsets(group, step);
   for (const { topicId, topic, partition } of positions) {

@@ -5,7 +5,7 @@ import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetFetchRequest, offsetFetchResponse } from '../schema/offset-fetch.ts';
-import type { KafkaFailure } from '../storage-errors.ts';
+import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
@@ -41,6 +41,9 @@ export const offsetFetch: Api = defineApi({
 
 interface GroupRequest {
   readonly groupId: string;
+  readonly memberId?: string | null;
+  /** Negative unless the client is a member that uses the consumer protocol. */
+  readonly memberEpoch?: number;
   readonly requireStable: boolean;
   readonly topics: readonly { readonly name: string; readonly partitionIndexes: readonly number[] }[] | null;
 }
@@ -63,9 +66,9 @@ async function offsetsOf(request: GroupRequest, context: RequestContext) {
   return { groupId, topics: shown, errorCode: ERRORS.NONE };
 }
 
-function fetch(
+async function fetch(
   group: string,
-  { topics, requireStable }: GroupRequest,
+  { topics, requireStable, memberId, memberEpoch: epoch = -1 }: GroupRequest,
   known: readonly (Topic | KafkaFailure)[] | undefined,
   context: RequestContext,
 ): Promise<readonly FetchedOffset[] | KafkaFailure> {
@@ -74,13 +77,15 @@ function fetch(
     if (topic === undefined || isFailure(topic)) return [];
     return partitionIndexes.map((partition) => ({ topicId: topic.id, partition }));
   });
-  return callGroup(context, group, (to) => ({
-    type: 'offsets',
-    group,
-    positions: positions ?? null,
-    requireStable,
-    to,
-  }));
+  const query = { group, positions: positions ?? null, requireStable };
+  const answer = await callGroup<readonly FetchedOffset[] | ErrorName>(context, group, (to) =>
+    epoch < 0
+      ? { type: 'offsets', ...query, to }
+      : { type: 'memberOffsets', ...query, memberId: memberId ?? '', epoch, to },
+  );
+  return typeof answer === 'string'
+    ? failure(answer, `the group has no member ${memberId} with epoch ${epoch}`)
+    : answer;
 }
 
 /** Returns the offsets in topics that exist and that the client may describe. */

@@ -1,7 +1,8 @@
 /** Committed offsets: who may commit them and when they are deleted. */
 import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
-import type { CommitCommand, FetchedOffset, OffsetsCommand } from './commands.ts';
+import type { CommitCommand, FetchedOffset, MemberOffsetsCommand, OffsetsCommand } from './commands.ts';
+import { commitRefusal, epochRefusal } from './consumer/offset-access.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { renewSession } from './rebalance.ts';
@@ -63,9 +64,10 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
     return 'INVALID_TXN_STATE';
   const group = groups.get(command.group);
   if (group === undefined) {
-    if (generation >= 0) return 'ILLEGAL_GENERATION';
+    if (generation >= 0) return command.supportsMemberEpochs ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
     return groups.isFull ? 'INVALID_COMMIT_OFFSET_SIZE' : undefined;
   }
+  if (group.consumer !== undefined) return commitRefusal(group.consumer, command);
   if (generation < 0 && group.phase === 'Empty') return undefined;
   // while the group has members, only they may commit, except for producers before KIP-447, which cannot name a member
   if (generation < 0 && memberId === '' && instanceId === null) return transaction ? undefined : 'UNKNOWN_MEMBER_ID';
@@ -73,6 +75,13 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
   if (refusal !== undefined) return refusal;
   if (generation !== group.generation) return 'ILLEGAL_GENERATION';
   return group.phase === 'CompletingRebalance' && !transaction ? 'REBALANCE_IN_PROGRESS' : undefined;
+}
+
+export function fetchMemberOffsets(groups: Groups, command: MemberOffsetsCommand, step: StepContext): void {
+  const consumer = groups.get(command.group)?.consumer;
+  const refusal = consumer && epochRefusal(consumer, command.memberId, command.epoch);
+  if (refusal === undefined) fetchOffsets(groups, { ...command, type: 'offsets' }, step);
+  else step.answer(command.to, refusal);
 }
 
 /** Returns committed offsets in request order, omitting positions that have none. */
@@ -134,7 +143,7 @@ export function tombstoneOf({ id, offsets }: Group, position: Position): StateRe
 /** Deletes the rows of departed members. @returns false if more remain than fit in one step */
 export function deleteDepartedMembers(group: Group, step: StepContext): boolean {
   for (const member of group.storedMembers.keys()) {
-    if (group.members.has(member)) continue;
+    if ((group.consumer ?? group).members.has(member)) continue;
     if (step.records.length >= MAX_TOMBSTONES) return false;
     step.records.push(memberRecord(group.id, member, null));
   }

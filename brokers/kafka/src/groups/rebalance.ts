@@ -9,7 +9,7 @@
 import type { StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type SyncAnswer } from './members.ts';
-import { headRecord, memberRecord } from './records.ts';
+import { headRecord, memberRecord, type StoredHead } from './records.ts';
 import type { Reply, StepContext } from './step-context.ts';
 
 /**
@@ -95,11 +95,14 @@ export function fitOneBatch(rows: readonly StateRecord[]): boolean {
  * Builds the group's head record. Member rows are valid only with a head of the same generation, so the rows of
  * departed members can wait for the next cleanup.
  */
-function headOf({ id, generation, protocolType, protocol, leader }: Group, since = {}): StateRecord {
-  return headRecord(id, { generation, protocolType, protocol, leader, ...since });
+export function headOf(
+  { id, generation, protocolType, protocol, leader }: Group,
+  more: Partial<StoredHead> = {},
+): StateRecord {
+  return headRecord(id, { generation, protocolType, protocol, leader, ...more });
 }
 
-function rowOf({ id, generation, protocol }: Group, member: Member): StateRecord {
+export function rowOf({ id, generation, protocol }: Group, member: Member): StateRecord {
   const { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs } = member;
   return memberRecord(id, member.id, {
     generation,

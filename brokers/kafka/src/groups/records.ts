@@ -12,6 +12,7 @@ import type { StateRecord } from '@robustmq/broker-common';
 import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import { expectNumbers } from '../coordinator/records.ts';
+import type { ConsumerMember } from './consumer/consumer-group.ts';
 
 const TOPIC_HEADER = 'topic';
 
@@ -22,6 +23,10 @@ export interface StoredHead {
   readonly leader: string | null;
   /** Wall time in ms; absent while there are members. */
   readonly emptySince?: number;
+  /** The generation was taken over from the consumer protocol, and may leave partitions unassigned. */
+  readonly needsRebalance?: boolean;
+  /** Set if the group uses the consumer protocol (see consumer/rows.ts). `generation` is then the group epoch. */
+  readonly consumer?: { readonly since: number; readonly assignmentEpoch: number };
 }
 
 export interface StoredMember {
@@ -35,6 +40,22 @@ export interface StoredMember {
   readonly metadata: string;
   /** Base64. */
   readonly assignment: string;
+  /** Set if the group uses the consumer protocol. */
+  readonly consumer?: StoredConsumerMember;
+}
+
+type StoredPartitions = readonly (readonly [topicId: string, partitions: readonly number[]])[];
+
+interface StoredConsumerMember
+  extends Pick<
+    ConsumerMember,
+    'rackId' | 'topicNames' | 'regex' | 'topicsKey' | 'assignor' | 'epoch' | 'previousEpoch' | 'classic'
+  > {
+  /** The row is valid only with a head that has the same value. */
+  readonly since: number;
+  readonly target: StoredPartitions;
+  readonly assigned: StoredPartitions;
+  readonly revoking: StoredPartitions;
 }
 
 export interface Position {

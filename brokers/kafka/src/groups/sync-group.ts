@@ -4,6 +4,7 @@ import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { syncGroupRequest, syncGroupResponse } from '../schema/sync-group.ts';
 import { callGroupAndWait, groupFor } from './call-group.ts';
 import type { SyncCommand } from './commands.ts';
+import { topicLookup } from './consumer/topic-lookup.ts';
 import type { Groups } from './groups.ts';
 import type { Group, SyncAnswer } from './members.ts';
 import { answerSync, assign, renewSession, syncError, syncResult } from './rebalance.ts';
@@ -30,6 +31,7 @@ export const syncGroup: Api = defineApi({
           protocolType: protocolType ?? missing,
           protocol: protocolName ?? missing,
           assignments: new Map(request.assignments.map((one) => [one.memberId, one.assignment])),
+          lookup: topicLookup(context),
           to,
         }));
     const result = isFailure(answer) ? syncError(errorForConsumers(answer.error)) : answer;

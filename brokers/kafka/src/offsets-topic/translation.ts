@@ -84,8 +84,8 @@ export class OffsetsTranslation implements BatchMapper {
     try {
       if (record.kind === 'offset') return this.#translateCommit(group, record, stored);
       const { head } = record;
-      // Kafka stores no metadata for a group that never had members
-      if (head?.generation === 0) return undefined;
+      // Kafka has no such record for a group that never had members or that uses the consumer protocol
+      if (head?.generation === 0 || head?.consumer !== undefined) return undefined;
       const current = [...(members ?? [])].filter(([, { generation }]) => generation === head?.generation);
       return { key: groupKey(group), value: head && groupValue(head, current, timestamp) };
     } catch (err) {

@@ -1,6 +1,6 @@
-/** Versions 9 and 10 are not supported: they belong to the group protocol of KIP-848. */
+/** Version 10, which names topics by id, is not supported. Clients fall back to version 9. */
 export const offsetCommitRequest = {
-  versions: '0-8',
+  versions: '0-9',
   flexible: '8+',
   fields: {
     groupId: 'string',
@@ -26,7 +26,7 @@ export const offsetCommitRequest = {
 } as const;
 
 export const offsetCommitResponse = {
-  versions: '0-8',
+  versions: '0-9',
   flexible: '8+',
   fields: {
     throttleTimeMs: { type: 'int32', versions: '3+', default: 0 },

@@ -1,13 +1,18 @@
-/** Versions 9 and 10 are not supported: they belong to the group protocol of KIP-848. */
+/** Version 10, which names topics by id, is not supported. Clients fall back to version 9. */
 export const offsetFetchRequest = {
-  versions: '0-8',
+  versions: '0-9',
   flexible: '6+',
   fields: {
     groupId: { type: 'string', versions: '0-7' },
     topics: { type: [{ name: 'string', partitionIndexes: ['int32'] }], versions: '0-7', nullable: '2-7' },
     groups: {
       type: [
-        { groupId: 'string', topics: { type: [{ name: 'string', partitionIndexes: ['int32'] }], nullable: '8+' } },
+        {
+          groupId: 'string',
+          memberId: { type: 'string', versions: '9+', nullable: '9+', default: null },
+          memberEpoch: { type: 'int32', versions: '9+', default: -1 },
+          topics: { type: [{ name: 'string', partitionIndexes: ['int32'] }], nullable: '8+' },
+        },
       ],
       versions: '8+',
     },
@@ -16,7 +21,7 @@ export const offsetFetchRequest = {
 } as const;
 
 export const offsetFetchResponse = {
-  versions: '0-8',
+  versions: '0-9',
   flexible: '6+',
   fields: {
     throttleTimeMs: { type: 'int32', versions: '3+', default: 0 },

@@ -17,6 +17,7 @@ import { apis } from '../../src/api/registry.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';
 import { Coordinators } from '../../src/coordinator/coordinators.ts';
 import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
+import { TopicPatterns } from '../../src/groups/consumer/topic-patterns.ts';
 import { FilteredTopics } from '../../src/filtered/filtered-topics.ts';
 import { createMetrics } from '../../src/metrics.ts';
 import { OutputAccount } from '../../src/output-account.ts';
@@ -90,6 +91,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
+      patterns: new TopicPatterns(this.storage, this.clock),
       settings,
       clock: this.clock,
       random: systemRandom,

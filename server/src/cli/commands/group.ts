@@ -27,10 +27,10 @@ export const groupLs: Command = {
       GROUPS,
     );
     warnIfIncomplete(call, silent);
-    const rows = groups.map(({ group, state, members, lag }) => [group, state, members, lagText(lag)]);
+    const rows = groups.map(({ group, type, state, members, lag }) => [group, state, members, lagText(lag), type ?? '-']);
     return printResult(call, groups, () =>
       rows.length > 0 || silent !== undefined
-        ? table(['GROUP', 'STATE', 'MEMBERS', 'LAG'], rows)
+        ? table(['GROUP', 'STATE', 'MEMBERS', 'LAG', 'PROTOCOL'], rows)
         : 'No consumer groups yet. A group is created when a Kafka consumer uses its group.id.\n',
     );
   },
@@ -112,7 +112,7 @@ function lagText({ records, unknownShards }: Lag): string {
   return records === 0 ? '?' : `>=${records}`;
 }
 
-function describe({ group, state, protocol, lag, consumers, positions }: GroupDetailsJson): string {
+function describe({ group, type, state, protocol, lag, consumers, positions }: GroupDetailsJson): string {
   const readers = new Map<string, string>();
   for (const { id, assigned } of consumers)
     for (const { topic, shard } of assigned) readers.set(`${topic}/${shard}`, id);
@@ -126,8 +126,9 @@ function describe({ group, state, protocol, lag, consumers, positions }: GroupDe
     readers.get(`${topic}/${shard}`) ?? '-',
   ]);
   const how = protocol === '' ? '' : `, assignor ${printable(protocol)}`;
+  const kind = type === undefined ? '' : `, ${printable(type)} protocol`;
   return [
-    `Group ${printable(group)}: ${state}${how}, lag ${lagText(lag)}\n`,
+    `Group ${printable(group)}: ${state}${kind}${how}, lag ${lagText(lag)}\n`,
     members.length > 0 ? table(['MEMBER', 'CLIENT', 'HOST', 'ASSIGNMENT'], members) : 'No members.\n',
     shards.length > 0
       ? table(['TOPIC', 'SHARD', 'COMMITTED', 'END', 'LAG', 'MEMBER'], shards)

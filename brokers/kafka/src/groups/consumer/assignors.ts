@@ -1,0 +1,166 @@
+/**
+ * The server-side assignors. Both are sticky: a partition moves only if the balance requires it.
+ *
+ * - `uniform` evens out the total number of partitions per member.
+ * - `range` evens out each topic. Topics with the same subscribers and partition count are co-partitioned: one member
+ *   gets partition N of all of them.
+ *
+ * Both group the topics into pools that have the same subscribers, and balance one pool at a time. If all members
+ * subscribe to the same topics, `uniform` has one pool and its result is optimal.
+ */
+import { addPartition, type Partitions } from './partitions.ts';
+
+export const ASSIGNORS = ['uniform', 'range'] as const;
+export type Assignor = (typeof ASSIGNORS)[number];
+
+export interface Subscriber {
+  /** Members with the same topics must share one object. */
+  readonly topicIds: ReadonlySet<string>;
+  /** The previous result. It may name partitions that no longer exist or that another member also has. */
+  readonly target: Partitions;
+}
+
+/** Balancing a pool can unbalance one that shares members with it. Each pass improves the balance. */
+const MAX_PASSES = 16;
+
+/** A member during an assignment. `held` and `quota` count the units of the pool that is being balanced. */
+interface Candidate extends Subscriber {
+  readonly result: Map<string, number[]>;
+  load: number;
+  held: number;
+  quota: number;
+}
+
+/** The partitions that move together: one partition number of one or more topics. */
+interface Unit {
+  readonly topicIds: readonly string[];
+  readonly partition: number;
+  owner: Candidate | undefined;
+}
+
+interface Pool {
+  readonly candidates: readonly Candidate[];
+  readonly units: readonly Unit[];
+}
+
+/** Returns the new target of each member, in the order given. */
+export function assignPartitions(
+  assignor: Assignor,
+  members: readonly Subscriber[],
+  partitionCount: (topicId: string) => number,
+): Partitions[] {
+  const candidates = members.map(
+    ({ topicIds, target }): Candidate => ({ topicIds, target, result: new Map(), load: 0, held: 0, quota: 0 }),
+  );
+  const pools = poolsOf(assignor, candidates, partitionCount);
+  for (const { units } of pools) for (const { owner } of units) if (owner !== undefined) owner.load++;
+  const passes = assignor === 'uniform' && pools.length > 1 ? MAX_PASSES : 1;
+  for (let pass = 0, hasMoved = true; pass < passes && hasMoved; pass++) {
+    hasMoved = false;
+    for (const pool of pools) hasMoved = balance(pool, assignor) || hasMoved;
+  }
+  for (const { units } of pools)
+    for (const { topicIds, partition, owner } of units)
+      if (owner !== undefined) for (const topicId of topicIds) addPartition(owner.result, topicId, partition);
+  return candidates.map(({ result }) => result);
+}
+
+/** Pools with the fewest subscribers come first, because their partitions have the fewest places to go. */
+function poolsOf(
+  assignor: Assignor,
+  candidates: readonly Candidate[],
+  partitionCount: (topicId: string) => number,
+): Pool[] {
+  const bySubscription = [...groupBy(candidates, ({ topicIds }) => topicIds)];
+  const subscriptionsOf = new Map<string, number[]>();
+  for (const [index, [topicIds]] of bySubscription.entries())
+    for (const topicId of topicIds) addPartition(subscriptionsOf, topicId, index);
+  const owners = previousOwners(candidates);
+  const unitsOf = (topicIds: readonly string[]): Unit[] =>
+    Array.from({ length: partitionCount(topicIds[0] ?? '') }, (_, partition) => {
+      let owner: Candidate | undefined;
+      for (const topicId of topicIds) owner ??= owners.get(topicId)?.get(partition);
+      return { topicIds, partition, owner };
+    });
+  const poolKey = (topicId: string): string =>
+    `${assignor === 'range' ? partitionCount(topicId) : ''} ${subscriptionsOf.get(topicId)}`;
+  return [...groupBy([...subscriptionsOf.keys()].sort(), poolKey).values()]
+    .map((topicIds) => ({
+      candidates: (subscriptionsOf.get(topicIds[0] ?? '') ?? []).flatMap((index) => bySubscription[index]?.[1] ?? []),
+      units: assignor === 'range' ? unitsOf(topicIds) : topicIds.flatMap((topicId) => unitsOf([topicId])),
+    }))
+    .sort((a, b) => a.candidates.length - b.candidates.length);
+}
+
+function groupBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key) ?? [];
+    group.push(item);
+    groups.set(key, group);
+  }
+  return groups;
+}
+
+function previousOwners(candidates: readonly Candidate[]): Map<string, Map<number, Candidate>> {
+  const owners = new Map<string, Map<number, Candidate>>();
+  for (const candidate of candidates)
+    for (const [topicId, partitions] of candidate.target) {
+      if (!candidate.topicIds.has(topicId)) continue;
+      const ofTopic = owners.get(topicId) ?? new Map<number, Candidate>();
+      owners.set(topicId, ofTopic);
+      for (const partition of partitions) ofTopic.set(partition, candidate);
+    }
+  return owners;
+}
+
+/** @returns whether any unit got a new owner */
+function balance(pool: Pool, assignor: Assignor): boolean {
+  const { candidates, units } = pool;
+  for (const candidate of candidates) candidate.held = 0;
+  for (const { owner } of units) if (owner !== undefined) owner.held++;
+  setQuotas(pool, assignor === 'uniform' ? ({ load, held }) => load - held : () => 0);
+  const free: Unit[] = [];
+  for (const unit of units.toReversed()) {
+    const { owner } = unit;
+    if (owner !== undefined && owner.held <= owner.quota) continue;
+    free.push(unit);
+    if (owner === undefined) continue;
+    owner.held--;
+    owner.load--;
+  }
+  const hasMoved = free.length > 0;
+  // `range` hands out consecutive partitions, and `uniform` takes turns, which spreads each topic over the members
+  const isShort = ({ held, quota }: Candidate): boolean => held < quota;
+  for (let short = candidates.filter(isShort); short.length > 0; short = short.filter(isShort))
+    for (const candidate of short) {
+      const count = assignor === 'range' ? candidate.quota - candidate.held : 1;
+      for (const unit of free.splice(-count)) unit.owner = candidate;
+      candidate.held += count;
+      candidate.load += count;
+    }
+  return hasMoved;
+}
+
+/** Raises all members to the highest common level that the pool's units allow, on top of what they have elsewhere. */
+function setQuotas({ candidates, units }: Pool, loadElsewhere: (candidate: Candidate) => number): void {
+  const bases = Int32Array.from(candidates, loadElsewhere).sort();
+  let total = units.length;
+  let level = 0;
+  for (const [index, base] of bases.entries()) {
+    if (index > 0 && base > level) break;
+    total += base;
+    level = Math.floor(total / (index + 1));
+  }
+  let left = units.length;
+  for (const candidate of candidates) {
+    candidate.quota = Math.max(level - loadElsewhere(candidate), 0);
+    left -= candidate.quota;
+  }
+  // the remainder goes first to members that would otherwise give up a unit
+  const wouldLose = ({ held, quota }: Candidate): number => Number(held > quota);
+  const eligible = candidates.filter((candidate) => loadElsewhere(candidate) <= level);
+  eligible.sort((a, b) => wouldLose(b) - wouldLose(a) || a.load - b.load);
+  for (const candidate of eligible.slice(0, left)) candidate.quota++;
+}

@@ -1,0 +1,79 @@
+import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../../api/api.ts';
+import { authorizedOperations } from '../../api/authorized-operations.ts';
+import { isFailure } from '../../api/partition.ts';
+import { ERRORS } from '../../error-codes.ts';
+import { consumerGroupDescribeRequest, consumerGroupDescribeResponse } from '../../schema/consumer-group-describe.ts';
+import { failure, type KafkaFailure } from '../../storage-errors.ts';
+import { callGroup, groupFor } from '../call-group.ts';
+import type { DescribedGroup } from '../commands.ts';
+import { withNames } from './describe.ts';
+import { mayDescribe } from './topic-lookup.ts';
+
+const MEMBER_TYPES = { classic: 0, consumer: 1 } as const;
+
+export const consumerGroupDescribe: Api = defineApi({
+  key: 69,
+  name: 'ConsumerGroupDescribe',
+  request: consumerGroupDescribeRequest,
+  response: consumerGroupDescribeResponse,
+  async handle({ groupIds, includeAuthorizedOperations }, context) {
+    const describeOne = async (groupId: string) => {
+      const found = await describe(groupId, context);
+      if (isFailure(found)) return { groupId, ...errorResult(found, context) };
+      const operations = includeAuthorizedOperations && {
+        authorizedOperations: authorizedOperations(context, { type: 'group', name: groupId }),
+      };
+      return { groupId, ...found, ...operations };
+    };
+    return { groups: await context.pace.map(groupIds, describeOne, MAX_CONCURRENT_CALLS) };
+  },
+});
+
+async function describe(name: string, context: RequestContext) {
+  const group = groupFor(context, 'describe', name);
+  if (isFailure(group)) return group;
+  if (name === '') return failure('INVALID_GROUP_ID', 'the group id is empty');
+  const answer = await callGroup<DescribedGroup | null>(context, group.id, (to) => ({
+    type: 'describe',
+    group: group.id,
+    to,
+  }));
+  if (answer === null) return failure('GROUP_ID_NOT_FOUND', `Group ${name} not found.`);
+  if (isFailure(answer)) return answer;
+  const { consumer } = answer;
+  // admin clients then fall back to DescribeGroups
+  if (consumer === undefined) return failure('GROUP_ID_NOT_FOUND', `Group ${name} is not a consumer group.`);
+  const { storage } = context.services;
+  const members = await context.pace.map(consumer.members, (member) => ({
+    memberId: member.id,
+    instanceId: member.instanceId,
+    rackId: member.rackId,
+    memberEpoch: member.epoch,
+    clientId: member.clientId,
+    clientHost: `/${member.clientHost}`,
+    subscribedTopicNames: member.topicNames,
+    subscribedTopicRegex: member.regex,
+    assignment: { topicPartitions: withNames(member.assigned, consumer, storage) },
+    targetAssignment: { topicPartitions: withNames(member.target, consumer, storage) },
+    memberType: MEMBER_TYPES[member.classic === null ? 'consumer' : 'classic'],
+  }));
+  const topics = members.flatMap(({ assignment, targetAssignment }) =>
+    [...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(({ topicName }) => topicName),
+  );
+  if (![...new Set(topics)].every((topic) => mayDescribe(context, topic)))
+    return failure('TOPIC_AUTHORIZATION_FAILED', `${context.principal.name} may not describe all topics of the group`);
+  return {
+    errorCode: ERRORS.NONE,
+    groupState: consumer.state,
+    groupEpoch: consumer.epoch,
+    assignmentEpoch: consumer.assignmentEpoch,
+    assignorName: consumer.assignor,
+    members,
+  };
+}
+
+function errorResult({ code, message }: KafkaFailure, { services }: RequestContext) {
+  services.metrics.error(code);
+  const nothing = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] };
+  return { errorCode: code, errorMessage: message, ...nothing };
+}

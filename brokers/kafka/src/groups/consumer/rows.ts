@@ -1,0 +1,69 @@
+/**
+ * Stores consumer-protocol groups in the head and member rows of classic groups, under an added `consumer` field. An
+ * older release cannot load a shard with a new kind of row, but it reads these as an empty group with its offsets.
+ */
+import type { StateRecord } from '@robustmq/broker-common';
+import { CONSUMER } from '../consumer-protocol.ts';
+import { headRecord, memberRecord, type StoredHead, type StoredMember } from '../records.ts';
+import { ConsumerGroup, type ConsumerMember } from './consumer-group.ts';
+
+/** The `emptySince` of a group that has members. It keeps an older release from expiring the group's offsets. */
+const NOT_EMPTY = 2 ** 52;
+/** Matches no head, so the row is never restored as a member of a classic group. */
+const NO_GENERATION = -1;
+
+export function headRow({ id, epoch, since, assignmentEpoch, members }: ConsumerGroup, now: number): StateRecord {
+  return headRecord(id, {
+    generation: epoch,
+    protocolType: CONSUMER,
+    protocol: null,
+    leader: null,
+    emptySince: members.size === 0 ? now : NOT_EMPTY,
+    consumer: { since, assignmentEpoch },
+  });
+}
+
+export function memberRow({ id: group, since }: ConsumerGroup, member: ConsumerMember): StateRecord {
+  const { id, instanceId, clientId, clientHost, rebalanceTimeoutMs, target, assigned, revoking, ...rest } = member;
+  return memberRecord(group, id, {
+    generation: NO_GENERATION,
+    instanceId,
+    clientId,
+    clientHost,
+    sessionTimeoutMs: 0,
+    rebalanceTimeoutMs,
+    metadata: '',
+    assignment: '',
+    consumer: { ...rest, since, target: [...target], assigned: [...assigned], revoking: [...revoking] },
+  });
+}
+
+/** Returns undefined for a classic group. The caller starts the members' timeouts. */
+export function groupFromRows(
+  id: string,
+  head: StoredHead,
+  rows: ReadonlyMap<string, StoredMember>,
+): ConsumerGroup | undefined {
+  if (head.consumer === undefined) return undefined;
+  const group = new ConsumerGroup(id, head.consumer.since);
+  group.assignmentEpoch = head.consumer.assignmentEpoch;
+  for (const [memberId, { instanceId, clientId, clientHost, rebalanceTimeoutMs, consumer }] of rows) {
+    if (consumer?.since !== group.since) continue;
+    const { since: _, target, assigned, revoking, ...rest } = consumer;
+    group.put({
+      ...rest,
+      id: memberId,
+      instanceId,
+      clientId,
+      clientHost,
+      rebalanceTimeoutMs,
+      target: new Map(target),
+      assigned: new Map(assigned),
+      revoking: new Map(revoking),
+    });
+    // a crash can keep the member rows of a large step without its head
+    group.assignmentEpoch = Math.max(group.assignmentEpoch, rest.epoch);
+  }
+  group.epoch = Math.max(head.generation, group.assignmentEpoch);
+  return group;
+}

@@ -1,0 +1,26 @@
+/** Together, these limits keep a member's row within one batch of `__groups`. */
+import { SEPARATOR } from '@robustmq/broker-common/internal';
+import type { SubscribedTopic } from './subscriptions.ts';
+
+const MAX_TOPICS = 2500;
+const MAX_PARTITIONS = 40_000;
+const MAX_NAMES_BYTES = 128 * 1024;
+export const MAX_ID_LENGTH = 300;
+
+/** For member, instance and rack ids. */
+export function areValidIds(...ids: readonly (string | null)[]): boolean {
+  return ids.every((id) => id === null || (id !== '' && id.length <= MAX_ID_LENGTH && !id.includes(SEPARATOR)));
+}
+
+export function subscriptionProblem(names: readonly string[]): string | undefined {
+  const length = names.reduce((sum, name) => sum + name.length, 0);
+  const fits = length <= MAX_NAMES_BYTES && Buffer.byteLength(JSON.stringify(names)) <= MAX_NAMES_BYTES;
+  if (names.length <= MAX_TOPICS && fits) return undefined;
+  return `a member can subscribe to at most ${MAX_TOPICS} topics, whose names total at most ${MAX_NAMES_BYTES} bytes`;
+}
+
+export function topicsProblem(topics: readonly SubscribedTopic[]): string | undefined {
+  const partitions = topics.reduce((sum, topic) => sum + topic.partitions, 0);
+  if (topics.length <= MAX_TOPICS && partitions <= MAX_PARTITIONS) return undefined;
+  return `the subscription covers ${topics.length} topics with ${partitions} partitions, and the limits are ${MAX_TOPICS} and ${MAX_PARTITIONS}: narrow it, or use group.protocol=classic`;
+}

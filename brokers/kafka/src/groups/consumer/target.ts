@@ -1,0 +1,72 @@
+/** Keeps the members' targets up to date with their subscriptions and topics. */
+import { consumerTimeouts } from '../step-context.ts';
+import { assignPartitions } from './assignors.ts';
+import type { ConsumerMember } from './consumer-group.ts';
+import type { GroupChange } from './group-change.ts';
+import { areEqual, NO_PARTITIONS } from './partitions.ts';
+import type { ResolvedTopics } from './subscriptions.ts';
+
+/**
+ * After an assignment, the next one waits 1 ms for this many members and partitions. When a large group starts, many
+ * joins then share one assignment.
+ */
+const ITEMS_PER_PAUSE_MS = 50;
+const NO_TOPICS: ReadonlySet<string> = new Set();
+
+/** Stores what a request says about its member. `before` is undefined for a new member. */
+export function updateMember(
+  change: GroupChange,
+  before: ConsumerMember | undefined,
+  requested: ConsumerMember,
+  topics: ResolvedTopics,
+): ConsumerMember {
+  const { group, step } = change;
+  const member = { ...requested, topicsKey: topics.key };
+  if (before === undefined || before.regex !== member.regex || !areSame(before.topicNames, member.topicNames))
+    change.raiseEpoch();
+  else if (before.topicsKey !== member.topicsKey) {
+    const until = step.now + consumerTimeouts(step.settings).heartbeatMs;
+    group.subscriptions.markOutdated(before.topicsKey, until, step.now);
+    group.needsAssignment = true;
+  }
+  if (before?.assignor !== member.assignor) group.needsAssignment = true;
+  if (before === undefined || !hasSameDetails(before, member)) change.put(member, before?.id);
+  if (group.subscriptions.learn(topics)) group.needsAssignment = true;
+  updateTargets(change);
+  return group.members.get(member.id) ?? member;
+}
+
+function hasSameDetails(before: ConsumerMember, after: ConsumerMember): boolean {
+  const { topicNames, ...rest } = after;
+  const fields = Object.keys(rest) as (keyof typeof rest)[]; // Object.keys is typed as string[]
+  return areSame(before.topicNames, topicNames) && fields.every((field) => before[field] === after[field]);
+}
+
+function areSame(some: readonly string[], others: readonly string[]): boolean {
+  return some === others || (some.length === others.length && some.every((name, i) => name === others[i]));
+}
+
+function updateTargets(change: GroupChange): void {
+  const { group, step } = change;
+  const { subscriptions } = group;
+  if (!group.needsAssignment && group.epoch === group.assignmentEpoch) return;
+  if (step.now < group.nextAssignmentAt || !subscriptions.areCurrent(step.now)) return;
+  const members = [...group.members.values()];
+  const targets = assignPartitions(
+    group.assignor,
+    members.map(({ topicsKey, target }) => ({ topicIds: subscriptions.idsOf(topicsKey) ?? NO_TOPICS, target })),
+    (topicId) => subscriptions.topic(topicId)?.partitions ?? 0,
+  );
+  let items = members.length;
+  for (const [index, member] of members.entries()) {
+    const target = targets[index] ?? NO_PARTITIONS;
+    for (const partitions of target.values()) items += partitions.length;
+    if (areEqual(target, member.target)) continue;
+    if (group.epoch === group.assignmentEpoch) change.raiseEpoch();
+    change.put({ ...member, target });
+  }
+  if (group.epoch > group.assignmentEpoch) change.completeAssignment();
+  group.needsAssignment = false;
+  group.nextAssignmentAt = step.now + Math.floor(items / ITEMS_PER_PAUSE_MS);
+  subscriptions.prune((topicId) => group.isOwned(topicId));
+}

@@ -1,0 +1,53 @@
+import { hash } from 'node:crypto';
+import { filteredName } from '@robustmq/broker-common';
+import { RobustError, type Topic } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
+import type { RequestContext } from '../../api/api.ts';
+import { isView } from '../../filtered/topic-view.ts';
+import { findOffsetsTopic } from '../../offsets-topic/offsets-topic.ts';
+import { findTopic } from '../../tenant.ts';
+import { ZERO_UUID } from '../../wire/uuid.ts';
+import { topicsProblem } from './subscription-limits.ts';
+import type { ResolvedTopics, SubscribedTopic, TopicLookup } from './subscriptions.ts';
+
+const KEY_LENGTH = 22;
+
+/** Resolves subscriptions for the client of this request. */
+export function topicLookup(context: RequestContext): TopicLookup {
+  return {
+    resolve(names) {
+      const resolved = resolveNames(
+        names.filter((name) => mayDescribe(context, name)),
+        context,
+      );
+      return topicsProblem(resolved.topics) ?? resolved;
+    },
+    resolveAny: (names) => resolveNames(names, context),
+  };
+}
+
+/** Writes no audit entry, because leaving out a topic is not a refused request. */
+export function mayDescribe({ services, principal }: RequestContext, name: string): boolean {
+  const source = filteredName(name)?.source ?? name;
+  return wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name: source });
+}
+
+function resolveNames(names: readonly string[], context: RequestContext): ResolvedTopics {
+  const topics: SubscribedTopic[] = [];
+  for (const name of new Set(names)) {
+    const topic = find(name, context);
+    if (topic !== undefined) topics.push({ id: isView(topic) ? topic.uuid : topic.id, name, partitions: topic.shards });
+  }
+  const ids = topics.map(({ id }) => id).sort();
+  return { key: hash('sha256', ids.join(), 'base64').slice(0, KEY_LENGTH), topics };
+}
+
+function find(name: string, { services, principal }: RequestContext): Topic | undefined {
+  const { storage, filtered } = services;
+  const ref = { name, topicId: ZERO_UUID };
+  const topic = findTopic(storage, principal, ref) ?? findOffsetsTopic(storage, ref);
+  const parts = topic === undefined ? filteredName(name) : undefined;
+  const source = parts && findTopic(storage, principal, { ...ref, name: parts.source });
+  const found = source === undefined ? topic : filtered.of(source, name);
+  return found instanceof RobustError ? undefined : found;
+}
