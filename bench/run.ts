@@ -57,6 +57,10 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
   schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
   groups: { what: 'a thousand consumer group members joining and leaving', file: 'protocols/kafka-groups.ts' },
+  assignors: {
+    what: 'assignments for a thousand members of the consumer protocol',
+    file: 'protocols/kafka-assignors.ts',
+  },
   partitions: { what: 'requests for thousands of partitions', file: 'protocols/many-partitions.ts' },
   sessions: { what: 'ten thousand offline MQTT clients', file: 'protocols/mqtt-sessions.ts' },
   tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold/tenfold.ts' },

@@ -23,9 +23,9 @@ test('group ls and describe show state, members, positions and lag', () =>
     groups.add('old', []);
     const table = (await run('group', 'ls')).out.split('\n').map((line) => line.split(/ +/));
     expect(table).toEqual([
-      ['GROUP', 'STATE', 'MEMBERS', 'LAG'],
-      ['billing', 'Stable', '1', '6'],
-      ['old', 'Empty', '0', '0'],
+      ['GROUP', 'STATE', 'MEMBERS', 'LAG', 'PROTOCOL'],
+      ['billing', 'Stable', '1', '6', '-'],
+      ['old', 'Empty', '0', '0', '-'],
       [''],
     ]);
     expect((await run('group', 'describe', 'billing')).out).toBe(`Group billing: Stable, assignor range, lag 6

@@ -214,7 +214,22 @@ async function joinGroup(a) {
   a.member = { memberId, generationId, groupInstanceId: 'one' };
 }
 
+const joinAsConsumer = (a) => ({
+  groupId: a.group,
+  memberId: 'one',
+  rebalanceTimeoutMs: 120_000,
+  subscribedTopicNames: ['t-shared'],
+  topicPartitions: [],
+});
+
 const groups = [
+  api('ConsumerGroupHeartbeat', ['read group', 'describe topic'], joinAsConsumer, {
+    effect: (a) => a.exists(`groups/${a.group}`),
+  }),
+  api('ConsumerGroupDescribe', ['describe group', 'describe topic'], (a) => ({ groupIds: [a.group] }), {
+    prepare: (a) => asAdmin(a, 'ConsumerGroupHeartbeat', joinAsConsumer(a)),
+    shows: 't-shared',
+  }),
   api('FindCoordinator', ['describe group'], (a) => ({ keyType: 0, coordinatorKeys: [a.group] })),
   api('FindCoordinator, of a transaction', ['describe transactional-id'], () => ({
     keyType: 1,

@@ -2,7 +2,8 @@
  * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--timeout-factor 3] [--logs DIRECTORY] [--apache]`
  * runs all of librdkafka's tests that need a broker against our node. Each test must pass or be listed in exceptions.ts
  * with a reason; a listed test that passes also fails the run. `--apache` runs them against a real Apache Kafka
- * instead, and compares with the results that exceptions.ts records for it.
+ * instead, and compares with the results that exceptions.ts records for it. `--group-protocol consumer`
+ * makes the tests' consumers use the protocol of KIP-848.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,6 +22,7 @@ const { values: flags } = parseArgs({
     jobs: { type: 'string', default: '4' },
     'timeout-factor': { type: 'string', default: '3' },
     logs: { type: 'string' },
+    'group-protocol': { type: 'string', default: 'classic' },
     apache: { type: 'boolean', default: false },
   },
 });
@@ -100,9 +102,10 @@ async function withCluster<Result>(
 ): Promise<Result> {
   const data = await mkdtemp(join(directory, 'data-'));
   const broker = await (flags.apache ? startApache(scenario) : startOurs(scenario, data, setup));
+  const groupProtocol = flags['group-protocol'];
   const timeoutFactor = Number(flags['timeout-factor']);
   try {
-    return await work({ port: broker.port, version: '4.1.1', scenario, commandLine, timeoutFactor });
+    return await work({ port: broker.port, version: '4.1.1', scenario, commandLine, timeoutFactor, groupProtocol });
   } finally {
     await broker.stop();
   }

@@ -27,6 +27,8 @@ export interface Cluster {
   /** A directory with `bin/kafka-topics.sh` and similar tools, for tests that call them. */
   readonly commandLine: string;
   /** The multiplier applied to all timeouts in the tests. */
+  /** The `group.protocol` of the tests' consumers. */
+  readonly groupProtocol: string;
   readonly timeoutFactor: number;
 }
 
@@ -81,6 +83,7 @@ export class TestRunner {
       TEST_SCENARIO: cluster.scenario,
       KAFKA_PATH: cluster.commandLine,
       BROKERS: address,
+      TEST_CONSUMER_GROUP_PROTOCOL: cluster.groupProtocol,
       CI: 'yes',
     };
     const config = `metadata.broker.list=${address}\ntest.timeout.multiplier=${cluster.timeoutFactor}\n`;

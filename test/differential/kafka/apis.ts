@@ -2,6 +2,8 @@
 
 import * as addOffsetsToTxn from '../../../brokers/kafka/src/schema/add-offsets-to-txn.ts';
 import * as addPartitionsToTxn from '../../../brokers/kafka/src/schema/add-partitions-to-txn.ts';
+import * as consumerDescribe from '../../../brokers/kafka/src/schema/consumer-group-describe.ts';
+import * as consumerHeartbeat from '../../../brokers/kafka/src/schema/consumer-group-heartbeat.ts';
 import * as createPartitions from '../../../brokers/kafka/src/schema/create-partitions.ts';
 import * as createTopics from '../../../brokers/kafka/src/schema/create-topics.ts';
 import * as deleteGroups from '../../../brokers/kafka/src/schema/delete-groups.ts';
@@ -116,6 +118,18 @@ export const DescribeTransactions = api(
   0,
   describeTransactions.describeTransactionsRequest,
   describeTransactions.describeTransactionsResponse,
+);
+export const ConsumerGroupHeartbeat = api(
+  68,
+  1,
+  consumerHeartbeat.consumerGroupHeartbeatRequest,
+  consumerHeartbeat.consumerGroupHeartbeatResponse,
+);
+export const ConsumerGroupDescribe = api(
+  69,
+  1,
+  consumerDescribe.consumerGroupDescribeRequest,
+  consumerDescribe.consumerGroupDescribeResponse,
 );
 
 function api<Request extends MessageTable, Response extends MessageTable>(

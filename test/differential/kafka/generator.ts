@@ -8,6 +8,17 @@ const TRANSACTIONAL = ['x1', 'x1', 'x1', 'x2', 'y1', 'y1'];
 export const TRANSACTIONAL_IDS = ['x', 'y'];
 /** Members whose name starts with `s` are static members. */
 const MEMBERS = ['m1', 'm2', 's1', 's2'];
+const CONSUMER_REQUESTS = [
+  'heartbeat',
+  'commit',
+  'commit',
+  'oldCommit',
+  'fetch',
+  'fetch',
+  'deleteOffset',
+  'describeClassic',
+  'deleteGroup',
+] as const;
 export const CONFIGS: Readonly<Record<string, readonly string[]>> = {
   'cleanup.policy': ['compact', 'delete', 'compact,delete'],
   'max.message.bytes': ['500', '100000'],
@@ -37,6 +48,8 @@ const WEIGHTS: Partial<Record<Step['do'], number>> = {
   leave: 2,
   commit: 3,
   fetchOffsets: 2,
+  consumerJoin: 3,
+  consumerRequest: 4,
 };
 
 export function generate(random: SeededRandom): Step[] {
@@ -125,6 +138,20 @@ function kindsOfSteps(random: SeededRandom) {
     describeGroup: step('describeGroup', group),
     listGroups: step('listGroups', () => ({})),
     deleteGroup: step('deleteGroup', group),
+    consumerJoin: step('consumerJoin', () => ({
+      member: pick(MEMBERS),
+      topics: pick([['a'], ['b'], TOPICS]),
+      assignor: pick([null, 'uniform', 'range']),
+      isRestart: chance(0.5),
+    })),
+    consumerLeave: step('consumerLeave', () => ({ member: pick(MEMBERS) })),
+    consumerRequest: step('consumerRequest', () => ({
+      kind: pick(CONSUMER_REQUESTS),
+      member: pick(MEMBERS),
+      hasWrongEpoch: chance(0.3),
+      ...partition(),
+      offset: below(100),
+    })),
     reconnect: step('reconnect', () => ({})),
     idle: step('idle', () => ({})),
   };

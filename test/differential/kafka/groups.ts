@@ -14,6 +14,6 @@ export async function listGroups(client: Client): Promise<string> {
   });
   const groups = lists
     .flat()
-    .map((each) => `${client.shortName(each.groupId)} ${each.groupState} ${each.protocolType}`);
+    .map((each) => `${client.shortName(each.groupId)} ${each.groupState} ${each.protocolType} ${each.groupType}`);
   return groups.toSorted().join();
 }

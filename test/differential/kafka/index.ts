@@ -9,6 +9,8 @@ const settings = {
   'controller.quorum.append.linger.ms': 1,
   'log.index.size.max.bytes': 4096,
   'log.segment.delete.delay.ms': 1000,
+  'group.consumer.session.timeout.ms': 600_000,
+  'group.consumer.max.session.timeout.ms': 600_000,
   'log.cleaner.enable': false,
   'offsets.retention.check.interval.ms': 86_400_000,
   'transaction.abort.timed.out.transaction.cleanup.interval.ms': 500,
@@ -17,7 +19,7 @@ const settings = {
 
 export const protocol: Protocol<Step> = {
   name: 'kafka',
-  sets: ['brokers.kafka.groupInitialRebalanceDelayMs=0'],
+  sets: ['brokers.kafka.groupInitialRebalanceDelayMs=0', 'brokers.kafka.groupConsumerSessionTimeoutMs=600000'],
   batchSize: 100,
   startOriginal: () => startApacheKafka({ settings }),
   generate,

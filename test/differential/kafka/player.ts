@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client } from './client.ts';
 import { Consumer } from './consumer.ts';
+import { ConsumerMembers } from './consumer-members.ts';
 import { GROUPS, type Step, TOPICS, TRANSACTIONAL_IDS } from './generator.ts';
 import { deleteGroup, listGroups } from './groups.ts';
 import { deleteRecords, findOffset, isPartlyHidden, listOffsets, TIME } from './logs.ts';
@@ -40,6 +41,7 @@ class Player {
   readonly #offsets: Offsets;
   readonly #consumer: Consumer;
   readonly #producers: Producers;
+  readonly #consumerMembers: ConsumerMembers;
   readonly #groups: Readonly<Record<string, Members>>;
 
   constructor(client: Client, isComparedWithKafka: boolean) {
@@ -49,6 +51,7 @@ class Player {
     this.#client = client;
     this.#topics = new Topics(client);
     this.#producers = new Producers(client);
+    this.#consumerMembers = new ConsumerMembers(client);
     this.#groups = Object.fromEntries(GROUPS.map((group) => [group, new Members(client, group)]));
   }
 
@@ -106,6 +109,12 @@ class Player {
       case 'deleteRecords':
         this.#consumer.stopPolling();
         return deleteRecords(client, step);
+      case 'consumerJoin':
+        return this.#consumerMembers.join(step);
+      case 'consumerLeave':
+        return this.#consumerMembers.leave(step.member);
+      case 'consumerRequest':
+        return this.#consumerMembers.request(step);
       case 'listGroups':
         return listGroups(client);
       case 'reconnect':
@@ -139,6 +148,7 @@ class Player {
       for (const name of members.names()) await members.leave(name, false);
       await deleteGroup(this.#client, group);
     }
+    await this.#consumerMembers.cleanUp();
     await this.#topics.discard(TOPICS);
   }
 
@@ -184,6 +194,7 @@ class Player {
     await this.#client.broker.interrupt();
     this.#client.disconnect();
     // this also waits for the coordinators: while one loads, it accepts every heartbeat, as Kafka's does
-    return (await Promise.all(groups.map((members) => members.describe()))).join('; ');
+    const described = groups.map((members) => members.describe());
+    return (await Promise.all([...described, this.#consumerMembers.settle()])).join('; ');
   }
 }

@@ -102,8 +102,15 @@ func (c *franz) transact(topic string, values []string) error {
 }
 
 func (c *franz) join(group, topic string) (err error) {
+	options := slices.Clone(c.to)
+	if consumerProtocol {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	if byRegex {
+		options = append(options, kgo.ConsumeRegex(), kgo.MetadataMinAge(time.Second), kgo.MetadataMaxAge(time.Second))
+	}
 	c.member, err = kgo.NewClient(append(
-		slices.Clone(c.to),
+		options,
 		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),

@@ -31,11 +31,11 @@ type transactional interface {
 
 // Every step's words: none has all of them.
 type words struct {
-	Step, Topic, Group, Codec, Name, Value string
-	Partitions, Count, Ms                  int
-	Before                                 int64
-	Values                                 []string
-	Idempotent, AutoCommit                 bool
+	Step, Topic, Group, Codec, Name, Value, Protocol string
+	Partitions, Count, Ms                            int
+	Before                                           int64
+	Values                                           []string
+	Idempotent, AutoCommit, Regex                    bool
 }
 
 // How a client comes in, over TLS.
@@ -51,7 +51,7 @@ var clients = map[string]func(broker string, as *login) client{
 }
 
 // As the last `join` has said.
-var autoCommit bool
+var autoCommit, consumerProtocol, byRegex bool
 
 func main() {
 	c := clients[os.Args[1]](os.Args[2], loginOf(os.Args[3:]))
@@ -98,7 +98,7 @@ func do(c client, w words) (any, error) {
 	case "transact":
 		return nil, c.(transactional).transact(w.Topic, w.Values)
 	case "join":
-		autoCommit = w.AutoCommit
+		autoCommit, consumerProtocol, byRegex = w.AutoCommit, w.Protocol == "consumer", w.Regex
 		return nil, c.join(w.Group, w.Topic)
 	case "read":
 		return c.read(w.Count, time.Duration(w.Ms)*time.Millisecond)

@@ -20,6 +20,7 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -83,7 +84,7 @@ public final class JavaClient {
       case "transact":
         return transact(topic, words.get("values"));
       case "join":
-        return join(words.get("group").asText(), topic);
+        return join(words.get("group").asText(), topic, words);
       case "read":
         return read(Duration.ofMillis(words.get("ms").asLong()));
       case "leave":
@@ -155,16 +156,24 @@ public final class JavaClient {
     return null;
   }
 
-  private Object join(String group, String topic) {
+  private Object join(String group, String topic, JsonNode words) {
     Map<String, Object> settings = new HashMap<>(broker);
     settings.put("group.id", group);
     settings.put("auto.offset.reset", "earliest");
     settings.put("isolation.level", "read_committed");
     settings.put("enable.auto.commit", false);
-    settings.put("heartbeat.interval.ms", 500);
+    if (words.path("protocol").asText().equals("consumer")) {
+      settings.put("group.protocol", "consumer");
+    } else {
+      settings.put("heartbeat.interval.ms", 500);
+    }
     StringDeserializer strings = new StringDeserializer();
     consumer = new KafkaConsumer<>(settings, strings, strings);
-    consumer.subscribe(List.of(topic));
+    if (words.path("regex").asBoolean()) {
+      consumer.subscribe(new SubscriptionPattern(topic));
+    } else {
+      consumer.subscribe(List.of(topic));
+    }
     return null;
   }
 

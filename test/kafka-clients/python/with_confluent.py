@@ -50,11 +50,13 @@ class Confluent:
             end = producer.abort_transaction if value == "aborted" else producer.commit_transaction
             end()
 
-    def join(self, group, topic):
+    def join(self, group, topic, protocol="classic", regex=False):
         # it commits by itself, now and then and when it leaves
-        settings = {"group.id": group, "auto.offset.reset": "earliest", "heartbeat.interval.ms": 500}
+        settings = {"group.id": group, "auto.offset.reset": "earliest", "group.protocol": protocol}
+        if protocol == "classic":
+            settings["heartbeat.interval.ms"] = 500
         self.consumer = Consumer(self.to | settings)
-        self.consumer.subscribe([topic])
+        self.consumer.subscribe([f"^{topic}" if regex else topic])
 
     def read(self, count, ms):
         until = time.monotonic() + ms / 1000

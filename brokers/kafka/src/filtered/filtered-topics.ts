@@ -141,6 +141,11 @@ export function committedIn(
   return topic && { topic, name: topic.name + suffix };
 }
 
+/** Converts the id that committed offsets are stored under to the topic id that clients see. */
+export function clientTopicId(id: string): string {
+  return filteredName(id) === undefined ? id : uuidOf(id);
+}
+
 function uuidOf(id: string): string {
   const bytes = hash('sha256', id, 'buffer');
   bytes.writeUInt8((bytes.readUInt8(6) & 0x0f) | 0x80, 6);

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';
 import { churn } from './churn.ts';
+import { consumerChurn } from './consumer-churn.ts';
 
 /**
  * With this seed the simulated consumer once retried a commit after it had joined the same generation again, and so
@@ -16,6 +17,18 @@ it.each([...new Set([seed, COMMIT_RETRIED_AFTER_JOIN])])(
     expect(report.longestEndMs).toBeLessThanOrEqual(5000);
     expect(report.rebalances).toBeGreaterThan(500);
     expect(report.commits).toBeGreaterThan(5000);
+  },
+  120_000,
+);
+
+it.each([seed, seed + 1, seed + 2])(
+  'members of both protocols churn and lose replies: no partition has two readers, and all groups converge (seed %i)',
+  (one) => {
+    const report = consumerChurn({ seed: one, members: 200, groups: 40, forMs: 120_000 });
+    expect(report.problems.slice(0, 10)).toEqual([]);
+    expect(report.owners).toBeGreaterThan(3);
+    expect(report.handovers).toBeGreaterThan(2000);
+    expect(report.downgrades).toBeGreaterThan(5);
   },
   120_000,
 );

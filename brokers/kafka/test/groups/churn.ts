@@ -1,20 +1,14 @@
 /**
- * Simulates members that join, crash, leave, rejoin and respond slowly, on a virtual clock. The group state machine
- * runs behind a host that takes a moment to make records durable and is occasionally replaced. The guarantees that
- * clients rely on are checked throughout.
+ * Simulates classic members that join, crash, leave, rejoin and respond slowly. The guarantees that clients rely on are
+ * checked throughout.
  */
-import type { Step } from '@robustmq/broker-common';
-import { SeededRandom } from '@robustmq/core/testing';
 import type { ErrorName } from '../../src/error-codes.ts';
 import type { FetchedOffset, GroupCommand } from '../../src/groups/commands.ts';
-import { groupMachine } from '../../src/groups/group-machine.ts';
-import type { Groups } from '../../src/groups/groups.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
-import type { Out, Reply } from '../../src/groups/step-context.ts';
-import { DEFAULT_SETTINGS } from '../../src/settings.ts';
-import { protocolsOf, storedIn } from './group-script.ts';
+import type { Reply } from '../../src/groups/step-context.ts';
+import { protocolsOf } from './group-script.ts';
+import { SESSION_MS, SimulatedHost } from './simulated-host.ts';
 
-const SESSION_MS = 10_000;
 const PARTITIONS = 12;
 const TOPIC = 't';
 
@@ -53,66 +47,13 @@ interface TrackedGroup {
   readonly acknowledged: number[];
 }
 
-class World implements ChurnReport {
-  now = 1_000_000;
+class World extends SimulatedHost implements ChurnReport {
   rebalances = 0;
   commits = 0;
-  owners = 0;
   longestEndMs = 0;
-  readonly problems: string[] = [];
-  /** Once this is set, no more members crash or leave. */
-  isChurnOver = false;
-  readonly #random: SeededRandom;
-  readonly #scheduled = new Map<number, (() => void)[]>();
-  readonly #machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: 500 });
-  #state: Groups = this.#machine.create();
-  readonly #log = new Map<string, Uint8Array>();
-  /** Steps that are not durable yet. */
-  #steps: Step<Out>[] = [];
   readonly #groups = new Map<string, TrackedGroup>();
   /** The client that reads each partition, by group and generation. */
   readonly #owners = new Map<string, string>();
-
-  constructor(seed: number) {
-    this.#random = new SeededRandom(seed);
-    this.after(this.randomBelow(15_000), () => this.#changeOwner());
-    this.after(5000, () => this.#compareWithLog());
-  }
-
-  randomBelow(limit: number): number {
-    return Math.floor(this.#random.next() * limit);
-  }
-
-  chance(of: number): boolean {
-    return this.#random.next() < of;
-  }
-
-  uuid(): string {
-    return this.#random.uuid();
-  }
-
-  after(ms: number, run: () => void): void {
-    const at = this.now + Math.max(1, ms);
-    const others = this.#scheduled.get(at);
-    if (others === undefined) this.#scheduled.set(at, [run]);
-    else others.push(run);
-  }
-
-  run(ms: number): void {
-    for (const until = this.now + ms; this.now < until; ) {
-      this.now++;
-      if (this.#machine.due(this.#state) <= this.now) this.#applyStep(this.#machine.tick(this.#state, this.now));
-      for (const run of this.#scheduled.get(this.now) ?? []) run();
-      this.#scheduled.delete(this.now);
-    }
-  }
-
-  submit(command: GroupCommand): void {
-    this.#applyStep(
-      this.#machine.handle(this.#state, command, this.now),
-      'group' in command ? command.group : undefined,
-    );
-  }
 
   group(id: string): TrackedGroup {
     const known = this.#groups.get(id) ?? {
@@ -137,7 +78,7 @@ class World implements ChurnReport {
   /** Checks that every live client is a member and every partition is being read. */
   checkConverged(): void {
     for (const [id, { clients }] of this.#groups) {
-      const group = this.#state.get(id);
+      const group = this.state.get(id);
       const alive = [...clients].filter(({ isUp }) => isUp);
       const read = alive.flatMap(({ partitions }) => partitions).sort((a, b) => a - b);
       const isFullyAssigned = alive.length === 0 || read.join() === [...Array(PARTITIONS).keys()].join();
@@ -146,65 +87,23 @@ class World implements ChurnReport {
     }
   }
 
-  #applyStep(step: Step<Out>, group?: string): void {
-    for (const record of step.records) this.#machine.apply(this.#state, record);
+  protected override stepApplied(group: string | undefined): void {
     for (const id of group === undefined ? this.#groups.keys() : [group]) this.#trackRebalance(id);
-    if (step.records.length + step.out.length === 0) return;
-    this.#steps.push(step);
-    // the log writes all pending steps in one batch
-    if (this.#steps.length === 1) this.after(1 + this.randomBelow(5), () => this.#flushLog());
   }
 
-  #flushLog(): void {
-    const steps = this.#steps.splice(0);
-    for (const { key, value } of steps.flatMap(({ records }) => records)) {
-      this.#log.delete(key);
-      if (value !== null) this.#log.set(key, value);
-    }
-    for (const { to, answer } of steps.flatMap(({ out }) => out)) to.answered(answer);
-  }
-
-  /** Another node takes over with the durable state, which includes some changes that were never acknowledged. */
-  #changeOwner(): void {
-    if (this.isChurnOver) return;
-    const owed = this.#machine.owed(this.#state);
-    const lost = this.#steps;
-    this.owners++;
-    this.#steps = lost.slice(0, this.randomBelow(lost.length + 1));
-    const rest = lost.slice(this.#steps.length);
-    const kept = this.#steps.flatMap(({ out }) => out);
-    this.#steps = this.#steps.map(({ records }) => ({ records, out: [] }));
-    this.#flushLog();
-    this.#state = this.#replayed();
-    this.#machine.loaded?.(this.#state, this.now);
+  protected override ownerChanged(): void {
     // members that died unnoticed get a full session timeout again
     for (const [id, watched] of this.#groups) {
       watched.isRebalancing = false;
       const alive = new Set([...watched.clients].map(({ memberId }) => memberId));
-      const members = [...(this.#state.get(id)?.members.keys() ?? [])];
+      const members = [...(this.state.get(id)?.members.keys() ?? [])];
       if (members.some((member) => !alive.has(member))) watched.expiredBy = this.now + SESSION_MS;
     }
-    for (const { to } of [...kept, ...rest.flatMap(({ out }) => out), ...owed]) to.failed(new Error('gone') as never);
-    this.after(4000 + this.randomBelow(20_000), () => this.#changeOwner());
-  }
-
-  #replayed(): Groups {
-    const state = this.#machine.create();
-    for (const [key, value] of this.#log) this.#machine.apply(state, { key, value });
-    for (const { records } of this.#steps) for (const record of records) this.#machine.apply(state, record);
-    return state;
-  }
-
-  /** Checks that replaying the log gives the in-memory state. */
-  #compareWithLog(): void {
-    const [memory, replayed] = [this.#state, this.#replayed()].map(storedIn);
-    if (memory !== replayed) this.problems.push(`at ${this.now} the state in memory is not the one in the log`);
-    this.after(5000, () => this.#compareWithLog());
   }
 
   #trackRebalance(id: string): void {
     const watched = this.group(id);
-    const phase = this.#state.get(id)?.phase ?? 'Empty';
+    const phase = this.state.get(id)?.phase ?? 'Empty';
     const isRebalancing = phase === 'PreparingRebalance' || phase === 'CompletingRebalance';
     if (isRebalancing === watched.isRebalancing) return;
     watched.isRebalancing = isRebalancing;

@@ -40,7 +40,7 @@ describe.each(STORAGES)('the operator view of groups, over $over', ({ open }) =>
     const [member] = (await groups.describe('readers')).consumers;
     expect(member).toMatchObject({ clientId: 'watched', host: expect.stringContaining('127.0.0.1') });
     expect(member?.assigned).toEqual([0, 1].map((shard) => ({ topic: 'watched', shard })));
-    expect(await groups.list()).toEqual([{ group: 'readers', state: 'Stable', members: 1 }]);
+    expect(await groups.list()).toEqual([{ group: 'readers', type: 'classic', state: 'Stable', members: 1 }]);
     await expect(groups.delete('readers')).rejects.toMatchObject({ code: 'GROUP_ACTIVE' });
     await expect(groups.reset('readers', [])).rejects.toMatchObject({ code: 'GROUP_ACTIVE' });
     await consumer.disconnect();

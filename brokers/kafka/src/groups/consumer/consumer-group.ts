@@ -58,6 +58,12 @@ export interface Deadlines {
   rebalance: number;
 }
 
+interface Ownership {
+  readonly memberId: string;
+  /** The member epoch at which the member got the partition. After a replay, its epoch at that time. */
+  readonly since: number;
+}
+
 export class ConsumerGroup {
   readonly id: string;
   /** The epoch at which the group changed to this protocol. Member rows from earlier periods have a lower one. */
@@ -72,7 +78,7 @@ export class ConsumerGroup {
   readonly #deadlines = new Map<string, Deadlines>();
   readonly #instances = new Map<string, string>();
   /** The assigned and revoking partitions of all members, by topic id. */
-  readonly #owned = new Map<string, Set<number>>();
+  readonly #owned = new Map<string, Map<number, Ownership>>();
   #classicMembers = 0;
 
   constructor(id: string, since: number) {
@@ -130,6 +136,12 @@ export class ConsumerGroup {
     return owned !== undefined && (partition === undefined || owned.has(partition));
   }
 
+  /** Whether the member has owned the partition without interruption since that epoch. */
+  hasOwnedSince({ id }: ConsumerMember, epoch: number, topicId: string, partition: number): boolean {
+    const ownership = this.#owned.get(topicId)?.get(partition);
+    return ownership?.memberId === id && ownership.since <= epoch;
+  }
+
   /** The topics that the members subscribe to, or undefined if they cannot be determined yet. */
   subscribedNames(): ReadonlySet<string> | undefined {
     const members = [...this.#members.values()];
@@ -142,6 +154,13 @@ export class ConsumerGroup {
   put(member: ConsumerMember, replaces: string = member.id): void {
     const before = this.#members.get(replaces);
     this.subscriptions.retain(member.topicsKey);
+    const gained: Ownership = { memberId: member.id, since: member.epoch };
+    const ownerships = [...member.assigned, ...member.revoking].flatMap(([topicId, partitions]) =>
+      partitions.map((partition) => {
+        const known = this.#owned.get(topicId)?.get(partition);
+        return { topicId, partition, ownership: known?.memberId === member.id ? known : gained };
+      }),
+    );
     if (before !== undefined) this.#unindex(before);
     if (replaces !== member.id) {
       this.#members.delete(replaces);
@@ -152,11 +171,8 @@ export class ConsumerGroup {
       this.#deadlines.set(member.id, { session: Number.POSITIVE_INFINITY, rebalance: Number.POSITIVE_INFINITY });
     if (member.instanceId !== null) this.#instances.set(member.instanceId, member.id);
     if (member.classic !== null) this.#classicMembers++;
-    for (const [topicId, partitions] of [...member.assigned, ...member.revoking]) {
-      const owned = this.#owned.get(topicId) ?? new Set<number>();
-      this.#owned.set(topicId, owned);
-      for (const partition of partitions) owned.add(partition);
-    }
+    for (const { topicId, partition, ownership } of ownerships)
+      this.#owned.set(topicId, (this.#owned.get(topicId) ?? new Map<number, Ownership>()).set(partition, ownership));
   }
 
   delete(member: ConsumerMember): void {

@@ -52,10 +52,14 @@ export class TopicPatterns {
     entry.expiresAt = Number.POSITIVE_INFINITY;
     const names = [...this.#storage.topics()].filter(({ internal }) => !internal).map(({ name }) => name);
     const results = new Map<string, boolean>();
+    const pace = new Pace(this.#clock);
     try {
-      await new Pace(this.#clock).map(names, (name) => {
-        results.set(name, entry.results.get(name) ?? entry.compiled.matches(name));
-      });
+      for (const name of names) {
+        const known = entry.results.get(name);
+        results.set(name, known ?? entry.compiled.matches(name));
+        const turn = known === undefined ? pace.turn() : pace.step();
+        if (turn !== undefined) await turn;
+      }
     } finally {
       entry.expiresAt = this.#clock.monotonic() + SCAN_LIFETIME_MS;
     }

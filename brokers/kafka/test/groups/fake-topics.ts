@@ -1,0 +1,19 @@
+import type { ResolvedTopics, SubscribedTopic, TopicLookup } from '../../src/groups/consumer/subscriptions.ts';
+
+/** Topics for tests of the state machine. Every client may describe all of them. */
+export class FakeTopics implements TopicLookup {
+  readonly byName = new Map<string, SubscribedTopic>();
+
+  set(name: string, partitions: number, id = name): void {
+    this.byName.set(name, { id, name, partitions });
+  }
+
+  resolve(names: readonly string[]): ResolvedTopics {
+    const topics = [...new Set(names)].sort().flatMap((name) => this.byName.get(name) ?? []);
+    return { key: topics.map(({ id }) => id).join(), topics };
+  }
+
+  resolveAny(names: readonly string[]): ResolvedTopics {
+    return this.resolve(names);
+  }
+}
