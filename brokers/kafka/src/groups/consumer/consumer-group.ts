@@ -34,7 +34,7 @@ export interface ConsumerMember {
   readonly topicsKey: string;
   readonly assignor: Assignor | null;
   readonly epoch: number;
-  /** Still accepted in a heartbeat, because the response with the new epoch may have been lost. */
+  /** The client's epoch at the last change. It is still accepted, because the responses since may have been lost. */
   readonly previousEpoch: number;
   readonly target: Partitions;
   /** What the member has been told to read. */

@@ -14,7 +14,7 @@ import {
 } from './consumer-group.ts';
 import { GroupChange, renewDeadlines } from './group-change.ts';
 import { downgradeIfReady, upgrade } from './migration.ts';
-import { areEqual, difference, NO_PARTITIONS } from './partitions.ts';
+import { areEqual, difference, NO_PARTITIONS, union } from './partitions.ts';
 import { reconcile } from './reconcile.ts';
 import { updateMember } from './target.ts';
 
@@ -60,10 +60,10 @@ function findMember(
   if (member.classic !== null) return refusal('UNKNOWN_MEMBER_ID', `${memberId} uses the classic protocol`);
   if (epoch < JOIN_EPOCH || epoch === member.epoch) return member;
   const hasMissedResponse =
-    epoch === member.previousEpoch &&
+    epoch >= member.previousEpoch &&
     epoch < member.epoch &&
     owned !== null &&
-    difference(owned, member.assigned).size === 0;
+    difference(owned, union(member.assigned, member.revoking)).size === 0;
   if (hasMissedResponse) return member;
   return refusal('FENCED_MEMBER_EPOCH', `the member's epoch is ${member.epoch}, not ${epoch}: it must rejoin`);
 }
@@ -91,7 +91,7 @@ function joinOrStay(
     (instanceId === null ? undefined : change.group.staticMember(instanceId)) ??
     change.group.members.get(memberId);
   const updated = updateMember(change, before, requestedState(before, command), topics);
-  const member = reconcile(change, updated, owned);
+  const member = reconcile(change, updated, owned, command.epoch);
   renewDeadlines(change.group, member, step);
   change.store();
   // clients repeat all fields after an error or a timeout

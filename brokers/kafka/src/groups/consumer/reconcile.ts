@@ -6,12 +6,17 @@ import type { ConsumerGroup, ConsumerMember } from './consumer-group.ts';
 import type { GroupChange } from './group-change.ts';
 import { difference, intersection, NO_PARTITIONS, type Partitions, select, union } from './partitions.ts';
 
-/** `owned` is what the client says it has, or null if it has not said. */
-export function reconcile(change: GroupChange, member: ConsumerMember, owned: Partitions | null): ConsumerMember {
+/** `owned` and `clientEpoch` are what the client says it has. `owned` is null if it has not said. */
+export function reconcile(
+  change: GroupChange,
+  member: ConsumerMember,
+  owned: Partitions | null,
+  clientEpoch: number = member.epoch,
+): ConsumerMember {
   const next = nextState(change.group, member, owned);
   if (next === member) return member;
   change.group.deadlinesOf(member).rebalance = Number.POSITIVE_INFINITY;
-  return change.put(next);
+  return change.put({ ...next, previousEpoch: clientEpoch });
 }
 
 /** Whether the member can make progress, which a classic member does only by rejoining. */
@@ -29,10 +34,10 @@ function nextState(group: ConsumerGroup, member: ConsumerMember, owned: Partitio
   const lost = difference(member.assigned, target);
   const kept = difference(member.assigned, lost);
   // a joining member owns nothing, so a member that must revoke always has a real epoch to keep
-  if (stillOwns(lost)) return { ...member, previousEpoch: member.epoch, assigned: kept, revoking: lost };
+  if (stillOwns(lost)) return { ...member, assigned: kept, revoking: lost };
   const free = select(target, (topicId, partition) => !group.isOwned(topicId, partition));
   const gained = union(free, intersection(member.revoking, target));
   const { assignmentEpoch: epoch } = group;
   if (epoch === member.epoch && lost.size + gained.size + member.revoking.size === 0) return member;
-  return { ...member, epoch, previousEpoch: member.epoch, assigned: union(kept, gained), revoking: NO_PARTITIONS };
+  return { ...member, epoch, assigned: union(kept, gained), revoking: NO_PARTITIONS };
 }
