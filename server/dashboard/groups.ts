@@ -30,29 +30,36 @@ export function Groups(): View {
 
 export function Group({ name }: { readonly name: string }): View {
   const [skip, setSkip] = useState(0);
-  const group = whenLoaded(useJson<GroupDetailsJson>(url(['groups', name])), ({ type, protocol, state, lag, consumers, positions }) => [
-    note([state, `lag ${lagText(lag)}`, type && `${type} protocol`, protocol && `assignor ${protocol}`].filter(Boolean).join(' · ')),
-    card(
-      'Positions',
-      table(positions.slice(skip, skip + PAGE_SIZE), {
-        Topic: ({ topic }) => link(topic, 'topics', topic),
-        '#Shard': ({ shard }) => shard,
-        '#Offset': ({ offset }) => count(offset),
-        '#End': ({ end }) => count(end),
-        '#Lag': (position) => count(position.lag),
-      }),
-      pager(skip, PAGE_SIZE, positions.length, setSkip),
-    ),
-    card(
-      'Members',
-      table(consumers, {
-        Client: ({ clientId }) => clientId,
-        Member: ({ id }) => id,
-        Host: ({ host }) => host,
-        '#Shards': ({ assigned }) => count(assigned.length),
-      }),
-    ),
-  ]);
+  const group = whenLoaded(
+    useJson<GroupDetailsJson>(url(['groups', name])),
+    ({ type, protocol, state, lag, consumers, positions }) => [
+      note(
+        [state, `lag ${lagText(lag)}`, type && `${type} protocol`, protocol && `assignor ${protocol}`]
+          .filter(Boolean)
+          .join(' · '),
+      ),
+      card(
+        'Positions',
+        table(positions.slice(skip, skip + PAGE_SIZE), {
+          Topic: ({ topic }) => link(topic, 'topics', topic),
+          '#Shard': ({ shard }) => shard,
+          '#Offset': ({ offset }) => count(offset),
+          '#End': ({ end }) => count(end),
+          '#Lag': (position) => count(position.lag),
+        }),
+        pager(skip, PAGE_SIZE, positions.length, setSkip),
+      ),
+      card(
+        'Members',
+        table(consumers, {
+          Client: ({ clientId }) => clientId,
+          Member: ({ id }) => id,
+          Host: ({ host }) => host,
+          '#Shards': ({ assigned }) => count(assigned.length),
+        }),
+      ),
+    ],
+  );
   return [h('h1', null, name), group];
 }
 

@@ -27,7 +27,13 @@ export const groupLs: Command = {
       GROUPS,
     );
     warnIfIncomplete(call, silent);
-    const rows = groups.map(({ group, type, state, members, lag }) => [group, state, members, lagText(lag), type ?? '-']);
+    const rows = groups.map(({ group, type, state, members, lag }) => [
+      group,
+      state,
+      members,
+      lagText(lag),
+      type ?? '-',
+    ]);
     return printResult(call, groups, () =>
       rows.length > 0 || silent !== undefined
         ? table(['GROUP', 'STATE', 'MEMBERS', 'LAG', 'PROTOCOL'], rows)
