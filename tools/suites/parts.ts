@@ -137,6 +137,16 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['raft-core'],
     run: 'node test/raft-core/run.ts',
   },
+  quic: {
+    what: 'MQTT over QUIC: streams, certificates, limits, restarts and quic-go',
+    needs: ['quic library go'],
+    run: 'vitest run --project quic',
+  },
+  'quic-flowsdk': {
+    what: "MQTT over QUIC with EMQX's client library for Rust",
+    needs: ['quic library flowsdk'],
+    run: 'node test/quic/flowsdk/run.ts',
+  },
   'mqtt-sequences': {
     what: 'MQTT packet sequences from a folder, compared byte for byte',
     run: 'node test/mqtt-sequences/run.ts',

@@ -78,6 +78,8 @@ export const ALL: readonly Step[] = [
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
   { suite: 'mqtt-clients', minutes: 10 },
+  { suite: 'quic', minutes: 8 },
+  { suite: 'quic-flowsdk', minutes: 4 },
   { suite: 'amqp-clients', minutes: 10 },
   { suite: 'rocketmq-clients', minutes: 10 },
   { suite: 'amqp-suites', minutes: 8 },

@@ -192,7 +192,8 @@ export {
 export { type Deadline, DeadlineSweep } from './net/deadline-sweep.ts';
 export { isWildcardHost } from './net/endpoint.ts';
 export { type ListenerSettings, listenersSchema } from './net/listener-settings.ts';
-export { checkListeners, type ListenersOptions, type OpenListener, openListeners, type Peer } from './net/listeners.ts';
+export type { ListenersOptions, OpenListener, Peer } from './net/listener-types.ts';
+export { checkListeners, openListeners } from './net/listeners.ts';
 export { otherProtocolHint } from './net/other-protocol.ts';
 export {
   /** @deprecated */

@@ -226,6 +226,7 @@ export class MqttBroker implements Broker {
         logger,
         metrics,
         subprotocols: ['mqtt', 'mqttv3.1'],
+        quicAlpn: 'mqtt',
         maxPacketBytes: config.maxPacketBytes,
         connection: (stream, peer) => broker.#accept(stream, peer),
       });
@@ -270,6 +271,7 @@ export class MqttBroker implements Broker {
     this.#bridges.close();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
+    await Promise.all(this.#listeners.map((listener) => listener.close?.()));
     await this.#services.sessions.close();
     this.#clusterGroups?.close();
     this.#feed.close();

@@ -15,7 +15,7 @@ const mqtt: BrokerDefinition<MqttSettings> = defineBroker<MqttSettings>({
   version: '0.1.0',
   configSchema: settingsSchema,
   checkConfig: ({ listeners, mappings, catchAll, amqpFilters, bridges }) => {
-    checkListeners(listeners);
+    checkListeners(listeners, 'listeners', { quic: true });
     new TopicMapping(mappings, catchAll);
     checkAmqpFilters(amqpFilters);
     checkBridges(bridges);

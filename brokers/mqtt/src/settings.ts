@@ -38,7 +38,7 @@ export const settingsSchema: JsonSchema = {
     },
     port: { type: 'integer', minimum: 0, maximum: 65_535, default: 1883, description: 'TCP port; 0 for any free one.' },
     insecure: INSECURE_SCHEMA,
-    listeners: listenersSchema({ webSocket: true }),
+    listeners: listenersSchema({ webSocket: true, quic: true }),
     maxConnections: {
       type: 'integer',
       minimum: 1,

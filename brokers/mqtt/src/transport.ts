@@ -1,12 +1,13 @@
 import type { Duplex } from 'node:stream';
 import type { Deadline, Peer } from '@robustmq/broker-common';
-import { ClientSocket, PacketReservation, TimeBudget } from '@robustmq/broker-common/internal';
+import { ClientSocket, PacketReservation, QuicConnection, TimeBudget } from '@robustmq/broker-common/internal';
 import { type Principal, type QuotaMeter, sleep } from '@robustmq/core';
 import { Framer } from './codec/framer.ts';
 import type { Version } from './codec/packet/connect.ts';
 import { decodePacket, type Outgoing, writePacket } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { handle } from './handlers/handle.ts';
+import { QuicSocket } from './quic/quic-socket.ts';
 import type { MqttServices } from './services.ts';
 import type { Session } from './session/session.ts';
 
@@ -36,6 +37,8 @@ export class Transport implements Deadline {
   readonly #services: MqttServices;
   readonly #peer: Peer;
   readonly #socket: ClientSocket;
+  /** The same object as `#socket`, for a client that has several streams. */
+  readonly #quic: QuicSocket | undefined;
   readonly #framer: Framer;
   readonly #reservation: PacketReservation;
   #budget: TimeBudget | undefined;
@@ -62,7 +65,12 @@ export class Transport implements Deadline {
     this.#session = owner.session;
     this.#services = services;
     this.#peer = peer;
-    this.#socket = new ClientSocket(stream);
+    if (stream instanceof QuicConnection) {
+      this.#quic = new QuicSocket(stream, settings.maxPacketBytes);
+      // it delivers only whole packets, and a large one may take longer than the keep alive
+      stream.on('progress', () => this.#restartKeepAlive());
+    }
+    this.#socket = this.#quic ?? new ClientSocket(stream);
     this.#framer = new Framer(settings.maxPacketBytes);
     this.#reservation = new PacketReservation(services.memory, clock);
     this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
@@ -72,7 +80,10 @@ export class Transport implements Deadline {
     stream.on('end', () =>
       services.leaving.run(() => this.#afterLastPacket(() => this.#session.lost('the client hung up'))),
     );
-    stream.on('error', () => {}); // 'close' follows
+    // 'close' follows
+    stream.on('error', (error) => {
+      if (this.#quic !== undefined) this.#session.lost(error.message); // it names the limit that was exceeded
+    });
     stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
   }
 
@@ -104,7 +115,7 @@ export class Transport implements Deadline {
 
   send(packet: Outgoing, version: Version | undefined): void {
     const { packets, messages, bytes } = this.#services.traffic;
-    const bytesOut = writePacket(this.#socket.writer, packet, version ?? 4);
+    const bytesOut = writePacket(this.#quic?.routes.writerFor(packet) ?? this.#socket.writer, packet, version ?? 4);
     bytes.sent.value += bytesOut;
     packets.sent.value++;
     if (packet.type === 'publish') {
@@ -135,7 +146,8 @@ export class Transport implements Deadline {
   connected(): void {
     if (!this.#session.connected) return;
     this.#framer.onlyConnect = false;
-    this.#idleDeadline = this.#services.clock.monotonic() + this.#session.idleTimeoutMs;
+    this.#restartKeepAlive();
+    this.#quic?.connected();
   }
 
   failed(error: unknown): void {
@@ -180,13 +192,16 @@ export class Transport implements Deadline {
 
   #onData(chunk: Buffer): void {
     if (this.#owner.hasEnded) return;
-    const { clock, traffic } = this.#services;
-    traffic.bytes.received.value += chunk.length;
-    if (this.#session.connected) this.#idleDeadline = clock.monotonic() + this.#session.idleTimeoutMs;
+    this.#services.traffic.bytes.received.value += chunk.length;
+    this.#restartKeepAlive();
     this.#framer.push(chunk);
     if (this.#services.reading.run(this.#resume, chunk.length)) return;
     this.#isYielding = true;
     this.#setFlow();
+  }
+
+  #restartKeepAlive(): void {
+    if (this.#session.connected) this.#idleDeadline = this.#services.clock.monotonic() + this.#session.idleTimeoutMs;
   }
 
   readonly #resume = (): void => {
@@ -209,6 +224,7 @@ export class Transport implements Deadline {
         const packet = decodePacket(this.#framer.firstByte, body, session.version);
         packets.received.value++;
         if (packet.type === 'publish') messages.received.value++;
+        this.#quic?.routes.received(packet);
         handle(session, packet);
         if (packet.type === 'publish') this.#throttle(this.#meter?.take({ bytesIn: body.length, messagesIn: 1 }) ?? 0);
       }

@@ -1,15 +1,17 @@
-import { connect, type Socket } from 'node:net';
+import { connect } from 'node:net';
+import type { Duplex } from 'node:stream';
 
 /** A raw MQTT connection that sends bytes and receives complete packets. */
 export class Wire {
-  readonly socket: Socket;
+  readonly socket: Duplex;
   readonly #packets: Buffer[] = [];
   #buffered: Buffer = Buffer.alloc(0);
   #closed = false;
   #wake: () => void = () => {};
 
-  constructor(port: number, allowHalfOpen = false) {
-    this.socket = connect({ port, host: '127.0.0.1', noDelay: true, allowHalfOpen });
+  /** @param to a local TCP port, or an open stream */
+  constructor(to: number | Duplex, allowHalfOpen = false) {
+    this.socket = typeof to === 'number' ? connect({ port: to, host: '127.0.0.1', noDelay: true, allowHalfOpen }) : to;
     this.socket.on('data', (chunk) => this.#onData(chunk));
     this.socket.on('error', () => {});
     for (const event of ['end', 'close'])

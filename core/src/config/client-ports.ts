@@ -59,6 +59,7 @@ export interface ListenerValues {
   readonly advertised?: unknown;
   readonly insecure?: unknown;
   readonly webSocket?: unknown;
+  readonly quic?: unknown;
   readonly reusePort?: unknown;
   readonly tls?: { readonly clientAuthorities?: unknown };
 }

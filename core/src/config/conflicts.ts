@@ -23,6 +23,7 @@ interface BoundPort {
   readonly path: Path;
   readonly host: string;
   readonly port: number;
+  readonly isUdp?: true;
 }
 
 function sharedPorts(
@@ -32,9 +33,12 @@ function sharedPorts(
 ): ConfigIssue[] {
   const bound: BoundPort[] = [{ path: ['admin', 'port'], ...admin }];
   const issues: ConfigIssue[] = [];
-  for (const one of [...brokers.flatMap(portsOf).flatMap(boundPortsOf), { path: ['cluster', 'port'], ...cluster }]) {
+  const clusterPort: BoundPort = { path: ['cluster', 'port'], ...cluster };
+  for (const one of [...brokers.flatMap(portsOf).flatMap(boundPortsOf), clusterPort]) {
     if (one.port === 0) continue;
-    const other = bound.find((known) => known.port === one.port && hostsOverlap(known.host, one.host));
+    const other = bound.find(
+      (known) => known.port === one.port && known.isUdp === one.isUdp && hostsOverlap(known.host, one.host),
+    );
     if (other === undefined) bound.push(one);
     else
       issues.push(conflictIssue(draft, one.path, other.path, `${one.port} is also the port of ${dotted(other.path)}`));
@@ -48,8 +52,10 @@ function sharedPorts(
  */
 function boundPortsOf({ path: own, config }: Ports): BoundPort[] {
   const listeners = listenersOf(config);
-  const bound = (path: Path, { host, port }: ListenerValues): BoundPort[] =>
-    typeof host === 'string' && typeof port === 'number' ? [{ path: [...path, 'port'], host, port }] : [];
+  const bound = (path: Path, { host, port, quic }: ListenerValues): BoundPort[] =>
+    typeof host === 'string' && typeof port === 'number'
+      ? [{ path: [...path, 'port'], host, port, ...(quic === true && { isUdp: true }) }]
+      : [];
   if (listeners === undefined) return bound(own, config);
   return listeners.flatMap((listener, at) => bound([...own, 'listeners', at], listener));
 }

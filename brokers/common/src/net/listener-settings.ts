@@ -8,6 +8,7 @@ export interface ListenerSettings {
   readonly advertised?: string;
   readonly tls?: TlsValues;
   readonly webSocket?: boolean;
+  readonly quic?: boolean;
   readonly proxyProtocol?: boolean;
   readonly reusePort?: boolean;
   readonly maxConnections?: number;
@@ -15,7 +16,12 @@ export interface ListenerSettings {
   readonly insecure?: boolean;
 }
 
-const PORT: JsonSchema = { type: 'integer', minimum: 0, maximum: 65_535, description: 'TCP port; 0 for any free one.' };
+const PORT: JsonSchema = {
+  type: 'integer',
+  minimum: 0,
+  maximum: 65_535,
+  description: 'TCP port, or UDP port with `quic`; 0 for any free one.',
+};
 
 const COMMON: Readonly<Record<string, JsonSchema>> = {
   host: {
@@ -74,10 +80,24 @@ const WEB_SOCKET: JsonSchema = {
   description: 'Clients connect over WebSocket, as browsers do; with `tls` it is wss://.',
 };
 
+const QUIC: JsonSchema = {
+  type: 'boolean',
+  description:
+    'Experimental. Clients connect over QUIC, on a UDP port. Needs `tls` and the package @currentspace/http3.',
+};
+
+/** As with `NO_REUSE_PORT`, `checkListeners` explains the refusal. */
+const NO_QUIC: JsonSchema = { type: 'boolean', description: 'Must not be true: only MQTT is served over QUIC.' };
+
 /**
- * The schema of `listeners`. Protocols differ in whether they advertise an address and whether they support WebSocket.
+ * The schema of `listeners`. Protocols differ in whether they advertise an address, and whether they support WebSocket
+ * and QUIC.
  */
-export function listenersSchema(with_: { readonly advertised?: true; readonly webSocket?: true }): JsonSchema {
+export function listenersSchema(with_: {
+  readonly advertised?: true;
+  readonly webSocket?: true;
+  readonly quic?: true;
+}): JsonSchema {
   return {
     type: 'array',
     minItems: 1,
@@ -91,6 +111,7 @@ export function listenersSchema(with_: { readonly advertised?: true; readonly we
         reusePort: with_.advertised ? NO_REUSE_PORT : REUSE_PORT,
         ...(with_.advertised && { advertised: ADVERTISED }),
         ...(with_.webSocket && { webSocket: WEB_SOCKET }),
+        quic: with_.quic ? QUIC : NO_QUIC,
       },
     },
   };

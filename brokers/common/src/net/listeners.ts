@@ -1,60 +1,21 @@
 import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
-import { type Clock, type Counter, type Listener, type Logger, type Metrics, RobustError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import { ClientLog, LogLimit } from './client-log.ts';
-import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
+import { ConnectionLimiter } from './connection-limiter.ts';
+import { addressOf, endpointOf, peerOf } from './endpoint.ts';
 import { HandshakeScheduler } from './handshake-scheduler.ts';
 import type { ListenerSettings } from './listener-settings.ts';
+import { HANDSHAKE_TIMEOUT_MS, type ListenersOptions, type OpenListener } from './listener-types.ts';
 import { readProxyHeader } from './proxy-header.ts';
+import { loadQuicLibrary } from './quic/library.ts';
+import { checkQuicSettings } from './quic/settings.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { needsCertificate, readTlsFiles, watchTlsFiles } from './tls-files.ts';
 import { certifiedName, TlsHandshake } from './tls-handshake.ts';
 
-/** The total timeout for the PROXY header, TLS and HTTP upgrade that precede the broker's protocol. */
-const HANDSHAKE_TIMEOUT_MS = 10_000;
 // a shared instance, because thousands of connections may end at once
 const CLOSED_WITHOUT_DATA = new Error('it closed without sending any data');
-
-/** The client's end of a connection. */
-export interface Peer extends Address {
-  /** Each write to its stream is one WebSocket message. */
-  readonly isWebSocket?: boolean;
-  /** The address to advertise to this client, for protocols that do so. */
-  readonly endpoint: Address;
-  /** The setting name of the port that the client connected to. It is the same on other nodes. */
-  readonly listener: string;
-  /** The name in the client's certificate. */
-  readonly certificate?: string;
-}
-
-export interface ListenersOptions {
-  readonly protocol: string;
-  /** The prefix of the broker's settings: `brokers.mqtt`. */
-  readonly setting: string;
-  readonly settings: {
-    readonly host: string;
-    readonly port: number;
-    readonly advertised?: string;
-    readonly listeners?: readonly ListenerSettings[];
-  };
-  /** WebSocket subprotocol names, in order of preference. */
-  readonly subprotocols?: readonly string[];
-  /** The ALPN protocol name, for clients that require one. */
-  readonly alpn?: string;
-  /** Maximum packet size of the protocol inside WebSocket. */
-  readonly maxPacketBytes?: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  /** The stream is a `Socket` unless the listener uses WebSocket. */
-  readonly connection: (stream: Duplex, peer: Peer) => void;
-}
-
-export interface OpenListener extends Listener {
-  /** Stops accepting connections. Open ones are unaffected. */
-  stop(): void;
-}
 
 /** Opens the configured `listeners`, or else one on `host` and `port`. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
 export async function openListeners(options: ListenersOptions): Promise<readonly OpenListener[]> {
@@ -76,9 +37,12 @@ export async function openListeners(options: ListenersOptions): Promise<readonly
   const open: OpenListener[] = [];
   try {
     for (const [index, one] of settings.listeners.entries())
-      open.push(await openOne(one, { ...options, setting: `${setting}.listeners.${index}` }, log));
+      open.push(
+        await (one.quic ? openQuic : openTcp)(one, { ...options, setting: `${setting}.listeners.${index}` }, log),
+      );
   } catch (error) {
     for (const listener of open) listener.stop();
+    for (const listener of open) await listener.close?.();
     throw error;
   }
   return open;
@@ -92,9 +56,14 @@ export async function openListeners(options: ListenersOptions): Promise<readonly
 export function checkListeners(
   listeners: readonly ListenerSettings[] = [],
   setting = 'listeners',
-  protocol: { readonly advertised?: true } = {},
+  protocol: { readonly advertised?: true; readonly quic?: true } = {},
 ): void {
-  for (const [index, { tls, port, reusePort }] of listeners.entries()) {
+  for (const [index, listener] of listeners.entries()) {
+    const { tls, port, reusePort, quic } = listener;
+    if (quic) {
+      checkQuicSettings(listener, `${setting}.${index}`, protocol.quic === true);
+      loadQuicLibrary(`${setting}.${index}`);
+    }
     if (tls) readTlsFiles(tls, `${setting}.${index}.tls`);
     if (reusePort !== true) continue;
     const refuse = (reason: string, hint: string): never => {
@@ -106,7 +75,15 @@ export function checkListeners(
   }
 }
 
-async function openOne(settings: ListenerSettings, options: ListenersOptions, limit: LogLimit): Promise<OpenListener> {
+async function openQuic(settings: ListenerSettings, options: ListenersOptions, limit: LogLimit): Promise<OpenListener> {
+  const { setting, quicAlpn } = options;
+  const tls = checkQuicSettings(settings, setting, quicAlpn !== undefined);
+  const library = loadQuicLibrary(setting);
+  const { QuicListener } = await import('./quic/listener.ts');
+  return QuicListener.open(library, { ...settings, tls }, options, limit);
+}
+
+async function openTcp(settings: ListenerSettings, options: ListenersOptions, limit: LogLimit): Promise<OpenListener> {
   const { setting, clock, logger } = options;
   const { host, port } = settings;
   const protocol = `${options.protocol}${settings.webSocket ? '-ws' : ''}${settings.tls ? '-tls' : ''}`;
@@ -175,6 +152,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     reusePort: settings.reusePort === true,
     connection: (socket) => {
       if (limiter.admit(socket)) void handshake(socket);
+      else socket.destroy();
     },
   });
   const unwatch =
@@ -208,51 +186,4 @@ async function waitForFirstData(socket: Socket, scheduler: HandshakeScheduler): 
   });
   if (socket.destroyed) throw CLOSED_WITHOUT_DATA;
   socket.allowHalfOpen = false;
-}
-
-/** Limits a listener's open connections and its new connections per second. */
-class ConnectionLimiter {
-  readonly failed: Counter;
-  readonly #refused: Counter;
-  readonly #max: number;
-  readonly #perSecond: number;
-  readonly #clock: Clock;
-  #open = 0;
-  #windowStart = Number.NEGATIVE_INFINITY;
-  #countInWindow = 0;
-
-  constructor(settings: ListenerSettings, { clock, metrics }: ListenersOptions, listener: string) {
-    this.#max = settings.maxConnections ?? Number.POSITIVE_INFINITY;
-    this.#perSecond = settings.maxConnectionsPerSecond ?? Number.POSITIVE_INFINITY;
-    this.#clock = clock;
-    const labels = { listener };
-    metrics.gauge('robust_listener_connections', 'Open connections, by listener', () => this.#open, labels);
-    this.#refused = metrics.counter(
-      'robust_listener_refused_total',
-      'Connections closed immediately because of the connection limit or rate limit, by listener',
-      labels,
-    );
-    this.failed = metrics.counter(
-      'robust_listener_handshakes_failed_total',
-      'Connections that ended before the protocol began because the PROXY header, TLS, a certificate or WebSocket failed, by listener',
-      labels,
-    );
-  }
-
-  admit(socket: Socket): boolean {
-    const now = this.#clock.monotonic();
-    if (now - this.#windowStart >= 1000) {
-      this.#windowStart = now;
-      this.#countInWindow = 0;
-    }
-    if (this.#open >= this.#max || this.#countInWindow >= this.#perSecond) {
-      this.#refused.value++;
-      socket.destroy();
-      return false;
-    }
-    this.#countInWindow++;
-    this.#open++;
-    socket.once('close', () => this.#open--);
-    return true;
-  }
 }

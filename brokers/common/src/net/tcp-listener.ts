@@ -62,7 +62,10 @@ export class TcpListener implements Listener {
   }
 }
 
-function bindError(options: TcpListenerOptions, cause: NodeJS.ErrnoException): RobustError {
+export function bindError(
+  options: Pick<TcpListenerOptions, 'host' | 'port' | 'setting' | 'reusePort'>,
+  cause: NodeJS.ErrnoException,
+): RobustError {
   const where = `${options.host}:${options.port}`;
   if (cause.code === 'EADDRINUSE')
     return new RobustError('PORT_IN_USE', `${options.setting}.port: ${where} is in use by another program`, {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { createServer, type SecureContextOptions, TLSSocket, type TlsOptions } from 'node:tls';
+import { createServer, type PeerCertificate, type SecureContextOptions, TLSSocket, type TlsOptions } from 'node:tls';
 
 // a shared instance, because thousands of connections may end at once
 const ENDED_DURING_HANDSHAKE = new Error('it ended within the TLS handshake');
@@ -66,8 +66,11 @@ function readableError(error: Error & { readonly reason?: string }, { authorizat
  */
 export function certifiedName(socket: Socket): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
+  return nameInCertificate(socket.getPeerCertificate());
+}
+
+export function nameInCertificate({ subject, subjectaltname, fingerprint256 }: PeerCertificate): string | undefined {
   // Node returns an empty object without a certificate, and a list for several names
-  const { subject, subjectaltname, fingerprint256 } = socket.getPeerCertificate();
   const name: unknown = subject?.CN;
   if (typeof name === 'string' && name !== '') return name;
   // Node escapes commas within a name

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import { connectBytes, publishBytes, Wire } from '../wire.ts';
 import { bytesOf } from './notation.ts';
 
@@ -13,9 +14,13 @@ export type Step =
   | { readonly type: 'send' | 'recv'; readonly payload: string }
   | { readonly type: 'external_publish'; readonly topic: string; readonly qos: number; readonly payload: string };
 
-/** Plays one sequence. @returns a description of the mismatch, if any */
-export async function play(sequence: Sequence, port: number): Promise<string | undefined> {
-  const wire = new Wire(port);
+/**
+ * Plays one sequence.
+ * @param stream carries the sequence in place of a TCP connection to `port`
+ * @returns a description of the mismatch, if any
+ */
+export async function play(sequence: Sequence, port: number, stream?: Duplex): Promise<string | undefined> {
+  const wire = new Wire(stream ?? port);
   try {
     if (sequence.connect) {
       wire.send(connectBytes(sequence.version, sequence.id));
