@@ -69,6 +69,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     what: "one client's latency while ten thousand connections stall at a TLS listener",
     file: 'protocols/handshakes.ts',
   },
+  quic: { what: 'MQTT over QUIC compared with TLS', file: 'protocols/quic.ts', needs: ['quic library go'] },
   dashboard: {
     what: 'dashboard views with 10,000 topics and 1,000 clients',
     file: 'server/dashboard.ts',

@@ -38,9 +38,11 @@ export class QuicNode extends ServerProcess {
     return this.portOf(`brokers.mqtt.listeners.${index}.port`);
   }
 
-  async metric(name: string, listener: number): Promise<number> {
+  async metric(name: string, listener?: number): Promise<number> {
     const text = await (await fetch(`http://127.0.0.1:${this.ports.admin}/metrics`)).text();
-    const line = text.split('\n').find((one) => one.startsWith(`${name}{`) && one.includes(`listeners.${listener}"`));
+    const line = text
+      .split('\n')
+      .find((one) => one.startsWith(name) && (listener === undefined || one.includes(`listeners.${listener}"`)));
     return Number(line?.split(' ').at(-1));
   }
 }

@@ -44,8 +44,8 @@ test('a session moves between QUIC and TCP, and survives a restart and kill -9',
 test('users log in with a password, and a deleted user is disconnected', async () => {
   const node = await QuicNode.start([QUIC_LISTENER]);
   const users = `http://127.0.0.1:${node.ports.admin}/api/v1/users`;
-  const body = JSON.stringify({ name: 'ann', password: 'correct horse', role: 'write' });
-  const added = await fetch(users, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+  const body = JSON.stringify({ password: 'correct horse', role: 'write' });
+  const added = await fetch(`${users}/ann`, { method: 'PUT', headers: { 'content-type': 'application/json' }, body });
   expect(added.ok, await added.text()).toBe(true);
   const wrong = await logIn(node.listener(1), 'wrong', { username: 'ann', password: 'wrong' });
   expect(wrong.control.connack).toMatchObject({ reasonCode: 0x86 });

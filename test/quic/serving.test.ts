@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Peer } from '../../brokers/mqtt/test/peer.ts';
@@ -35,8 +35,8 @@ const publish = (topic: string, qos: number, messageId = 1) => ({
 });
 
 /** Starts a scenario that runs until it is stopped, and waits for its first line. */
-async function startGo(listener: number, scenario: string) {
-  const child = spawn(GO_CLIENT, [`${node.listener(listener)}`, pem('authority'), scenario]);
+async function startGo(listener: number, scenario: string, count = 1) {
+  const child = spawn(GO_CLIENT, [`${node.listener(listener)}`, pem('authority'), scenario, `${count}`]);
   await once(child.stdout, 'data');
   return () => child.stdin.end();
 }
@@ -133,13 +133,13 @@ describe('limits', () => {
     expect(await node.metric('robust_listener_unread_bytes', FLOODED)).toBe(0);
   });
 
-  test('a subscriber that reads nothing delays nobody else, and its messages do not pile up', async () => {
-    onTestFinished(await startGo(FLOODED, 'deaf'));
-    const residentMb = () =>
-      Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))?.[1]) / 1024;
-    const before = residentMb();
-    expect(await runGo(node.listener(FLOODED), 'echo', 1500, 100_000, 0)).toContain('echoed 1500 ');
-    console.log(before, residentMb());
+  test('40 subscribers that read nothing stop nobody else, and their messages do not pile up', async () => {
+    const stop = await startGo(FLOODED, 'deaf', 40);
+    onTestFinished(() => void stop());
+    const before = await node.metric('robust_mqtt_bytes_sent_total');
+    expect(await runGo(node.listener(FLOODED), 'echo', 200, 100_000, 0)).toContain('echoed 200 ');
+    // 20 MB for the client that reads, and for each of the others little more than its flow control window
+    expect((await node.metric('robust_mqtt_bytes_sent_total')) - before).toBeLessThan(20e6 + 40 * 3e6);
   });
 
   test('a connection over maxConnections is refused and counted, until another one closes', async () => {
@@ -157,7 +157,7 @@ describe('certificates', () => {
     const { control } = await logIn(node.listener(MUTUAL), 'certified', { certificate: 'client' });
     const cli = new Clients(node.ports);
     expect(String(await cli.robust('client', 'ls'))).toMatch(/certified\s.*meter-1\s.*127\.0\.0\.1:\d+/);
-    await cli.robust('client', 'disconnect', 'certified');
+    await cli.robust('client', 'kick', 'certified');
     expect(await control.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x98 });
   });
 
@@ -174,16 +174,16 @@ describe('certificates', () => {
 });
 
 describe.concurrent('timers', () => {
-  test('a silent client stays connected beyond its own QUIC idle timeout', async () => {
+  test('a silent client stays connected beyond its own QUIC idle timeout', async ({ expect }) => {
     expect(await runGo(node.listener(OPEN), 'idle')).toContain('echoed 1 ');
   });
 
-  test('a silent client is disconnected by its keep alive', async () => {
+  test('a silent client is disconnected by its keep alive', async ({ expect }) => {
     const { control } = await logIn(node.listener(OPEN), 'silent', { keepalive: 1 });
     expect(await control.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x8d });
   });
 
-  test('an abandoned handshake times out', async () => {
+  test('an abandoned handshake times out', async ({ expect }) => {
     const stop = await startGo(STALLED, 'stall');
     try {
       await expect
@@ -195,7 +195,9 @@ describe.concurrent('timers', () => {
     }
   });
 
-  test('changed certificate files disconnect the clients, and apply to new ones on the same port', async () => {
+  test('changed certificate files disconnect the clients, and apply to new ones on the same port', async ({
+    expect,
+  }) => {
     const { quic } = await logIn(node.listener(RENEWED), 'renewed', { certificate: 'client' });
     copyFileSync(pem('stranger-authority'), authorities);
     expect(await quic.closed).toContain('new certificates');

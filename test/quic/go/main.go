@@ -45,7 +45,11 @@ func main() {
 	case "flood":
 		flood()
 	case "deaf":
-		deaf()
+		deaf("#")
+	case "crowd":
+		deaf("unused")
+	case "burst":
+		burst()
 	case "streams":
 		streams()
 	case "stall":
@@ -118,16 +122,37 @@ func flood() {
 	}
 }
 
-// deaf subscribes to everything and reads no message. It ends when its standard input closes.
-func deaf() {
-	stream := openStream(dial())
-	must((&packets.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, CleanStart: true}).WriteTo(stream))
-	must(packets.ReadPacket(stream))
-	must((&packets.Subscribe{PacketID: 1, Subscriptions: []packets.SubOptions{{Topic: "#"}}}).WriteTo(stream))
-	must(packets.ReadPacket(stream))
+// deaf opens COUNT connections that subscribe to a filter and read no message. It ends when its standard input closes.
+func deaf(filter string) {
+	shared := transport()
+	for range number(4) {
+		stream := openStream(must(shared.Dial(ctx, must(net.ResolveUDPAddr("udp", address)), secure, config)))
+		defer stream.conn.CloseWithError(0, "")
+		must((&packets.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, CleanStart: true}).WriteTo(stream))
+		must(packets.ReadPacket(stream))
+		must((&packets.Subscribe{PacketID: 1, Subscriptions: []packets.SubOptions{{Topic: filter}}}).WriteTo(stream))
+		must(packets.ReadPacket(stream))
+	}
 	fmt.Println("subscribed")
 	io.Copy(io.Discard, os.Stdin)
-	stream.conn.CloseWithError(0, "")
+}
+
+// burst publishes COUNT messages of SIZE bytes with QoS 0 as fast as QUIC allows, and then one with QoS 1.
+func burst() {
+	conn := dial()
+	stream := openStream(conn)
+	c := connect(stream)
+	var one bytes.Buffer
+	must((&packets.Publish{Topic: topic, Payload: make([]byte, number(5)), Properties: &packets.Properties{}}).WriteTo(&one))
+	hundred := bytes.Repeat(one.Bytes(), 100)
+	for range number(4) / 100 {
+		if _, err := stream.Write(hundred); err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	must(c.Publish(ctx, &paho.Publish{Topic: topic, QoS: 1}))
+	fmt.Println("stored")
 }
 
 // streams opens as many streams as the server allows.
