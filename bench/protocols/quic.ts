@@ -21,7 +21,10 @@ const WORKLOADS = [
 
 useQuicLibrary();
 const data = await mkdtemp(join(tmpdir(), 'robust-bench-quic-'));
-const listeners = JSON.stringify([{ port: 0, tls: TLS }, QUIC_LISTENER]);
+const listeners = JSON.stringify([
+  { port: 0, tls: TLS },
+  { ...QUIC_LISTENER, maxConnections: 100_000 },
+]);
 const server = new ServerProcess({ data, sets: [`brokers.mqtt.listeners=${listeners}`, 'defaults.engine=memory'] });
 try {
   await server.ready();

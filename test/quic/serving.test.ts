@@ -133,13 +133,18 @@ describe('limits', () => {
     expect(await node.metric('robust_listener_unread_bytes', FLOODED)).toBe(0);
   });
 
-  test('40 subscribers that read nothing stop nobody else, and their messages do not pile up', async () => {
-    const stop = await startGo(FLOODED, 'deaf', 40);
+  test('a publisher that outruns its quota without stopping is disconnected', async () => {
+    await new Clients(node.ports).robust('quota', 'set', '--client-id', 'burst', '--bytes-in', '1MB');
+    expect(await runGo(node.listener(FLOODED), 'burst', 300_000, 1000)).toContain('more than 26214400 bytes');
+  });
+
+  test('150 subscribers that read nothing stop nobody else, and their messages do not pile up', async () => {
+    const stop = await startGo(FLOODED, 'deaf', 150);
     onTestFinished(() => void stop());
     const before = await node.metric('robust_mqtt_bytes_sent_total');
-    expect(await runGo(node.listener(FLOODED), 'echo', 200, 100_000, 0)).toContain('echoed 200 ');
-    // 20 MB for the client that reads, and for each of the others little more than its flow control window
-    expect((await node.metric('robust_mqtt_bytes_sent_total')) - before).toBeLessThan(20e6 + 40 * 3e6);
+    expect(await runGo(node.listener(FLOODED), 'echo', 100, 100_000, 0)).toContain('echoed 100 ');
+    // 10 MB for the client that reads, and for each of the others little more than its flow control window
+    expect((await node.metric('robust_mqtt_bytes_sent_total')) - before).toBeLessThan(10e6 + 150 * 3e6);
   });
 
   test('a connection over maxConnections is refused and counted, until another one closes', async () => {
@@ -174,7 +179,7 @@ describe('certificates', () => {
 });
 
 describe.concurrent('timers', () => {
-  test('a silent client stays connected beyond its own QUIC idle timeout', async ({ expect }) => {
+  test('a silent client stays connected beyond the usual QUIC idle timeout', async ({ expect }) => {
     expect(await runGo(node.listener(OPEN), 'idle')).toContain('echoed 1 ');
   });
 

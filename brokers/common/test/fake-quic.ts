@@ -33,16 +33,11 @@ export class FakeSession extends EventEmitter {
   readonly remoteAddress = '127.0.0.1';
   readonly remotePort = 1;
   closedWith: string | undefined;
-  pings = 0;
   chain = [];
 
   close(_: number, reason: string): void {
     this.closedWith = reason;
     queueMicrotask(() => this.emit('close'));
-  }
-
-  ping(): void {
-    this.pings++;
   }
 
   getPeerCertificateChain() {

@@ -22,7 +22,7 @@ async function open(settings = {}, clock = new VirtualClock()) {
   const server = new FakeServer();
   const peers = [];
   const options = { ...OPTIONS, clock, connection: (_, peer) => peers.push(peer) };
-  const library = { createQuicServer: () => server };
+  const library = { createQuicServer: ({ maxIdleTimeoutMs }) => Object.assign(server, { maxIdleTimeoutMs }) };
   const listener = await QuicListener.open(library, { ...LISTENER, ...settings }, options, new LogLimit(clock));
   onTestFinished(() => listener.stop());
   const connect = (chain = []) => {
@@ -65,7 +65,7 @@ describe('settings', () => {
 });
 
 test('of 10,000 handshakes that never finish, 1,000 are kept, and only for 10 s', async () => {
-  const { server, clock, connect, peers } = await open();
+  const { server, clock, connect, peers } = await open({ maxConnections: 20_000 });
   const sessions = Array.from({ length: 10_000 }, () => server.beginHandshake());
   const kept = () => sessions.filter(({ closedWith }) => closedWith === undefined).length;
   await clock.advance(9000);
@@ -83,11 +83,12 @@ test('maxConnectionsPerSecond refuses further handshakes', async () => {
   expect(peers).toHaveLength(1);
 });
 
-test('an established connection is pinged, and has no timeout of its own', async () => {
-  const { connect, clock } = await open();
+test('an established connection outlasts the longest MQTT keep alive', async () => {
+  const { connect, clock, server } = await open();
   const session = connect();
-  await clock.advance(61_000);
-  expect(session).toMatchObject({ pings: 4, closedWith: undefined });
+  await clock.advance(65_535 * 1500);
+  expect(session.closedWith).toBeUndefined();
+  expect(server.maxIdleTimeoutMs).toBeGreaterThan(65_535 * 1500);
 });
 
 test('a certificate that has expired since its TLS session began is refused', async () => {

@@ -31,6 +31,9 @@ var (
 	config  = &quic.Config{HandshakeIdleTimeout: time.Minute}
 )
 
+// If it is empty, the server assigns one.
+var clientID string
+
 func main() {
 	secure.RootCAs.AppendCertsFromPEM(must(os.ReadFile(os.Args[2])))
 	switch os.Args[3] {
@@ -85,11 +88,11 @@ func echo(c client, count, size int, qos byte) {
 	fmt.Printf("echoed %d in %d ms\n", count, time.Since(began).Milliseconds())
 }
 
-// idle sends nothing for longer than its own QUIC idle timeout, but within its MQTT keep alive.
+// idle sends nothing for longer than the usual QUIC idle timeout of 30 s, but within its MQTT keep alive.
 func idle() {
-	config.MaxIdleTimeout = 20 * time.Second
+	config.MaxIdleTimeout = 2 * time.Minute
 	c := connect(openStream(dial()))
-	time.Sleep(24 * time.Second)
+	time.Sleep(32 * time.Second)
 	echo(c, 1, 1, 1)
 }
 
@@ -139,6 +142,7 @@ func deaf(filter string) {
 
 // burst publishes COUNT messages of SIZE bytes with QoS 0 as fast as QUIC allows, and then one with QoS 1.
 func burst() {
+	clientID = "burst"
 	conn := dial()
 	stream := openStream(conn)
 	c := connect(stream)
@@ -192,7 +196,7 @@ func connect(conn net.Conn) client {
 		PacketTimeout:     time.Minute,
 		OnPublishReceived: []func(paho.PublishReceived) (bool, error){onPublish},
 	})
-	must(c.Connect(ctx, &paho.Connect{KeepAlive: 60, CleanStart: true}))
+	must(c.Connect(ctx, &paho.Connect{ClientID: clientID, KeepAlive: 60, CleanStart: true}))
 	return client{c, received}
 }
 

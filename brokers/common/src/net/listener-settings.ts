@@ -41,7 +41,8 @@ const COMMON: Readonly<Record<string, JsonSchema>> = {
   maxConnections: {
     type: 'integer',
     minimum: 1,
-    description: 'Maximum open connections on this listener; further ones are closed immediately.',
+    description:
+      'Maximum open connections on this listener; further ones are closed immediately. With `quic` the default is 1,000.',
   },
   maxConnectionsPerSecond: {
     type: 'integer',

@@ -4,28 +4,26 @@ import { HANDSHAKE_TIMEOUT_MS } from '../listener-types.ts';
 import type { QuicConnection } from './connection.ts';
 import type { LibrarySession, LibraryStream } from './library.ts';
 
-/**
- * A client gets a QUIC PING this often. Otherwise its own idle timeout, usually 30 s, or that of a NAT would end
- * the connection before its keep alive is due.
- */
-const PING_INTERVAL_MS = 15_000;
 /** Closing discards unsent data, so the last packets get this long to leave. */
 export const LAST_PACKETS_MS = 250;
 
-/** The lifetime of one QUIC connection: its handshake timeout, pings and closing. */
+/** The lifetime of one QUIC connection: its handshake timeout and its closing. */
 export class QuicClient implements Deadline {
-  dueAt: number;
+  /** When the handshake times out. */
+  readonly dueAt: number;
   /** Set once the handshake has completed and the client is accepted. */
   connection: QuicConnection | undefined;
   /** Why we closed the connection, if we did. */
   closeReason: string | undefined;
   readonly #session: LibrarySession;
   readonly #clock: Clock;
+  readonly #sweep: DeadlineSweep;
   #isClosed = false;
 
   constructor(session: LibrarySession, clock: Clock, sweep: DeadlineSweep) {
     this.#session = session;
     this.#clock = clock;
+    this.#sweep = sweep;
     this.dueAt = clock.monotonic() + HANDSHAKE_TIMEOUT_MS;
     sweep.add(this);
     session.once('close', () => {
@@ -37,7 +35,7 @@ export class QuicClient implements Deadline {
 
   serve(connection: QuicConnection): void {
     this.connection = connection;
-    this.#delayPing();
+    this.#sweep.delete(this);
     this.#session.on('stream', (stream: LibraryStream) => connection.accept(stream));
     connection.once('close', () => {
       if (this.#isClosed) return;
@@ -48,23 +46,15 @@ export class QuicClient implements Deadline {
   }
 
   expired(): void {
-    if (this.connection === undefined) this.close('the QUIC handshake took too long');
-    else {
-      this.#delayPing();
-      this.#session.ping();
-    }
+    this.close('the QUIC handshake took too long');
   }
 
   /** The client receives the reason, with the application error code 1 unless the reason is empty. */
   close(reason: string): void {
     if (this.#isClosed || this.closeReason !== undefined) return;
     this.closeReason = reason;
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.#sweep.delete(this);
     this.#session.close(reason === '' ? 0 : 1, reason);
     this.connection?.destroy(new Error(reason));
-  }
-
-  #delayPing(): void {
-    this.dueAt = this.#clock.monotonic() + PING_INTERVAL_MS;
   }
 }

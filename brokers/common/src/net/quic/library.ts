@@ -7,7 +7,7 @@ import { RobustError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 
 export const QUIC_PACKAGE = '@currentspace/http3';
-/** An exact version, because server.ts uses private members. package.json names it too. */
+/** An exact version, because we use private members. package.json names it too. */
 export const QUIC_VERSION = '0.9.0';
 
 export interface QuicLibrary {
@@ -20,6 +20,8 @@ export interface LibraryServer extends EventEmitter {
   close(): Promise<void>;
   readonly _sessions: ReadonlyMap<number, LibrarySession>;
   _onNewSession(event: { readonly connHandle: number }): void;
+  /** The handle 0 stands for all connections. */
+  _onWriteReady(event: { readonly connHandle: number }): void;
 }
 
 /** A QUIC connection. Emits `stream`, `error` and `close`. */
@@ -28,7 +30,6 @@ export interface LibrarySession extends EventEmitter {
   readonly remotePort: number;
   /** Discards what has not been sent yet. After the `close` event, it may close another client's connection. */
   close(code: number, reason: string): void;
-  ping(): boolean;
   getPeerCertificateChain(): readonly X509Certificate[];
   readonly connHandle: number;
   readonly _eventLoop: { streamClose(connHandle: number, streamId: number, code: number): void };
@@ -37,6 +38,11 @@ export interface LibrarySession extends EventEmitter {
 
 export interface LibraryStream extends Duplex {
   readonly id: number;
+  readonly _nativeWriteWindow: { highWaterMark: number };
+  /** @returns how many bytes the send buffer has accepted */
+  _doSend(data: Buffer, fin: boolean): number;
+  _onNativeBlocked(): void;
+  _onNativeDrain(): void;
 }
 
 /**

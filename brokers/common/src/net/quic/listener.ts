@@ -18,8 +18,8 @@ import type { LibrarySession, QuicLibrary } from './library.ts';
 import { type QuicServer, startQuicServer } from './server.ts';
 import { UnreadBudget } from './unread-budget.ts';
 
-/** The default of a QUIC listener's `maxConnections`. The library needs a number. */
-const DEFAULT_MAX_CONNECTIONS = 10_000;
+/** The default of `maxConnections`. It is low, because every connection slows down the library's thread, even if idle. */
+const DEFAULT_MAX_CONNECTIONS = 1000;
 const MAX_HANDSHAKES = 1000;
 const REOPEN_RETRY_MS = 1000;
 
@@ -96,17 +96,20 @@ export class QuicListener {
   }
 
   async #start(): Promise<void> {
-    const { setting, logger, quicAlpn = '' } = this.#options;
+    const { setting, clock, logger, quicAlpn = '' } = this.#options;
     const { host, maxConnections = DEFAULT_MAX_CONNECTIONS } = this.#settings;
     this.#isAccepting = true;
     this.#server = await startQuicServer(this.#library, {
       host,
       port: this.#port,
+      clock,
       alpn: quicAlpn,
       tls: this.#tls,
       maxSessions: maxConnections + MAX_HANDSHAKES,
       begun: (session) => this.#onHandshakeBegun(session),
       established: (session) => this.#onEstablished(session),
+      stalled: (session) =>
+        this.#clients.get(session)?.close('the client accepts no data, and the send buffer is full'),
       failed: (err) => new ClientLog(this.#logLimit, logger, host).warn({ err, setting }, 'QUIC reported an error'),
     }).catch((cause: Error) => {
       throw bindError({ host, port: this.#port, setting }, cause);

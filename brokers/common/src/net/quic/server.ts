@@ -6,7 +6,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SecureContextOptions } from 'node:tls';
+import type { Clock } from '@robustmq/core';
 import type { LibraryServer, LibrarySession, LibraryStream, QuicLibrary } from './library.ts';
+import { SendBufferGuard } from './send-buffer.ts';
 
 /** Streams that a client may have open at once. QUIC's flow control makes it wait for a further one. */
 export const MAX_STREAMS = 16;
@@ -16,6 +18,7 @@ const IDLE_TIMEOUT_MS = 100_000_000;
 export interface QuicServerOptions {
   readonly host: string;
   readonly port: number;
+  readonly clock: Clock;
   readonly alpn: string;
   readonly tls: SecureContextOptions;
   /** Includes handshakes and connections that are closing. Further clients get no answer. */
@@ -23,6 +26,8 @@ export interface QuicServerOptions {
   /** Called when a handshake begins. */
   readonly begun: (session: LibrarySession) => void;
   readonly established: (session: LibrarySession) => void;
+  /** Must close the connection, whose unsent data blocks the others. */
+  readonly stalled: (session: LibrarySession) => void;
   readonly failed: (error: Error) => void;
 }
 
@@ -49,14 +54,22 @@ export async function startQuicServer(library: QuicLibrary, options: QuicServerO
   });
   server.on('error', options.failed);
   server.on('session', options.established);
+  const guard = new SendBufferGuard(server, options.clock, options.stalled);
   onHandshakeBegun(server, (session) => {
     session.on('error', () => {}); // 'close' follows
     releaseFailedStreams(session);
+    session.on('stream', (stream: LibraryStream) => guard.watch(session, stream));
     options.begun(session);
   });
   const address = await checkedAddress(options.host, options.port);
   const { port } = await withPrivateTempFolder(() => server.listen(options.port, address));
-  return { port, close: () => server.close() };
+  return {
+    port,
+    close: () => {
+      guard.close();
+      return server.close();
+    },
+  };
 }
 
 /** The library reports a connection only after its handshake, and would keep an abandoned one until the idle timeout. */

@@ -2,6 +2,9 @@ import { type Duplex, Writable } from 'node:stream';
 import { CorkedWriter } from '../corked-writer.ts';
 import { chunkCost } from './unread-budget.ts';
 
+/** The largest write to the library, whose send buffer is shared by all connections. */
+export const SLICE_BYTES = 16_384;
+
 /**
  * The size of the packet that starts at `at`. If its header is incomplete, any size beyond the end of `bytes`.
  * `at` is always within `bytes`.
@@ -25,11 +28,14 @@ export class QuicStream {
   /** @param written called when the library has accepted that many bytes */
   constructor(id: number, stream: Duplex, written: (bytes: number) => void) {
     this.id = id;
-    const write = (bytes: Buffer, done: () => void): void =>
-      void stream.write(bytes, () => {
+    const write = (bytes: Buffer, done: () => void): void => {
+      let at = 0;
+      for (; at + SLICE_BYTES < bytes.length; at += SLICE_BYTES) stream.write(bytes.subarray(at, at + SLICE_BYTES));
+      stream.write(bytes.subarray(at), () => {
         done(); // after an error, the stream closes
         written(bytes.length);
       });
+    };
     // the library has no vectored write, and each of its writes is a message to another thread
     this.#output = new Writable({
       write: (chunk: Buffer, _, done) => write(chunk, done),
