@@ -44,6 +44,7 @@ export const CI: readonly Step[] = [
   { suite: 'released', minutes: 8 },
   { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 8 },
   { suite: 'paho-go', minutes: 8 },
+  { suite: 'quic', minutes: 8 },
   { suite: 'three-hosts', minutes: 8 },
   { suite: 's3-archive', maySkip: true, minutes: 8 },
 ];

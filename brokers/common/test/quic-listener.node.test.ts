@@ -84,8 +84,9 @@ test('maxConnectionsPerSecond refuses further handshakes', async () => {
 });
 
 test('an established connection outlasts the longest MQTT keep alive', async () => {
-  const { connect, clock, server } = await open();
+  const { connect, clock, server, listener } = await open();
   const session = connect();
+  listener.stop(); // or it would poll the certificate files ten thousand times
   await clock.advance(65_535 * 1500);
   expect(session.closedWith).toBeUndefined();
   expect(server.maxIdleTimeoutMs).toBeGreaterThan(65_535 * 1500);

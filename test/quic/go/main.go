@@ -28,7 +28,7 @@ var (
 	address = "127.0.0.1:" + os.Args[1]
 	topic   = fmt.Sprintf("go/%d", os.Getpid())
 	secure  = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost", NextProtos: []string{"mqtt"}}
-	config  = &quic.Config{HandshakeIdleTimeout: time.Minute}
+	config  = &quic.Config{HandshakeIdleTimeout: time.Minute, MaxIdleTimeout: 5 * time.Minute}
 )
 
 // If it is empty, the server assigns one.
@@ -90,7 +90,6 @@ func echo(c client, count, size int, qos byte) {
 
 // idle sends nothing for longer than the usual QUIC idle timeout of 30 s, but within its MQTT keep alive.
 func idle() {
-	config.MaxIdleTimeout = 2 * time.Minute
 	c := connect(openStream(dial()))
 	time.Sleep(32 * time.Second)
 	echo(c, 1, 1, 1)
