@@ -24,8 +24,8 @@ const EARLIEST_LOCAL = -4;
 const LATEST_TIERED = -5;
 /** The first API version that supports each special timestamp. */
 const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
-  [LATEST, 1],
-  [EARLIEST, 1],
+  [LATEST, 0],
+  [EARLIEST, 0],
   [MAX_TIMESTAMP, 7],
   [EARLIEST_LOCAL, 8],
   [LATEST_TIERED, 9],
@@ -83,9 +83,13 @@ async function partitionResult(
     result = failureOf(error, context.logger);
   }
   const { partitionIndex } = requested;
-  if (!isFailure(result)) return { partitionIndex, errorCode: ERRORS.NONE, ...result };
+  if (!isFailure(result)) {
+    // Version 0 returns a list. Kafka 4 dropped it, but lag monitors such as Burrow still send it.
+    const oldStyleOffsets = result.offset >= 0 && requested.maxNumOffsets > 0 ? [result.offset] : [];
+    return { partitionIndex, errorCode: ERRORS.NONE, oldStyleOffsets, ...result };
+  }
   context.services.metrics.error(result.code);
-  return { partitionIndex, errorCode: result.code, ...NOT_FOUND };
+  return { partitionIndex, errorCode: result.code, oldStyleOffsets: [], ...NOT_FOUND };
 }
 
 async function find(

@@ -1,5 +1,5 @@
 export const listOffsetsRequest = {
-  versions: '1-10',
+  versions: '0-10',
   flexible: '6+',
   fields: {
     replicaId: 'int32',
@@ -12,6 +12,7 @@ export const listOffsetsRequest = {
             partitionIndex: 'int32',
             currentLeaderEpoch: { type: 'int32', versions: '4+', default: -1 },
             timestamp: 'int64',
+            maxNumOffsets: { type: 'int32', versions: '0', default: 1 },
           },
         ],
       },
@@ -21,7 +22,7 @@ export const listOffsetsRequest = {
 } as const;
 
 export const listOffsetsResponse = {
-  versions: '1-10',
+  versions: '0-10',
   flexible: '6+',
   fields: {
     throttleTimeMs: { type: 'int32', versions: '2+', default: 0 },
@@ -32,6 +33,7 @@ export const listOffsetsResponse = {
           {
             partitionIndex: 'int32',
             errorCode: 'int16',
+            oldStyleOffsets: { type: ['int64'], versions: '0' },
             timestamp: { type: 'int64', versions: '1+', default: -1 },
             offset: { type: 'int64', versions: '1+', default: -1 },
             leaderEpoch: { type: 'int32', versions: '4+', default: -1 },

@@ -24,6 +24,14 @@ describe('ListOffsets', () => {
     expect(await offsets(6000)).toMatchObject({ errorCode: 0, offset: -1, timestamp: -1 });
   });
 
+  it('answers version 0 with a list of offsets', async () => {
+    const times = [1000, 5000, 3000];
+    expect(await offsets(-1, times, 0)).toMatchObject({ errorCode: 0, oldStyleOffsets: [3] });
+    expect(await offsets(-2, times, 0)).toMatchObject({ errorCode: 0, oldStyleOffsets: [0] });
+    expect(await offsets(2000, times, 0)).toMatchObject({ errorCode: 0, oldStyleOffsets: [1] });
+    expect(await offsets(6000, times, 0)).toMatchObject({ errorCode: 0, oldStyleOffsets: [] });
+  });
+
   it('accepts each special timestamp only from the version that introduced it', async () => {
     const unsupported = { errorCode: ERRORS.UNSUPPORTED_VERSION };
     expect(await offsets(-9)).toMatchObject(unsupported);

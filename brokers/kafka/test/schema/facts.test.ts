@@ -16,6 +16,8 @@ const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(defaultDirecto
 const VERSIONS_WITH_REMOVED_FIELDS: ReadonlySet<string> = new Set([
   'OffsetCommitRequest 1',
   'DescribeConfigsResponse 0',
+  'ListOffsetsRequest 0',
+  'ListOffsetsResponse 0',
 ]);
 
 interface FieldDefinition {
