@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { codeBlocksOf } from '../support/manual-section.ts';
 
 /** The shell commands that follow a line `# on HOST`. */
 export interface Step {
@@ -9,10 +8,7 @@ export interface Step {
 
 /** The configuration file of the section "Start a cluster", and the steps of each of its shell blocks. */
 export function readManual(): { readonly yaml: string; readonly blocks: readonly Step[][] } {
-  const page = readFileSync(join(import.meta.dirname, '../../docs/cluster.md'), 'utf8');
-  const section = page.split(/^## /m).find((text) => text.startsWith('Start a cluster\n')) ?? '';
-  const code = [...section.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({ language, text }));
-  const [yaml, ...shell] = code;
+  const [yaml, ...shell] = codeBlocksOf('cluster.md', 'Start a cluster');
   if (yaml?.language !== 'yaml') throw new Error('the section does not begin with a YAML block');
   return { yaml: yaml.text, blocks: shell.map(({ text }) => stepsOf(text)) };
 }

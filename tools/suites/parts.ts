@@ -95,6 +95,16 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['kafka-clients'],
     run: 'vitest run --project kafka-clients',
   },
+  'lag-monitors': {
+    what: 'Burrow reports the lag of a group',
+    needs: ['burrow'],
+    run: 'vitest run --project lag-monitors',
+  },
+  migrating: {
+    what: 'the recipes in docs/migrating.md work with the original brokers',
+    needs: ['kafka', 'kafka mirror-maker', 'rabbitmq', 'commands curl'],
+    run: 'vitest run --project migrating',
+  },
   librdkafka: {
     what: "librdkafka's own tests",
     needs: ['kafka', 'librdkafka'],

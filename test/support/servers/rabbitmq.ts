@@ -20,13 +20,14 @@ const SERVER = join(import.meta.dirname, '../../../.cache/rabbitmq/usr/lib/rabbi
 const START_MS = 180_000;
 
 /** Starts a real RabbitMQ with its own port mapper. All its ports are on the loopback address. */
-export async function startRabbitMq({ withManagement = false } = {}): Promise<RabbitMq> {
+export async function startRabbitMq({ withManagement = false, withShovel = false } = {}): Promise<RabbitMq> {
   const [port = 0, managementPort = 0, mapperPort = 0, nodePort = 0] = await Promise.all([1, 2, 3, 4].map(freePort));
   const directory = await mkdtemp(join(tmpdir(), 'robust-rabbitmq-'));
   const management = ['management.tcp.ip = 127.0.0.1', `management.tcp.port = ${managementPort}`];
   const lines = [`listeners.tcp.1 = 127.0.0.1:${port}`, ...(withManagement ? management : []), ''];
   await writeFile(join(directory, 'rabbitmq.conf'), lines.join('\n'));
-  await writeFile(join(directory, 'plugins'), withManagement ? '[rabbitmq_management].' : '[].');
+  const plugins = [withManagement && 'rabbitmq_management', withShovel && 'rabbitmq_shovel'].filter(Boolean);
+  await writeFile(join(directory, 'plugins'), `[${plugins.join()}].`);
   const env = {
     ...process.env,
     HOME: directory,

@@ -1,0 +1,23 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export interface CodeBlock {
+  readonly language: string;
+  readonly text: string;
+}
+
+/** The code blocks of the section `## heading` in a page of docs/. */
+export function codeBlocksOf(page: string, heading: string): CodeBlock[] {
+  const sections = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8').split(/^## /m);
+  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`${page} has no section "${heading}"`);
+  return [...section.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({ language, text }));
+}
+
+/** Replaces each `host:port` of the manual with a local port. @throws if the text names any other address */
+export function onLoopback(text: string, ports: Readonly<Record<string, number>>): string {
+  return text.replaceAll(/(?:[\w.-]*example\.com|localhost)(?::\d+)?/g, (address) => {
+    if (ports[address] === undefined) throw new Error(`the test has no server for ${address}`);
+    return `127.0.0.1:${ports[address]}`;
+  });
+}
