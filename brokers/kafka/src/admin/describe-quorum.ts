@@ -10,7 +10,7 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 const METADATA_TOPIC = '__cluster_metadata';
 const UNKNOWN = -1;
 
-/** Describes Meta's Raft group in the terms of KRaft: a term is an epoch, and the commit index is the high watermark. */
+/** Describes Meta's Raft group as KRaft would: a term is an epoch, and the commit index is the high watermark. */
 export const describeQuorum: Api = defineApi({
   key: 55,
   name: 'DescribeQuorum',
