@@ -8,12 +8,10 @@ import { sampleMessage } from '../support/sample-message.ts';
 const LAST_KEY_OF_KAFKA_4_1 = 92;
 /** Removed in Kafka 4.0, or served only by controllers. Kafka's brokers close the connection too. */
 const NOT_FOR_BROKERS = [4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
-/** ConsumerGroupHeartbeat and ConsumerGroupDescribe. */
-const CONSUMER_PROTOCOL = [68, 69];
 
 test('every API that a broker of Kafka 4.1 serves gets a response', () => {
   const keys = Array.from({ length: LAST_KEY_OF_KAFKA_4_1 + 1 }, (_, key) => key);
-  expect(keys.filter((key) => !apis.has(key) && !CONSUMER_PROTOCOL.includes(key))).toEqual(NOT_FOR_BROKERS);
+  expect(keys.filter((key) => !apis.has(key))).toEqual(NOT_FOR_BROKERS);
 });
 
 test.each(unsupportedApis)(
