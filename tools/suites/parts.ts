@@ -101,7 +101,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'vitest run --project lag-monitors',
   },
   migrating: {
-    what: 'the recipes in docs/migrating.md work with the original brokers',
+    what: 'the recipes in docs/migrating.md work with Apache Kafka and RabbitMQ',
     needs: ['kafka', 'kafka mirror-maker', 'rabbitmq', 'commands curl'],
     run: 'vitest run --project migrating',
   },
