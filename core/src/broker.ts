@@ -2,7 +2,7 @@
  * The contract between the node and a protocol broker. A broker is a plug-in that opens listeners and serves clients.
  * It accesses topics and shards through {@link StorageAdapter} and never imports an engine.
  */
-import type { AccessControl, Authenticator, Authorizer, Principal } from './access.ts';
+import type { AccessControl, Authenticator, Authorizer, Principal, Resource } from './access.ts';
 import type { StorageAdapter } from './adapter.ts';
 import type { DelayedDelivery } from './delayed-delivery.ts';
 import type { MemoryShare } from './memory.ts';
@@ -144,6 +144,8 @@ export interface Broker {
   readonly clients?: ConnectedClients;
   /** For a protocol with consumer groups. Used by the Admin API and the command line. */
   readonly groups?: ConsumerGroups;
+  /** For a protocol with retained messages. Used by the Admin API and the command line. */
+  readonly retained?: RetainedStore;
   /**
    * HTTP endpoints that the protocol's tools use. They are served on the admin port and listed in its OpenAPI document.
    */
@@ -183,6 +185,13 @@ export interface ConnectedClients {
   disconnect(clientId: string): number;
   /** The persistent sessions that this node is responsible for. */
   sessions?(query: SessionQuery): Promise<readonly SessionInfo[]>;
+  /** Resolves to undefined if there is no such session, or if another node is responsible for it. */
+  session?(clientId: string): Promise<SessionDetails | undefined>;
+  /**
+   * Ends a persistent session that this node is responsible for, and disconnects its client on any node.
+   * @returns false if {@link session} finds none, or if the broker needs the session itself
+   */
+  deleteSession?(clientId: string): Promise<boolean>;
   /** This node's bridges to other brokers. */
   bridges?(): readonly BridgeInfo[];
 }
@@ -217,6 +226,8 @@ export interface SessionQuery {
   readonly most: number;
   /** A substring of the client id. */
   readonly search: string;
+  /** Return the sessions with the lowest client ids above this one. */
+  readonly after?: string | undefined;
 }
 
 export interface Subscriptions {
@@ -227,11 +238,64 @@ export interface Subscriptions {
 
 export interface SessionInfo {
   readonly clientId: string;
+  /** The user who owns the session. Absent for an anonymous client. */
+  readonly user?: string;
   /** When the client disconnected, as wall time in ms. Absent while it is connected. */
   readonly awaySince?: number;
   /** How long the session is kept after a disconnect. */
   readonly expiryMs: number;
   readonly subscriptions: Subscriptions;
+}
+
+export interface SessionDetails extends SessionInfo {
+  /** All subscriptions. */
+  readonly filters: readonly { readonly filter: string; readonly qos: number }[];
+  /** Messages that were sent and not acknowledged, when the session was last stored. */
+  readonly inFlight: number;
+  /** The will, unless it was published or cancelled. */
+  readonly will?: { readonly name: string; readonly qos: number; readonly retain: boolean; readonly delayMs: number };
+}
+
+/** The retained messages of the whole cluster. A method throws REQUEST_INVALID for an invalid filter or prefix. */
+export interface RetainedStore {
+  /** The resource that access rules apply to for a topic name or filter. */
+  resourceOf(principal: Principal, filter: string): Resource;
+  /** The first messages that match, in the order of their names. */
+  list(filter: string, query: RetainedQuery): Promise<readonly RetainedInfo[]>;
+  /** The first topic levels directly below `prefix`, which is empty or ends with `/`. */
+  levels(prefix: string, query: RetainedQuery): Promise<readonly RetainedLevel[]>;
+  /** Resolves when the deletions are durable. After an error, some of them may have been applied. */
+  delete(names: readonly string[]): Promise<void>;
+}
+
+export interface RetainedQuery {
+  readonly limit: number;
+  /** The last name or level of the previous page. */
+  readonly after?: string | undefined;
+  /** Messages with other names are neither listed nor counted. */
+  isShown(name: string): boolean;
+}
+
+export interface RetainedInfo {
+  readonly name: string;
+  readonly qos: number;
+  /** When it was published, as wall time in ms. */
+  readonly timestamp: number;
+  /** The size of the payload. */
+  readonly bytes: number;
+  /** The beginning of the payload. */
+  readonly preview: Uint8Array;
+}
+
+export interface RetainedLevel {
+  /** Without the prefix. It may be empty. */
+  readonly level: string;
+  /** The messages at and below this level. */
+  readonly count: number;
+  /** The total size of their payloads. */
+  readonly bytes: number;
+  /** Whether the name that ends with this level has a message itself. */
+  readonly hasMessage: boolean;
 }
 
 export interface ConnectedClient {

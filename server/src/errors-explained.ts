@@ -449,6 +449,10 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'No delayed message with this id is pending: it was delivered or cancelled, or never existed.',
     todo: '`robust-server later ls` lists the pending messages.',
   },
+  SESSION_UNKNOWN: {
+    means: 'The MQTT client id has no persistent session: it has expired or was deleted, or the client asked for none.',
+    todo: '`robust-server session ls` lists the sessions.',
+  },
   KEY_UNKNOWN: {
     means: 'The compacted topic has no record with the requested key.',
     todo: 'Check the key: it is compared byte by byte. A key whose newest record has no value counts as deleted.',

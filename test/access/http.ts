@@ -4,6 +4,7 @@ import { managementRows } from './http-amqp.ts';
 import { connectHttp, route } from './http-client.ts';
 import { prepareRegistry, registryRows } from './http-registry.ts';
 import { commitOffset } from './kafka.ts';
+import { retain } from './mqtt.ts';
 import { createTopic, delayed, isCreated, isDeleted, isWritten, longPoll, mustShow, Refused } from './row.ts';
 
 const topic = (a) => a.topic;
@@ -34,6 +35,24 @@ const node = [
     },
   },
   route('DELETE /api/v1/clients/{id}', ALTER, { params: (a) => a.id, audit: 'DELETE /api/v1/clients/i' }),
+  route('GET /api/v1/sessions/{id}', DESCRIBE, { params: (a) => a.id, status: 404 }),
+  route('POST /api/v1/sessions/delete', ALTER, { body: (a) => ({ clientIds: [a.id] }), audit: 'sessions/delete' }),
+  route('GET /api/v1/retained', ['read mqtt-topic'], {
+    prepare: retain,
+    query: (a) => `?filter=m/${a.id}`,
+    shows: (a) => a.id,
+  }),
+  route('GET /api/v1/retained/levels', ['read mqtt-topic'], {
+    prepare: retain,
+    query: '?prefix=m/&limit=1000',
+    shows: (a) => a.id,
+  }),
+  route('POST /api/v1/retained/delete', ['delete mqtt-topic'], {
+    prepare: retain,
+    body: (a) => ({ filter: `m/${a.id}` }),
+    effect: async (a) => !(await a.shows(`retained?filter=m/${a.id}`, a.id)),
+    audit: 'retained/delete',
+  }),
   route('POST /api/v1/clock/accept', ALTER, { audit: 'clock/accept' }),
   route('POST /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 3, body: { force: true }, audit: 'nodes/3/drain' }),
   route('DELETE /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 1, audit: 'nodes/1/drain' }),

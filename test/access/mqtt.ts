@@ -46,6 +46,7 @@ async function connectMqtt(ports, login, options) {
 const nameOf = (a) => `m/${a.id}`;
 const isPublished = (a) => a.hasRecordIn('mqtt-names');
 const publish = async (a, name, options) => (await a.site.admin(mqtt)).publish(name, a.id, options);
+export const retain = (a) => publish(a, nameOf(a), { retain: true });
 const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
 /**
@@ -154,6 +155,19 @@ const rows = [
     way: 'SUBSCRIBE, to $SYS',
     needs: ['read mqtt-topic $SYS/#'],
     use: (a) => a.client.subscribe('$SYS/broker/version'),
+  },
+  {
+    way: 'SUBSCRIBE, to client events',
+    needs: ['read mqtt-topic $SYS/#', 'describe cluster'],
+    async start(a) {
+      const names = [1, 2, 3].map((node) => `$SYS/brokers/${node}/clients/${a.id}/connected`);
+      for (const name of names) await a.client.subscribe(name);
+      return async () => {
+        if (a.isRevoked) await a.client.closed;
+        await a.site.connect(mqtt, undefined, { clientId: a.id });
+        await Promise.race(names.map((name) => a.client.message(name)));
+      };
+    },
   },
   {
     way: 'CONNECT, resuming a session',

@@ -25,6 +25,7 @@ import {
   Pace,
   type Principal,
   type Resource,
+  type RetainedStore,
   type StorageAdapter,
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
@@ -32,10 +33,13 @@ import { withBridge } from './amq-topic.ts';
 import { Bridges } from './bridges/bridges.ts';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/local-client.ts';
 import { REASON } from './codec/reason-codes.ts';
-import { Connection, type ConnectionServices, TAKEN_OVER } from './connection.ts';
+import { Connection, type ConnectionServices } from './connection.ts';
 import { targetName } from './delayed.ts';
+import { ClientEvents } from './events/client-events.ts';
+import { matchesEvents } from './events/event.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
+import { RetainedAdmin } from './retained-admin.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
 import { sysTopics } from './sys-names.ts';
@@ -53,9 +57,14 @@ const DISCONNECTS_PER_TICK = 8;
  * messages: other clients would wait for all of them, and V8 would treat them as long-lived objects.
  */
 const BYTES_PER_TICK = 65_536;
+/** How long a client's new connection on another node waits for the `disconnected` event of the old one. */
+const TAKEOVER_EVENT_TIMEOUT_MS = 500;
+/** How long a stopping node waits for its last client events. */
+const LAST_EVENTS_TIMEOUT_MS = 5000;
 
 /** All MQTT connections of a node. */
 export class MqttBroker implements Broker {
+  readonly retained: RetainedStore;
   readonly #ctx: BrokerContext<MqttSettings>;
   readonly #feed: LiveFeed;
   readonly #sweep: DeadlineSweep;
@@ -123,6 +132,7 @@ export class MqttBroker implements Broker {
     const publishing = withBridge({ ctx, publishing: direct, mapping, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
+    const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
     const sessions = new SessionHost({
@@ -138,6 +148,7 @@ export class MqttBroker implements Broker {
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,
+      released: () => events.flushed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
     const groups = new SharedGroups(this.#feed, clock, queues);
@@ -157,6 +168,10 @@ export class MqttBroker implements Broker {
       name: topicInTenant(principal, name),
       topics: () => storageTopicsFor(name, mapping, storage),
     });
+    this.retained = new RetainedAdmin({ retained, publishing: direct, clock, resourceOf });
+    // client events show the same addresses and user names as the list of clients, and need the same permission
+    const hidesEvents = (principal: Principal, name: string): boolean =>
+      matchesEvents(name) && !wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
     this.#services = {
       settings,
       sessions,
@@ -170,6 +185,7 @@ export class MqttBroker implements Broker {
       queues,
       retained,
       sys,
+      events,
       wills,
       isDeleted,
       sweep: this.#sweep,
@@ -197,9 +213,12 @@ export class MqttBroker implements Broker {
       meter: (principal, clientId) => ctx.authenticator?.meter?.(principal, { clientId, protocol: 'mqtt' }),
       authorize: (principal, operation, written) => {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
+        if (operation === 'read' && hidesEvents(principal, name))
+          return ctx.authorizer.authorize(principal, 'describe', { type: 'cluster', about: 'client events' });
         return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name));
       },
-      mayRead: (principal, name) => wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
+      mayRead: (principal, name) =>
+        !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),
@@ -245,6 +264,11 @@ export class MqttBroker implements Broker {
     list: () => this.#connections.list(),
     bridges: () => this.#bridges.list(),
     sessions: (query) => this.#services.sessions.list(query),
+    session: (clientId) => this.#services.sessions.describe(clientId),
+    // a bridge would lose the messages that it has yet to send
+    deleteSession: async (clientId) =>
+      !clientId.startsWith(BRIDGE_CLIENT_PREFIX) &&
+      this.#services.sessions.delete(clientId, () => this.#clients.get(clientId)?.takenOver(true, 'kicked')),
     disconnect: (clientId) => {
       const connection = this.#clients.get(clientId);
       connection?.session.kick(REASON.administrativeAction, 'disconnected by an operator');
@@ -259,6 +283,7 @@ export class MqttBroker implements Broker {
     await this.#services.publishing.drain();
     for (const { session } of this.#connections) session.kick(REASON.serverShuttingDown, 'the node is stopping');
     await this.#services.publishing.drain(); // wait for the wills of the clients that were just disconnected
+    await this.#services.events.flushed(LAST_EVENTS_TIMEOUT_MS);
   }
 
   close(): Promise<void> {
@@ -273,6 +298,7 @@ export class MqttBroker implements Broker {
     for (const connection of this.#connections) connection.destroy();
     await Promise.all(this.#listeners.map((listener) => listener.close?.()));
     await this.#services.sessions.close();
+    await this.#services.events.close();
     this.#clusterGroups?.close();
     this.#feed.close();
     this.#services.sys.close();
@@ -298,7 +324,9 @@ export class MqttBroker implements Broker {
   }
 
   #attach(clientId: string, connection: Connection): void {
-    this.#clients.get(clientId)?.session.kick(REASON.sessionTakenOver, TAKEN_OVER);
+    this.#clients
+      .get(clientId)
+      ?.takenOver(true, connection.session.client.connect.cleanStart ? 'discarded' : 'takenover');
     this.#clients.set(clientId, connection);
   }
 }

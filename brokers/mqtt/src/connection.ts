@@ -22,6 +22,7 @@ import type { Outgoing } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { isDelayedName } from './delayed.ts';
 import { ConnectRefused } from './errors.ts';
+import { disconnectReason, type EventSource } from './events/event.ts';
 import { onOpened } from './handlers/connect.ts';
 import { onStored } from './handlers/publish.ts';
 import { onSubscribed } from './handlers/subscribe.ts';
@@ -33,10 +34,18 @@ import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
 import type { ResumedSession } from './session/commands.ts';
 import { foundSession, PersistentSession } from './session/persistent-session.ts';
-import type { SessionChange, SessionEnd, SessionPort, SessionRequest, SubscriptionRequest } from './session/port.ts';
+import type {
+  FoundSession,
+  SessionChange,
+  SessionEnd,
+  SessionPort,
+  SessionRequest,
+  SubscriptionRequest,
+} from './session/port.ts';
 import { maySubscribe } from './session/read-rights.ts';
 import type { Positions } from './session/records.ts';
 import { FAILURE, Session } from './session/session.ts';
+import type { TakeoverCause } from './session/session-channel.ts';
 import { storedWill, willMessage } from './session/will.ts';
 import { Subscriber } from './subscriber.ts';
 import { SysTopics } from './sys-topics.ts';
@@ -44,7 +53,6 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
-export const TAKEN_OVER = 'another connection uses this client id';
 
 export interface ConnectionServices extends MqttServices {
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
@@ -73,6 +81,9 @@ export class Connection implements SessionPort, TransportOwner {
   #qos2: Qos2Receiver | undefined;
   /** The shards that the client has published to since its last SUBSCRIBE. */
   #shards: Set<Shard> | undefined;
+  /** Set once the CONNECT is accepted. */
+  #source: EventSource | undefined;
+  #takeover: TakeoverCause | undefined;
   #ended = false;
 
   constructor(stream: Duplex, services: ConnectionServices, log: ClientLog, peer: Peer) {
@@ -192,6 +203,11 @@ export class Connection implements SessionPort, TransportOwner {
     return { principal: this.#principal, note: this.session.publisherNote, shards: this.#shards };
   }
 
+  /** Whether client events report this connection. */
+  protected get hasEvents(): boolean {
+    return true;
+  }
+
   get hasEnded(): boolean {
     return this.#ended;
   }
@@ -209,11 +225,12 @@ export class Connection implements SessionPort, TransportOwner {
     const codes = filters.map((filter) =>
       this.#subscriber.unsubscribe(filter) ? REASON.success : REASON.noSubscriptionExisted,
     );
-    if (this.#persistent === undefined) onUnsubscribed(this.session, packetId, codes);
-    else
-      this.#transport.block(
-        this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)),
-      );
+    const removed = filters.filter((_, at) => codes[at] === REASON.success);
+    const published = this.#source && this.#services.events.unsubscribed(this.#source, removed);
+    const stored = this.#persistent?.subscribed([], filters);
+    const answer = (): void => onUnsubscribed(this.session, packetId, codes);
+    if (published === undefined && stored === undefined) answer();
+    else this.#transport.block(Promise.all([published, stored]).then(answer));
   }
 
   remember(change: SessionChange, then: () => void): void {
@@ -242,6 +259,7 @@ export class Connection implements SessionPort, TransportOwner {
     this.#persistent?.leave(end);
     if (awayMs > 0) this.holdFeed(awayMs);
     this.#subscriber.leave(awayMs);
+    if (this.#source) this.#services.events.disconnected(this.#source, disconnectReason(end, this.#takeover));
     this.#qos2?.close();
     this.#services.detach(this.session.clientId, this);
     if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
@@ -257,8 +275,16 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Closes immediately, without notifying the client. Used at node shutdown. */
   destroy(): void {
-    this.session.lost('the node is stopping');
+    if (!this.#ended) this.session.end('the node is stopping', false, REASON.serverShuttingDown);
     this.#transport.destroy();
+  }
+
+  /** Closes the connection because its session now belongs to another one, or is being deleted. */
+  takenOver(hasWill: boolean, cause: TakeoverCause = 'takenover'): void {
+    this.#takeover = cause;
+    if (!hasWill) this.session.client.will = undefined;
+    if (cause === 'kicked') this.session.kick(REASON.administrativeAction, 'an operator has deleted the session');
+    else this.session.kick(REASON.sessionTakenOver, 'another connection uses this client id');
   }
 
   socketClosed(): void {
@@ -303,9 +329,29 @@ export class Connection implements SessionPort, TransportOwner {
   #start(request: SessionRequest, principal: Principal): Promise<void> | undefined {
     // if no session has ever been stored, there is none to resume or end
     if (request.expiry > 0 || this.#services.sessions.isUsed) return this.#open(request, principal);
-    onOpened(this.session, undefined);
-    this.#transport.connected();
+    this.#accept(undefined, principal);
+    this.#announce();
     return undefined;
+  }
+
+  #accept(found: FoundSession | undefined, { name: user }: Principal): void {
+    onOpened(this.session, found);
+    const { client, connected } = this.session;
+    if (connected && this.hasEvents)
+      this.#source = {
+        client,
+        peer: this.#peer,
+        user,
+        connectedAt: this.#services.clock.wall(),
+        number: 0,
+        hasEnded: false,
+      };
+    this.#transport.connected();
+  }
+
+  /** Call this once the client's previous connection has ended, so that its event comes first. */
+  #announce(): void {
+    if (this.#source) this.#services.events.connected(this.#source);
   }
 
   async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
@@ -317,7 +363,7 @@ export class Connection implements SessionPort, TransportOwner {
     const { found, isStored, way, confirmed } = await sessions
       .connect(
         { client: clientId, cleanStart, expiry, user, isReadmitted, will: will && storedWill(will, principal) },
-        (hasWill) => this.#takenOver(hasWill),
+        (hasWill, cause) => this.takenOver(hasWill, cause),
       )
       .catch((error: unknown) => {
         // Drop the connection instead of refusing it: the other connection may be an earlier, dead one of the same
@@ -346,11 +392,11 @@ export class Connection implements SessionPort, TransportOwner {
       if (this.#ended) this.#clean.leave();
     }
     this.opened(left);
-    onOpened(this.session, found && foundSession(found, storage));
-    this.#transport.connected();
+    this.#accept(found && foundSession(found, storage), principal);
     if (left === undefined) this.#subscriber.resumeFrom = undefined;
     else if (!this.#ended) await this.#subscriber.resume(left);
     await confirmed;
+    this.#announce();
   }
 
   /** Handles a QoS 2 message of a persistent session. Resolves when the next packet may be processed. */
@@ -362,13 +408,8 @@ export class Connection implements SessionPort, TransportOwner {
     return this.#qos2.receive(message, token, packetId, this.#sender);
   }
 
-  #takenOver(hasWill: boolean): void {
-    if (!hasWill) this.session.client.will = undefined;
-    this.session.kick(REASON.sessionTakenOver, TAKEN_OVER);
-  }
-
   #lostSession(failure: RobustError): void {
-    if (isStorageError(failure, 'FENCED')) this.#takenOver(false);
+    if (isStorageError(failure, 'FENCED')) this.takenOver(false);
     else this.session.kick(REASON.serverBusy, `the session cannot be stored: ${failure.message}`);
   }
 
@@ -405,6 +446,8 @@ export class Connection implements SessionPort, TransportOwner {
       await this.#persistent.subscribed(this.#subscriber.stored(granted), []);
     onSubscribed(this.session, packetId, answers);
     this.#subscriber.sendRetained();
+    const published = this.#source && this.#services.events.subscribed(this.#source, granted);
+    if (published !== undefined) await published;
   }
 
   /** MQTT 5 has a reason code for a message without matching subscribers. */

@@ -1,6 +1,7 @@
 import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
 import type { TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
+import type { ClientEvents } from './events/client-events.ts';
 import type { PublishPath } from './publishing.ts';
 import type { Retained } from './retained.ts';
 import type { SessionHost } from './session/session-host.ts';
@@ -22,6 +23,7 @@ export interface MqttServices {
   readonly queues: Queues;
   readonly retained: Pick<Retained, 'find' | 'at' | 'isUsed'>;
   readonly sys: SysTopics;
+  readonly events: ClientEvents;
   readonly sessions: SessionHost;
   readonly storage: StorageAdapter;
   readonly sweep: DeadlineSweep;

@@ -19,6 +19,7 @@ export interface MqttSettings {
   readonly maxSessionExpiryMs: number;
   readonly maxKeepAliveMs: number;
   readonly publishRetryMs: number;
+  readonly presence?: boolean;
   readonly catchAll: string;
   readonly mappings: readonly MappingRule[];
   readonly amqpVirtualHost?: string;
@@ -122,6 +123,12 @@ export const settingsSchema: JsonSchema = {
       minimum: 0,
       default: 5000,
       description: 'How long to retry a message that storage refuses temporarily (disk full, backpressure).',
+    },
+    presence: {
+      type: 'boolean',
+      default: false,
+      description:
+        'Stores connects and disconnects in the topic __robust.mqtt.presence, keyed by client id, and reports the clients of a failed node as disconnected. Set it on every node.',
     },
     catchAll: {
       type: 'string',

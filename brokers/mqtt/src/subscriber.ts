@@ -13,6 +13,7 @@ import { EMPTY_MAP, type LazyMap, retryUntil, withEntry } from '@robustmq/broker
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
+import { EventQueue } from './events/event-queue.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import type { ResumedSession } from './session/commands.ts';
@@ -56,6 +57,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   #sys: LazyMap<string, Subscription> = EMPTY_MAP;
   /** The newest value of each `$SYS` name that is waiting for capacity in the queue. */
   #pendingSys: LazyMap<string, Outbound> = EMPTY_MAP;
+  /** Client events that are waiting for capacity. */
+  #events: EventQueue<Outbound> | undefined;
   #retained: RetainedSender | undefined;
   readonly #readCheck: ReadCheck;
   /**
@@ -65,6 +68,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   #starts: LazyMap<string, Map<Shard, number>> = EMPTY_MAP;
   /** While true, only messages from an earlier connection are sent. */
   #isResuming = false;
+  /** While true, client events wait, so that the SUBACK comes first. */
+  #isAwaitingSuback = false;
   /** The client's positions when it connected. They apply until its subscriptions are active again. */
   resumeFrom: Positions | undefined;
   /** QoS 2 messages below these offsets were sent before the node was killed. */
@@ -118,6 +123,13 @@ export class Subscriber implements DeliverySink, GroupMember {
     if (!this.#readCheck.allows(outbound)) return;
     this.#pendingSys = withEntry(this.#pendingSys, outbound.message.topic, outbound);
     this.#sendSys();
+  }
+
+  takeEvent(outbound: Outbound): void {
+    if (!this.#readCheck.allows(outbound)) return;
+    this.#events ??= new EventQueue(({ message }) => message.topic.length + message.payload.length);
+    if (!this.#events.push(outbound)) this.#services.events.dropped.value++;
+    this.#sendEvents();
   }
 
   held(group: GroupMembership): ShardOffset[] {
@@ -214,7 +226,8 @@ export class Subscriber implements DeliverySink, GroupMember {
         await this.#joinGroup(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
       else if (SysTopics.isIn(filter)) {
         this.#sys = withEntry(this.#sys, filter, subscription);
-        sys.subscribe(this, subscription);
+        if (!this.inbox.closed) sys.subscribe(this, subscription);
+        void this.#services.events.watch(filter);
       } else own.push(subscription);
     }
     const next = this.#positions(resumeFrom.next);
@@ -266,6 +279,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   pump(): void {
     this.#capacityChanged?.notifyAll();
     if (this.#pendingSys.size > 0) this.#sendSys();
+    this.#sendEvents();
     this.inbox.pump();
     for (const { group } of this.#shared.values()) group.pump();
   }
@@ -273,6 +287,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Called after the SUBACK to send the retained messages of the new subscriptions. */
   sendRetained(): void {
     this.#retained?.start();
+    this.#isAwaitingSuback = false;
+    this.#sendEvents();
   }
 
   /**
@@ -323,6 +339,14 @@ export class Subscriber implements DeliverySink, GroupMember {
     }
   }
 
+  #sendEvents(): void {
+    while (this.#events !== undefined && !this.#isAwaitingSuback && this.hasRoom()) {
+      const outbound = this.#events.shift();
+      if (outbound === undefined) return;
+      this.#takeIfAllowed(outbound);
+    }
+  }
+
   #positions(places: readonly StoredShardOffset[]): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const place of places) {
@@ -361,9 +385,12 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#readCheck.subscribed(filter);
     const wantsRetained = (isNew: boolean): boolean => retainHandling === 0 || (retainHandling === 1 && isNew);
     if (SysTopics.isIn(filter)) {
+      if (this.inbox.closed) return;
       const isNew = !this.#sys.has(filter);
       this.#sys = withEntry(this.#sys, filter, subscription);
+      this.#isAwaitingSuback = true;
       const now = sys.subscribe(this, subscription);
+      await this.#services.events.watch(filter);
       if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // after the SUBACK
       return;
     }

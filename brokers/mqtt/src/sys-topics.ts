@@ -1,10 +1,14 @@
 import { Match, type Message, NO_PROPERTIES, type Subscription, SubscriptionTrie } from '@robustmq/broker-common';
 import type { Clock, Timer } from '@robustmq/core';
+import { matchesEvents } from './events/event.ts';
 import type { Outbound } from './session/outbox.ts';
 
 /** A subscriber to `$SYS`. */
 export interface SysSubscriber {
+  /** A value, which replaces an earlier one that has not been sent. */
   takeSys(outbound: Outbound): void;
+  /** A client event, which is queued. */
+  takeEvent(outbound: Outbound): void;
 }
 
 const PREFIX = '$SYS/';
@@ -15,7 +19,8 @@ const MAX_BRIDGE_STATES = 1000;
 
 /**
  * `$SYS`: the state of the broker as topics, with mosquitto's names, since dashboards know them. They exist only in
- * memory, and every value is retained: it is sent on subscription, and again when it changes.
+ * memory, and every value is retained: it is sent on subscription, and again when it changes. Client events pass
+ * through here too, and are not retained.
  */
 export class SysTopics {
   readonly #clock: Clock;
@@ -25,6 +30,7 @@ export class SysTopics {
   readonly #changed = new Set<string>();
   readonly #bridgeStates = new Map<string, Message>();
   readonly #trie = new SubscriptionTrie<SysSubscriber, Subscription>();
+  #eventSubscriptions = 0;
   #timer: Timer | undefined;
 
   /** `read` maps each name, without the `$SYS/` prefix, to a function that returns its value. */
@@ -37,9 +43,15 @@ export class SysTopics {
     return name.startsWith(PREFIX);
   }
 
+  get hasEventSubscribers(): boolean {
+    return this.#eventSubscriptions > 0;
+  }
+
   /** @returns the current values that match the subscription. */
   subscribe(subscriber: SysSubscriber, subscription: Subscription): Message[] {
+    this.unsubscribe(subscriber, subscription.filter);
     this.#trie.set(subscription.filter, subscriber, subscription);
+    if (matchesEvents(subscription.filter)) this.#eventSubscriptions++;
     this.#update();
     // The first subscriber gets all values now, so no change is pending.
     if (this.#timer === undefined) this.#changed.clear();
@@ -53,7 +65,9 @@ export class SysTopics {
 
   /** @returns whether there was such a subscription. */
   unsubscribe(subscriber: SysSubscriber, filter: string): boolean {
-    return this.#trie.delete(filter, subscriber) !== undefined;
+    const existed = this.#trie.delete(filter, subscriber) !== undefined;
+    if (existed && matchesEvents(filter)) this.#eventSubscriptions--;
+    return existed;
   }
 
   /** Publishes the state that a bridge reports. */
@@ -62,6 +76,10 @@ export class SysTopics {
     else if (message.retain && (this.#bridgeStates.has(message.topic) || this.#bridgeStates.size < MAX_BRIDGE_STATES))
       this.#bridgeStates.set(message.topic, { ...message, payload: Uint8Array.from(message.payload) });
     this.#notify(message);
+  }
+
+  publishEvent(message: Message): void {
+    this.#notify(message, 'takeEvent');
   }
 
   close(): void {
@@ -104,12 +122,12 @@ export class SysTopics {
     };
   }
 
-  #notify(message: Message): void {
+  #notify(message: Message, take: keyof SysSubscriber = 'takeSys'): void {
     const notified = new Set<SysSubscriber>();
     this.#trie.match(message.topic, (subscriber, subscription) => {
       if (notified.has(subscriber)) return;
       notified.add(subscriber);
-      subscriber.takeSys({ message, ...Match.alone(subscription, message) });
+      subscriber[take]({ message, ...Match.alone(subscription, message) });
     });
   }
 }

@@ -84,6 +84,11 @@ export class Peer {
     this.#wire.socket.end(Buffer.concat(packets.map((packet) => mqttPacket.generate(packet, options))));
   }
 
+  /** Stops reading from the socket. */
+  pause() {
+    this.#wire.socket.pause();
+  }
+
   /** Closes the socket without a DISCONNECT. */
   drop() {
     this.#wire.destroy();

@@ -64,5 +64,5 @@ test("only consumer state may use an engine's reserve", async () => {
   const topics = [userTopic, ...(await Promise.all(INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
   for (const topic of topics) await storage.shard(topic, 0).append([batch(['a'])]);
   const withoutReserve = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
-  expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later']);
+  expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later', '__robust.mqtt.presence']);
 });

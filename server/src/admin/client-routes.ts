@@ -1,35 +1,26 @@
-import type { ConnectedClient, SessionInfo } from '@robustmq/core';
+import type { ConnectedClient } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
-import { withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
-import { CLIENTS, SESSIONS } from './paths.ts';
+import { CLIENTS } from './paths.ts';
 import { parseLimit } from './query.ts';
 
 const MAX_CLIENTS = 10_000;
-const MAX_SESSIONS = 1000;
 
-interface Listing {
+export interface ClientsJson {
   /** There are more results than the requested limit. */
   readonly more: boolean;
   /** Nodes that did not respond, if any. */
   readonly silent?: readonly number[];
-}
-
-export interface ClientsJson extends Listing {
   /** In a cluster, `node` is the node that the client is connected to. */
   readonly clients: readonly (ConnectedClient & { readonly node?: number })[];
 }
 
-export interface SessionsJson extends Listing {
-  readonly sessions: readonly SessionInfo[];
-}
-
 type ListRequest = { Querystring: { limit?: string; user?: string; search?: string } };
 
-/** Lists connected clients and persistent sessions across all nodes of the cluster. */
-export function clientRoutes(app: FastifyInstance, { reports, storage }: AdminContext): void {
+/** Lists connected clients across all nodes of the cluster. */
+export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): void {
   app.get<ListRequest>(
     CLIENTS,
     documented({
@@ -57,24 +48,6 @@ export function clientRoutes(app: FastifyInstance, { reports, storage }: AdminCo
       allow(request, 'alter');
       const { answers } = await reports.all('disconnect', request.params.id);
       return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0) };
-    },
-  );
-
-  app.get<ListRequest>(
-    SESSIONS,
-    documented({
-      summary: 'Persistent MQTT sessions and their subscriptions',
-      query: { search: 'Substring of the client id', limit: '1 to 1,000; 100 by default' },
-      responses: { 200: 'the sessions' },
-    }),
-    async (request): Promise<SessionsJson> => {
-      allow(request, 'describe');
-      const { limit = '100', search = '' } = request.query;
-      const maxResults = parseLimit(limit, MAX_SESSIONS);
-      const gathered = await reports.all('sessions', { most: maxResults + 1, search });
-      const { answers, ...silent } = withAbsentCoordinators(gathered, storage(), '__sessions');
-      const all = answers.flatMap(({ answer }) => answer);
-      return { sessions: all.slice(0, maxResults), more: all.length > maxResults, ...silent };
     },
   );
 }

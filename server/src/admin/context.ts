@@ -1,5 +1,5 @@
 import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
-import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, Storage } from '@robustmq/core';
+import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
 import type { EngineChanges } from '../engines/engine-changes.ts';
@@ -42,6 +42,8 @@ export interface AdminParts {
   readonly schemas?: () => Schemas | undefined;
   /** Available once the storage is open. */
   readonly later?: () => DelayedMessages | undefined;
+  /** Available once the MQTT broker is open. */
+  readonly retained?: () => RetainedStore | undefined;
   /** Routes of the brokers that are open. */
   readonly brokerRoutes?: () => readonly HttpRoute[];
 }

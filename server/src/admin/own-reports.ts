@@ -6,6 +6,7 @@ import {
   type ConnectedClient,
   type ConnectedClients,
   Pace,
+  type SessionDetails,
   type SessionInfo,
   type SessionQuery,
   type ShardOffsets,
@@ -58,11 +59,20 @@ export class OwnReports {
   }
 
   async sessions(query: SessionQuery): Promise<readonly SessionInfo[]> {
-    // two brokers of the same protocol share one session store
-    const broker = this.#parts.clients().find(({ sessions }) => sessions !== undefined);
-    // a node owns shards before its brokers are open, and must not report those as empty
-    if (broker === undefined && this.#parts.readiness.phase === 'starting') throw notReady();
-    return (await broker?.sessions?.(query)) ?? [];
+    return (await this.#sessionBroker()?.sessions?.(query)) ?? [];
+  }
+
+  /** Empty unless this node holds the session. */
+  async session(clientId: string): Promise<readonly SessionDetails[]> {
+    const found = await this.#sessionBroker()?.session?.(clientId);
+    return found === undefined ? [] : [found];
+  }
+
+  /** Deletes those of the sessions that this node holds, and returns their client ids. */
+  async deleteSessions(clientIds: readonly string[]): Promise<string[]> {
+    const broker = this.#sessionBroker();
+    const deleted = await Promise.all(clientIds.map((id) => broker?.deleteSession?.(id)));
+    return clientIds.filter((_, at) => deleted[at] === true);
   }
 
   bridges(_none: undefined): BridgeInfo[] {
@@ -126,6 +136,14 @@ export class OwnReports {
         const sums = sumsOf(topic);
         sums[instance] = (sums[instance] ?? 0) + bytes;
       }
+  }
+
+  #sessionBroker(): ConnectedClients | undefined {
+    // two brokers of the same protocol share one session store
+    const broker = this.#parts.clients().find(({ sessions }) => sessions !== undefined);
+    // a node owns shards before its brokers are open, and must not report those as empty
+    if (broker === undefined && this.#parts.readiness.phase === 'starting') throw notReady();
+    return broker;
   }
 
   #storage(): Storage {

@@ -15,7 +15,10 @@ export const EVENTS: string = '/api/v1/events';
 export const GROUPS: string = '/api/v1/groups';
 export const LATER: string = '/api/v1/later';
 export const QUEUES: string = '/api/v1/queues';
+export const RETAINED: string = '/api/v1/retained';
 export const SESSIONS: string = '/api/v1/sessions';
+/** The most sessions that one request deletes. */
+export const MAX_DELETED_SESSIONS = 100;
 export const SNAPSHOTS: string = '/api/v1/snapshots';
 export const TOPICS: string = '/api/v1/topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';

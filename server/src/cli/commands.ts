@@ -52,6 +52,8 @@ const ENTRIES: readonly Entry[] = [
   [['schema'], () => import('./commands/schema.ts').then((m) => m.schemaCommands)],
   [['client'], () => import('./commands/client.ts').then((m) => [m.clientLs, m.clientKick])],
   [['bridge'], () => import('./commands/bridge.ts').then((m) => [m.bridgeLs])],
+  [['session'], () => import('./commands/session.ts').then((m) => m.sessionCommands)],
+  [['retained'], () => import('./commands/retained.ts').then((m) => m.retainedCommands)],
   [['user'], () => import('./commands/user.ts').then((m) => [m.userLs, m.userAdd, m.userAlter, m.userDelete])],
   [['acl'], () => import('./commands/acl.ts').then((m) => [m.aclLs, m.aclAdd, m.aclDelete, m.aclExplain])],
   [['import'], () => import('./commands/import-mosquitto.ts').then((m) => [m.importMosquitto])],

@@ -100,6 +100,7 @@ export async function startAdmin(
     snapshots: () => parts.snapshots,
     schemas: () => parts.schemas,
     later: () => parts.later,
+    retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,
     brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),
   });
   parts.admin = admin;

@@ -154,6 +154,11 @@ export class LocalClient extends Connection {
     }
   }
 
+  /** This connection stays open while the link is down, so its events would mislead. */
+  protected override get hasEvents(): boolean {
+    return false;
+  }
+
   protected override opened(resumed: ResumedSession | undefined): void {
     this.isResumed = resumed !== undefined;
     this.resumedAt = resumed?.next ?? [];

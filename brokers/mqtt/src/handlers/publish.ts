@@ -45,7 +45,7 @@ export function onStored(session: Session, token: number, reason: number): void 
   if (!session.connected) return;
   const isMqtt5 = session.client.version === 5;
   if (reason >= FAILURE && reason !== REASON.notAuthorized && !isMqtt5) {
-    session.end('a message could not be stored, and MQTT 3 has no reason codes');
+    session.end('a message could not be stored, and MQTT 3 has no reason codes', false, reason);
     return;
   }
   session.acks.settle(token, isMqtt5 ? reason : REASON.success, ({ packetId, qos }, why) => {

@@ -3,6 +3,7 @@ import { RobustError } from '@robustmq/core';
 import type { Subscribe } from '../codec/packet/subscribe.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';
+import { matchesEvents } from '../events/event.ts';
 import { HISTORY_HELP, historyStart } from '../session/history.ts';
 import type { SubscriptionRequest } from '../session/port.ts';
 import { maySubscribe } from '../session/read-rights.ts';
@@ -26,6 +27,11 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
     const isInvalid = filter === undefined || filter.startsWith('$queue/');
     if (isInvalid || !maySubscribe(session.port, request.filter)) {
       codes.push(isInvalid ? REASON.topicFilterInvalid : REASON.notAuthorized);
+      return undefined;
+    }
+    // a group reads from topics, where it would find no events except those that a Kafka producer has forged
+    if (name !== undefined && matchesEvents(filter)) {
+      codes.push(REASON.sharedSubscriptionsNotSupported);
       return undefined;
     }
     codes.push(request.qos);

@@ -1,6 +1,6 @@
 /** The commands of the session state machine, and their responses. */
 import type { Publish, Reply } from '@robustmq/broker-common';
-import type { RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
+import type { RobustError, SessionDetails, SessionInfo, SessionQuery } from '@robustmq/core';
 import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredWill } from './records.ts';
 
 export interface Command {
@@ -115,9 +115,21 @@ export interface ListCommand extends SessionQuery {
   readonly to: Reply<readonly SessionInfo[]>;
 }
 
+export interface DescribeCommand {
+  readonly type: 'describe';
+  readonly client: string;
+  readonly to: Reply<SessionDetails | undefined>;
+}
+
 /** The commands that connections send. */
 export type ClientCommand = ConnectCommand | LeaveCommand | SubscribeCommand | ReceiveCommand | ChangeCommand;
-export type SessionCommand = ClientCommand | WillCommand | UsersCommand | LiveGatewaysCommand | ListCommand;
+export type SessionCommand =
+  | ClientCommand
+  | WillCommand
+  | UsersCommand
+  | LiveGatewaysCommand
+  | ListCommand
+  | DescribeCommand;
 
 export interface DueWill {
   readonly client: string;

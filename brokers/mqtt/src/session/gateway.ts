@@ -27,6 +27,7 @@ import {
   type OpenedSession,
   type SessionChannel,
   type TakeoverCallback,
+  type TakeoverCause,
 } from './session-channel.ts';
 
 /** How long a client waits for its session to have an owner. */
@@ -58,11 +59,15 @@ export interface GatewayOptions {
   notifySessions(living: LiveGatewaysCommand): boolean;
   /** Called when another node has presumed this one dead. Registers this node's clients again. */
   noteAll(): void;
+  /** Called when a connection was taken over. The new connection waits for it. Never rejects. */
+  released(): Promise<void>;
 }
 
 interface ReleaseRequest {
   readonly connection: string;
   readonly hasWill: boolean;
+  /** A node running an earlier release omits it. */
+  readonly cause?: TakeoverCause;
 }
 
 interface LocalConnection extends SessionChannel {
@@ -99,10 +104,10 @@ export class Gateway {
     });
     this.#others = new OtherGateways({ ...options, own: this.#name });
     this.#releases = new Service(nodes, `${broker}.release`, { request: VALUE_CODEC, response: EMPTY_CODEC });
-    this.#unregisterService = this.#releases.serve(async ({ connection, hasWill }) => {
+    this.#unregisterService = this.#releases.serve(async ({ connection, hasWill, cause }) => {
       const local = this.#local.get(connection);
-      local?.takenOver(hasWill);
-      await local?.gone;
+      local?.takenOver(hasWill, cause);
+      await Promise.all([local?.gone, options.released()]);
     });
   }
 
@@ -119,7 +124,7 @@ export class Gateway {
     const channel = this.#register(request.client, takenOver);
     // a clean session needs nothing from the owner, but the owner is still notified
     const isIn = request.cleanStart && request.expiry === 0;
-    const opening = this.#open(channel, request, isIn);
+    const opening = this.#open(channel, request, isIn, request.cleanStart ? 'discarded' : 'takenover');
     if (isIn) {
       const settled = opening.catch((err) => {
         if (isStorageError(err, 'FENCED')) takenOver(false);
@@ -154,13 +159,30 @@ export class Gateway {
     });
   }
 
+  /**
+   * Ends a session as a clean start would, which nodes of earlier releases understand too.
+   * @throws FENCED if the client connects at the same time
+   */
+  async delete(request: ConnectRequest): Promise<void> {
+    const { client } = request;
+    const channel = this.#register(client, () => {});
+    await this.#open(channel, request, false, 'kicked');
+    const nothing = { expiry: 0, hasWill: false, next: [], sent: [] };
+    channel.run({ type: 'leave', client, connection: channel.connection, ...nothing, to: IGNORE_REPLY });
+  }
+
   async close(): Promise<void> {
     this.#others.close();
     await this.#lanes.close();
     this.#unregisterService();
   }
 
-  async #open(channel: LocalConnection, request: ConnectRequest, isIn: boolean): Promise<ConnectAnswer> {
+  async #open(
+    channel: LocalConnection,
+    request: ConnectRequest,
+    isIn: boolean,
+    cause: TakeoverCause,
+  ): Promise<ConnectAnswer> {
     const { clock } = this.#options;
     const waitsUntil = clock.wall() + WILL_DEADLINE_MS;
     const sendConnect = (isForced: boolean): Promise<ConnectAnswer> =>
@@ -172,7 +194,7 @@ export class Gateway {
       let answer = await sendConnect(false);
       // do not evict a newer connection for one that has ended meanwhile
       if (answer.heldBy !== undefined && !channel.isOver) {
-        await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil });
+        await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil, cause });
         answer = await sendConnect(true);
       }
       return answer;

@@ -1,26 +1,33 @@
-/** Lists sessions and subscriptions for operators. */
-import type { SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
+/** Lists and describes sessions and subscriptions for operators. */
+import type { SessionDetails, SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
+import { FirstKeys } from '../first-keys.ts';
+import type { StoredFilter, StoredSession } from './records.ts';
 import type { Sessions } from './sessions.ts';
 
 const MAX_FILTERS = 20;
 const MAX_FILTER_LENGTH = 256;
 
-export function listSessions(sessions: Sessions, { most, search }: SessionQuery): SessionInfo[] {
-  const found: SessionInfo[] = [];
-  for (const clientId of sessions.kept(search)) {
+/** The first sessions of one shard, in the order of their client ids. */
+export function listSessions(sessions: Sessions, { most, search, after }: SessionQuery): SessionInfo[] {
+  const first = new FirstKeys<true>(most, after);
+  for (const clientId of sessions.kept(search)) first.set(clientId, true);
+  return first.page().flatMap(([clientId]) => {
     const session = sessions.get(clientId);
-    if (session === undefined || found.length === most) break;
-    const filters = [...session.filters, ...(sessions.extras(clientId)?.filters.values() ?? [])].map(
-      (one) => one.filter,
-    );
-    found.push({
-      clientId,
-      ...(session.away !== undefined && { awaySince: session.away }),
-      expiryMs: session.expiry * 1000,
-      subscriptions: shownSubscriptions(filters.length, filters),
-    });
-  }
-  return found;
+    return session === undefined ? [] : infoOf(clientId, session, filtersOf(sessions, clientId, session));
+  });
+}
+
+export function describeSession(sessions: Sessions, clientId: string): SessionDetails | undefined {
+  const session = sessions.get(clientId);
+  if (session === undefined || session.isBrief === true) return undefined;
+  const filters = filtersOf(sessions, clientId, session);
+  const { will, sent } = session;
+  return {
+    ...infoOf(clientId, session, filters),
+    filters: filters.map(({ filter, qos }) => ({ filter, qos })),
+    inFlight: sent.length + (sessions.extras(clientId)?.flights.size ?? 0),
+    ...(will && { will: { name: will.topic, qos: will.qos, retain: will.retain, delayMs: will.delay * 1000 } }),
+  };
 }
 
 export function shownSubscriptions(count: number, ...lists: Iterable<string>[]): Subscriptions {
@@ -31,4 +38,19 @@ export function shownSubscriptions(count: number, ...lists: Iterable<string>[]):
       filters.push(filter.length > MAX_FILTER_LENGTH ? `${filter.slice(0, MAX_FILTER_LENGTH)}…` : filter);
     }
   return { count, filters };
+}
+
+function filtersOf(sessions: Sessions, clientId: string, session: StoredSession): StoredFilter[] {
+  return [...session.filters, ...(sessions.extras(clientId)?.filters.values() ?? [])];
+}
+
+function infoOf(clientId: string, { user, away, expiry }: StoredSession, filters: StoredFilter[]): SessionInfo {
+  const shown = filters.slice(0, MAX_FILTERS).map(({ filter }) => filter);
+  return {
+    clientId,
+    ...(user !== undefined && { user }),
+    ...(away !== undefined && { awaySince: away }),
+    expiryMs: expiry * 1000,
+    subscriptions: shownSubscriptions(filters.length, shown),
+  };
 }

@@ -83,6 +83,8 @@ export interface SubscriptionRequest {
 
 export interface SessionEnd {
   readonly why: string;
+  /** The reason code, if the broker ended the connection. */
+  readonly reason?: number | undefined;
   /** Undefined if the client cancelled its will, or had none. */
   readonly will: DelayedWill | undefined;
   /** Whether the client sent a DISCONNECT. */

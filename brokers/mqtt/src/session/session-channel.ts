@@ -13,7 +13,10 @@ export interface SessionChannel {
  * Called when the client has connected through another node. If `hasWill` is true, the will is published, as when a
  * connection breaks. Otherwise the client is already active on the new connection, and its will would come too late.
  */
-export type TakeoverCallback = (hasWill: boolean) => void;
+export type TakeoverCallback = (hasWill: boolean, cause?: TakeoverCause) => void;
+
+/** The new connection resumes the session (`takenover`) or starts clean (`discarded`), or an operator deletes it. */
+export type TakeoverCause = 'takenover' | 'discarded' | 'kicked';
 
 export type ConnectRequest = Pick<
   ConnectCommand,

@@ -17,11 +17,13 @@ import {
   type Principal,
   type Random,
   RobustError,
+  type SessionDetails,
   type SessionInfo,
   type SessionQuery,
   type StorageAdapter,
   type Timer,
 } from '@robustmq/core';
+import { FirstKeys } from '../first-keys.ts';
 import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
@@ -58,6 +60,8 @@ export interface SessionHostOptions {
   /** Resolves when the group no longer waits for the client. Never rejects. */
   forgetMember(group: string, filter: string, client: string): Promise<void> | void;
   isDeleted(user: string): boolean;
+  /** Called when a client has connected through another node, which waits for it. Never rejects. */
+  released(): Promise<void>;
 }
 
 /** A connected client that is registered with the owner of its client id. */
@@ -80,6 +84,8 @@ export class SessionHost {
   /** All clients connected to this node. Tracked only in a cluster. */
   readonly #connected = new Set<ConnectedSession>();
   readonly #host: CoordinatorHost<Sessions, SessionCommand, Answer>;
+  /** The state of each shard, for metrics. The coordinator discards it when the shard moves. */
+  readonly #states = new Map<number, WeakRef<Sessions>>();
   #gateway: Gateway | undefined;
   #connections = 0;
   #timer: Timer | undefined;
@@ -89,6 +95,10 @@ export class SessionHost {
     this.#options = options;
     this.cleanups = new Cleanups(options.clock);
     this.#host = this.#createHost();
+    options.metrics.gauge('robust_mqtt_sessions', 'Persistent sessions in the shards that this node owns', () => {
+      const shards = this.#host.coordinator?.shards() ?? [];
+      return shards.reduce((sum, shard) => sum + (this.#states.get(shard)?.deref()?.keptCount ?? 0), 0);
+    });
     if (this.isUsed) this.#host.open().catch((err) => options.logger.warn({ err }, 'sessions cannot be read yet'));
   }
 
@@ -120,21 +130,50 @@ export class SessionHost {
   }
 
   /** Lists the sessions in the shards that this node owns. @throws as {@link connect} */
-  async list({ most, search }: SessionQuery): Promise<readonly SessionInfo[]> {
+  async list(query: SessionQuery): Promise<readonly SessionInfo[]> {
     if (!this.isUsed) return [];
     const coordinator = await this.#host.open();
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
-    let found: readonly SessionInfo[] = [];
+    const first = new FirstKeys<SessionInfo>(query.most, query.after);
     for (const shard of coordinator.shards()) {
       const some = await this.#host.request<readonly SessionInfo[]>(
         { shard },
-        (to) => ({ type: 'list', most: most - found.length, search, to }),
+        (to) => ({ ...query, type: 'list', to }),
         LOAD_TIMEOUT_MS,
       );
-      found = found.concat(some);
+      for (const session of some) first.set(session.clientId, session);
       await pace.turn();
     }
-    return found;
+    return first.page().map(([, session]) => session);
+  }
+
+  /** Finds a persistent session in the shards that this node owns. @throws as {@link connect} */
+  async describe(client: string): Promise<SessionDetails | undefined> {
+    if (!this.isUsed) return undefined;
+    const coordinator = await this.#host.open();
+    if (!coordinator.shards().includes(coordinator.shardOf(client))) return undefined;
+    return this.#host.request<SessionDetails | undefined>(
+      client,
+      (to) => ({ type: 'describe', client, to }),
+      LOAD_TIMEOUT_MS,
+    );
+  }
+
+  /**
+   * Ends a persistent session in the shards that this node owns. Its will is published at once, since the session ends
+   * before the will delay does [MQTT-3.1.2-8]. On a single node, `disconnect` must close the client's connection.
+   * @returns false if there is no such session
+   * @throws as {@link connect}
+   */
+  async delete(client: string, disconnect: () => void): Promise<boolean> {
+    if ((await this.describe(client)) === undefined) return false;
+    const request: ConnectRequest = { client, cleanStart: true, expiry: 0, will: undefined, user: null };
+    if (this.#gateway !== undefined) await this.#gateway.delete(request);
+    else {
+      disconnect();
+      await this.connect(request, () => {});
+    }
+    return true;
   }
 
   /** Ends the sessions of deleted users. Never rejects. */
@@ -202,6 +241,10 @@ export class SessionHost {
       afterCleanup: (client, to) => this.#afterCleanup(client, to),
       isDeleted,
     });
+    const loaded: typeof machine.loaded = (sessions, now, log) => {
+      this.#states.set(log.shard, new WeakRef(sessions));
+      machine.loaded?.(sessions, now, log);
+    };
     const onOpen = (opened: SessionCoordinator): void => {
       coordinator = opened;
       if (cluster !== undefined)
@@ -215,7 +258,13 @@ export class SessionHost {
           },
         });
     };
-    return new CoordinatorHost({ ...rest, topic: TOPIC, machine, deliver: deliverAnswer, onOpen });
+    return new CoordinatorHost({
+      ...rest,
+      topic: TOPIC,
+      machine: { ...machine, loaded },
+      deliver: deliverAnswer,
+      onOpen,
+    });
   }
 
   /** @returns false if a shard could not be notified now */

@@ -197,11 +197,12 @@ export class Session implements DeliverySink, OutboxPort {
   }
 
   /** `isGraceful`: the client sent a DISCONNECT. */
-  end(why: string, isGraceful = false): void {
+  end(why: string, isGraceful = false, reason?: number): void {
     const hasSession = this.#state === 'connected';
     this.#state = 'closed';
     this.port.close({
       why,
+      reason,
       will: hasSession ? this.#client?.will : undefined,
       isGraceful,
       expiry: this.#client?.expiry ?? 0,
@@ -275,7 +276,7 @@ export class Session implements DeliverySink, OutboxPort {
 
   #fail(reason: number, why: string): void {
     if (this.#state === 'connected' && this.version === 5) this.port.send({ type: 'disconnect', reason });
-    this.end(why);
+    this.end(why, false, reason);
   }
 }
 

@@ -49,15 +49,22 @@ export class Sessions {
   readonly #extras = new Map<string, SessionExtras>();
   #horizon = 0;
   #wills = 0;
+  #keptCount = 0;
 
   get size(): number {
     return this.#rows.size;
+  }
+
+  /** The number of persistent sessions. */
+  get keptCount(): number {
+    return this.#keptCount;
   }
 
   apply(record: StateRecord): void {
     const read = readRecord(record);
     const { client } = read;
     if (read.kind === 'session') {
+      if (isKept(this.#rows.get(client))) this.#keptCount--;
       if (read.value === null) {
         this.#rows.delete(client);
         this.#due.delete(client);
@@ -65,6 +72,7 @@ export class Sessions {
       }
       const row = Buffer.from(read.value.buffer, read.value.byteOffset, read.value.length).toString('latin1');
       this.#rows.set(client, row);
+      if (isKept(row)) this.#keptCount++;
       this.#schedule(client, row);
       return;
     }
@@ -153,8 +161,7 @@ export class Sessions {
 
   /** Clients with a persistent session whose id contains `search`. */
   *kept(search: string): Iterable<string> {
-    for (const [client, row] of this.#rows)
-      if (client.includes(search) && !row.includes('"isBrief":true')) yield client;
+    for (const [client, row] of this.#rows) if (client.includes(search) && isKept(row)) yield client;
   }
 
   #schedule(client: string, row: string): void {
@@ -166,6 +173,10 @@ export class Sessions {
 
 export function shardOf([topicId, shard]: StoredShardOffset): string {
   return `${topicId}/${shard}`;
+}
+
+function isKept(row: string | undefined): boolean {
+  return row !== undefined && !row.includes('"isBrief":true');
 }
 
 function put<K, V>(map: Map<K, V>, key: K, value: V | null): void {

@@ -1,0 +1,108 @@
+import { NO_PROPERTIES, type PublishSink, type RetainedMessage, topicFilterProblem } from '@robustmq/broker-common';
+import {
+  type Clock,
+  Pace,
+  type Principal,
+  type Resource,
+  type RetainedInfo,
+  type RetainedLevel,
+  type RetainedQuery,
+  type RetainedStore,
+  RobustError,
+  type Shard,
+  type StorageError,
+} from '@robustmq/core';
+import { FirstKeys } from './first-keys.ts';
+import type { Publishing } from './publishing.ts';
+import type { Retained } from './retained.ts';
+
+const PREVIEW_BYTES = 1024;
+const TIME_SLICE_MS = 2;
+
+export interface RetainedAdminOptions {
+  readonly retained: Pick<Retained, 'find'>;
+  readonly publishing: Pick<Publishing, 'publish' | 'settled'>;
+  readonly clock: Clock;
+  resourceOf(principal: Principal, name: string): Resource;
+}
+
+/** Lists and deletes retained messages for operators. Every node of a cluster has all of them. */
+export class RetainedAdmin implements RetainedStore {
+  readonly #options: RetainedAdminOptions;
+
+  constructor(options: RetainedAdminOptions) {
+    this.#options = options;
+  }
+
+  resourceOf(principal: Principal, filter: string): Resource {
+    checkFilter(filter);
+    return this.#options.resourceOf(principal, filter);
+  }
+
+  async list(filter: string, { limit, after = '', isShown }: RetainedQuery): Promise<RetainedInfo[]> {
+    checkFilter(filter);
+    const found: RetainedInfo[] = [];
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
+    for await (const messages of this.#options.retained.find(filter, undefined, after))
+      for (const message of messages) {
+        if (isShown(message.topic) && found.push(infoOf(message)) === limit) return found;
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+      }
+    return found;
+  }
+
+  async levels(prefix: string, { limit, after, isShown }: RetainedQuery): Promise<RetainedLevel[]> {
+    if (/[+#]|[^/]$/.test(prefix))
+      throw new RobustError('REQUEST_INVALID', 'the prefix must be empty or end with /, and have no wildcard', {
+        hint: 'Use a prefix such as sensors/',
+      });
+    checkFilter(`${prefix}#`);
+    const levels = new FirstKeys<RetainedLevel>(limit, after);
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
+    for await (const messages of this.#options.retained.find(`${prefix}#`))
+      for (const { topic: name, payload } of messages) {
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+        const end = name.indexOf('/', prefix.length);
+        const level = name.slice(prefix.length, end < 0 ? undefined : end);
+        // `a/#` also matches `a`
+        if (!name.startsWith(prefix) || !levels.wants(level) || !isShown(name)) continue;
+        const { count = 0, bytes = 0, hasMessage = false } = levels.get(level) ?? {};
+        levels.set(level, {
+          level,
+          count: count + 1,
+          bytes: bytes + payload.length,
+          hasMessage: hasMessage || end < 0,
+        });
+      }
+    return levels.page().map(([, level]) => level);
+  }
+
+  /** Publishes an empty retained message to each name, as a client would, so that the log and its copies agree. */
+  async delete(names: readonly string[]): Promise<void> {
+    const { publishing, clock } = this.#options;
+    const sender = { principal: undefined, shards: new Set<Shard>() };
+    const failures: StorageError[] = [];
+    const sink: PublishSink = { published: (_, error) => void (error && failures.push(error)) };
+    const empty = { payload: new Uint8Array(0), qos: 1, retain: true, properties: NO_PROPERTIES } as const;
+    await new Pace(clock, TIME_SLICE_MS).map(names, (topic) =>
+      failures.length > 0
+        ? undefined
+        : publishing.publish({ ...empty, topic, timestamp: clock.wall() }, sender, sink, 1),
+    );
+    await publishing.settled(sender.shards);
+    if (failures[0] !== undefined) throw failures[0];
+  }
+}
+
+function checkFilter(filter: string): void {
+  const problem = topicFilterProblem(filter);
+  if (problem !== undefined)
+    throw new RobustError('REQUEST_INVALID', `the filter ${problem}`, { hint: 'Use a topic filter such as sensors/#' });
+}
+
+function infoOf({ topic: name, qos, timestamp, payload }: RetainedMessage): RetainedInfo {
+  // a copy, because a view would keep the whole read buffer in memory
+  return { name, qos, timestamp, bytes: payload.length, preview: Buffer.from(payload.subarray(0, PREVIEW_BYTES)) };
+}

@@ -1,0 +1,118 @@
+import type { SessionDetails, SessionInfo } from '@robustmq/core';
+import { formatUnit } from '@robustmq/core/internal/cli';
+import { MAX_DELETED_SESSIONS, SESSIONS } from '../../admin/paths.ts';
+import type { SessionDeletionJson, SessionsJson } from '../../admin/session-routes.ts';
+import { AdminClient } from '../admin-client.ts';
+import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
+import { LIMIT_FLAG, limitOf, moreNote, pages } from '../pages.ts';
+import { usage } from '../parse.ts';
+import { printable, table } from '../table.ts';
+
+/** The node does not delete the sessions of its own bridges. */
+const BRIDGE_PREFIX = '$bridge/';
+const HEADS = ['CLIENT', 'USER', 'STATE', 'EXPIRY', 'SUBSCRIPTIONS'];
+
+const sessionLs: Command = {
+  name: 'session ls',
+  summary: 'List the persistent MQTT sessions of the cluster',
+  flags: {
+    ...ADMIN_FLAG,
+    search: { value: 'TEXT', help: 'Only client ids that contain this text' },
+    limit: LIMIT_FLAG,
+    json: JSON_FLAG,
+  },
+  async run(call) {
+    const all = await listSessions(call, limitOf(sessionLs, call));
+    const sessions = all.flatMap((page) => page.sessions);
+    return printResult(call, sessions, () =>
+      sessions.length === 0 ? 'No persistent sessions.\n' : table(HEADS, sessions.map(rowOf)) + moreNote(all),
+    );
+  },
+};
+
+const sessionDescribe: Command = {
+  name: 'session describe',
+  summary: 'Show the subscriptions and the will of a persistent MQTT session',
+  operands: 'CLIENT',
+  minOperands: 1,
+  flags: { ...ADMIN_FLAG, json: JSON_FLAG },
+  async run(call) {
+    const [id = ''] = call.operands;
+    const session = await new AdminClient(call).json<SessionDetails>('GET', `${SESSIONS}/${encodeURIComponent(id)}`);
+    const { will, inFlight, filters } = session;
+    const rows = filters.map(({ filter, qos }) => [filter, qos]);
+    return printResult(call, session, () =>
+      [
+        table([...HEADS, 'IN FLIGHT', 'WILL'], [[...rowOf(session), inFlight, will?.name ?? '-']]),
+        rows.length === 0 ? '' : `\n${table(['FILTER', 'QOS'], rows)}`,
+      ].join(''),
+    );
+  },
+};
+
+const sessionDelete: Command = {
+  name: 'session delete',
+  summary: 'Delete a persistent MQTT session, with its subscriptions and missed messages',
+  operands: '[CLIENT]',
+  maxOperands: 1,
+  flags: {
+    ...ADMIN_FLAG,
+    search: { value: 'TEXT', help: 'Instead of CLIENT: all sessions whose client id contains this text' },
+    yes: { help: 'Confirm --search' },
+    'dry-run': { help: 'With --search: only list the sessions' },
+    json: JSON_FLAG,
+  },
+  notes: ['A connected client is disconnected, and a pending will is published at once.'],
+  async run(call) {
+    const { flags, operands, io } = call;
+    const [isSearch, dryRun] = [flags.has('search'), flags.has('dry-run')];
+    if (isSearch === operands.length > 0) throw usage(sessionDelete, 'session delete needs either CLIENT or --search');
+    if (dryRun && !isSearch) throw usage(sessionDelete, '--dry-run needs --search');
+    if (isSearch && !dryRun && !flags.has('yes'))
+      throw usage(sessionDelete, 'list the sessions that --search matches with --dry-run, or confirm with --yes');
+    const found = isSearch ? await listSessions(call) : [];
+    if (operands[0]?.startsWith(BRIDGE_PREFIX))
+      throw usage(sessionDelete, 'this session belongs to a bridge: remove the bridge from the configuration instead');
+    const matching = found.flatMap(({ sessions }) => sessions.map(({ clientId }) => clientId));
+    const ids = [...operands, ...matching.filter((id) => !id.startsWith(BRIDGE_PREFIX))];
+    const results: readonly SessionDeletionJson[] = dryRun ? [{ deleted: ids }] : await deleteSessions(call, ids);
+    const deleted = results.flatMap((result) => result.deleted);
+    const what = `${deleted.length} ${deleted.length === 1 ? 'session' : 'sessions'}`;
+    printResult(call, { deleted, dryRun }, () =>
+      dryRun ? `${deleted.map((id) => `${printable(id)}\n`).join('')}Would delete ${what}.\n` : `Deleted ${what}.\n`,
+    );
+    const silent = silentIn([...found, ...results]);
+    if (silent === undefined || (!isSearch && deleted.length > 0)) return EXIT.ok;
+    io.error(`error: no response from node ${silent.join(', ')}, so sessions may remain. Run the command again\n`);
+    return EXIT.failed;
+  },
+};
+
+export const sessionCommands: readonly Command[] = [sessionLs, sessionDescribe, sessionDelete];
+
+async function listSessions(call: Call, limit?: number): Promise<SessionsJson[]> {
+  const search = call.flags.get('search') ?? '';
+  const all = await pages<SessionsJson>(new AdminClient(call), SESSIONS, { search }, limit);
+  warnIfIncomplete(call, silentIn(all));
+  return all;
+}
+
+async function deleteSessions(call: Call, ids: readonly string[]): Promise<SessionDeletionJson[]> {
+  const client = new AdminClient(call);
+  const results: SessionDeletionJson[] = [];
+  for (let at = 0; at < ids.length; at += MAX_DELETED_SESSIONS) {
+    const clientIds = ids.slice(at, at + MAX_DELETED_SESSIONS);
+    results.push(await client.json('POST', `${SESSIONS}/delete`, { clientIds }));
+  }
+  return results;
+}
+
+function silentIn(responses: readonly { readonly silent?: readonly number[] }[]): number[] | undefined {
+  const nodes = new Set(responses.flatMap(({ silent = [] }) => silent));
+  return nodes.size === 0 ? undefined : [...nodes];
+}
+
+function rowOf({ clientId, user = '-', awaySince, expiryMs, subscriptions }: SessionInfo): unknown[] {
+  const state = awaySince === undefined ? 'connected' : `away since ${new Date(awaySince).toISOString()}`;
+  return [clientId, user, state, formatUnit('ms', expiryMs), subscriptions.count];
+}
