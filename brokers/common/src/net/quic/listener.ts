@@ -18,7 +18,7 @@ import type { LibrarySession, QuicLibrary } from './library.ts';
 import { type QuicServer, startQuicServer } from './server.ts';
 import { UnreadBudget } from './unread-budget.ts';
 
-/** The default of `maxConnections`. It is low, because every connection slows down the library's thread, even if idle. */
+/** The default of `maxConnections`. It is low, because even an idle connection slows down the library's thread. */
 const DEFAULT_MAX_CONNECTIONS = 1000;
 const MAX_HANDSHAKES = 1000;
 const REOPEN_RETRY_MS = 1000;

@@ -72,7 +72,7 @@ export async function startQuicServer(library: QuicLibrary, options: QuicServerO
   };
 }
 
-/** The library reports a connection only after its handshake, and would keep an abandoned one until the idle timeout. */
+/** The library reports only finished handshakes, and would keep an abandoned one until the idle timeout. */
 function onHandshakeBegun(server: LibraryServer, begun: (session: LibrarySession) => void): void {
   const original = server._onNewSession.bind(server);
   server._onNewSession = (event) => {
