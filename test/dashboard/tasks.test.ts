@@ -15,7 +15,11 @@ import { startChromium } from './chromium.ts';
 const MARKUP = '<img src=x onerror=alert(1)></td><script>alert(2)</script>';
 const POLL_OPTIONS = { timeout: 30_000, interval: 100 };
 
-const node = await startBusyNode(['engines.second.use=local-file', 'storage.maintenanceIntervalMs=300']);
+const node = await startBusyNode([
+  'engines.second.use=local-file',
+  'storage.maintenanceIntervalMs=300',
+  `brokers.mqtt.bridges=[{name: hub, address: "127.0.0.1:${await freePort()}", topics: [{pattern: "hub/#"}]}]`,
+]);
 const browser = await startChromium();
 const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
 const browserErrors = [];
@@ -168,6 +172,7 @@ test('a group shows its lag, and clients and sessions show their subscriptions',
   await expectText(/shop\s+kafka/, card('Connected'));
   await expectText(`${MARKUP}\toffline for`, card('Persistent MQTT sessions'));
   await expectText(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
+  await expectText(/hub\s+127\S+\s+disconnected for.*ECONNREFUSED/s, card('Bridges to other MQTT brokers'));
 });
 
 test('a topic moves to another engine under load, and to a less durable one only after confirmation', async () => {

@@ -34,6 +34,7 @@ export interface StartOptions {
   /** The node's id, and its links to the other nodes of the cluster. */
   readonly node?: number;
   readonly nodes?: Nodes;
+  readonly meta?: BrokerContext['meta'];
 }
 
 const open: Broker[] = [];
@@ -71,6 +72,7 @@ export async function startOn<Storage extends StorageAdapter>(
     storage,
     node: { id: options.node ?? 1, clusterId: 'test' },
     ...(options.nodes && { nodes: options.nodes }),
+    ...(options.meta && { meta: options.meta }),
     authorizer: { authorize: options.authorize ?? (() => true) },
     ...(options.authenticator && { authenticator: options.authenticator }),
     memory,

@@ -1,0 +1,141 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { checkBridges } from '../../src/bridges/check-settings.ts';
+import { decodeServerPacket } from '../../src/bridges/client-codec.ts';
+import { LoopMarks } from '../../src/bridges/loop-marks.ts';
+import { SendWindow, Suspects } from '../../src/bridges/send-window.ts';
+import { TopicRules } from '../../src/bridges/topic-rules.ts';
+import { MqttError } from '../../src/errors.ts';
+
+const rule = (pattern, more = {}) => ({
+  pattern,
+  direction: 'out',
+  qos: 1,
+  localPrefix: '',
+  remotePrefix: '',
+  ...more,
+});
+const bridge = (more = {}) => ({ name: 'hub', address: 'hub:1883', topics: [rule('#')], ...more });
+
+test.each([
+  [[bridge({ name: 'a/b' })], 'bridges[0].name is not a valid name'],
+  [[bridge(), bridge()], 'bridges[1].name: another bridge is also named hub'],
+  [[bridge({ address: 'u:secret@hub:1883' })], 'bridges[0].address is not host:port'],
+  [[bridge({ remoteClientId: 'c' }), bridge({ name: 'b', remoteClientId: 'c' })], 'also used by another bridge'],
+  [[bridge({ protocolVersion: 'mqttv311', remotePassword: 'p' })], 'a password without a user name'],
+  [[bridge({ tls: { key: 'key.pem' } })], 'only one of certificate and key'],
+  [[bridge({ topics: [rule('a/# both 1')] })], "whole line of mosquitto's"],
+  [[bridge({ topics: [rule('')] })], 'topics[0].pattern is empty'],
+  [[bridge({ topics: [rule('#', { remotePrefix: 'site' })] })], 'the filter "site#"'],
+  [[bridge({ topics: [rule('a', { localPrefix: '+/' })] })], 'localPrefix contains a wildcard'],
+  [[bridge({ topics: [rule('$share/g/a')] })], 'is a shared subscription'],
+  [[bridge({ topics: [rule('$SYS/#', { direction: 'in' })] })], 'would publish to $SYS'],
+])('invalid settings are refused: %#', (bridges, message) => {
+  expect(() => checkBridges(bridges)).toThrow(message);
+});
+
+test('the first matching rule renames a message, and covered filters are not subscribed to', () => {
+  const topics = [
+    rule('a/#', { remotePrefix: 'first/' }),
+    rule('#', { direction: 'both', localPrefix: 'a/', remotePrefix: 'second/' }),
+    rule('a/b', { qos: 0 }),
+    rule('', { localPrefix: 'one', remotePrefix: 'other', qos: 2 }),
+  ];
+  const [out, incoming] = [new TopicRules(topics, 'out'), new TopicRules(topics, 'in')];
+  expect(Object.fromEntries(out.filters)).toEqual({ 'a/#': 1, one: 2 });
+  expect(['a/b', 'one', 'b'].map((name) => out.rename(name))).toEqual(['first/a/b', 'other', undefined]);
+  const renamed = ['second/x', 'second', 'first/a'].map((name) => incoming.rename(name));
+  expect(renamed).toEqual(['a/x', undefined, undefined]);
+});
+
+describe('loop marks', () => {
+  const marks = new LoopMarks('here');
+  const message = (text, user = undefined) => ({ payload: Buffer.from(text), properties: { user } });
+
+  test('identify the cluster, the name and the payload', () => {
+    const user = marks.add('a', message('x'));
+    expect(marks.hasReturned('a', message('x', user))).toBe(true);
+    expect(marks.hasReturned('reply', message('x', user))).toBe(false);
+    expect(marks.hasReturned('a', message('y', user))).toBe(false);
+    expect(new LoopMarks('there').hasReturned('a', message('x', user))).toBe(false);
+  });
+
+  test('end a loop that changes the name, but not an exchange that copies properties', () => {
+    let [looping, copied] = [[], []];
+    for (let round = 0; round < 16; round++) {
+      looping = marks.add(`${round}`, message('x', looping));
+      copied = marks.add('a', message(`${round}`, copied));
+    }
+    expect(looping).toHaveLength(16);
+    expect(marks.add('16', message('x', looping))).toBeUndefined();
+    expect(copied).toHaveLength(1);
+  });
+});
+
+describe('the send window', () => {
+  /** Plays connections to a broker that closes the connection when `fails` says so. */
+  function play(count, fails, connections) {
+    const suspects = new Suspects();
+    const pending = new Set(Array.from({ length: count }, (_, at) => at + 1));
+    const dropped = [];
+    for (let connection = 0; connection < connections && pending.size > 0; connection++) {
+      const window = new SendWindow(4, suspects);
+      for (const packetId of pending)
+        if (suspects.convicted.has(packetId)) pending.delete(packetId) && dropped.push(packetId);
+        else window.add({ packetId, qos: 1, dup: connection > 0 });
+      const sent = [];
+      for (let isRetried = false; ; ) {
+        for (let packet = window.next(); packet !== undefined; packet = window.next()) sent.push(packet.packetId);
+        const packetId = sent.shift();
+        if (packetId === undefined && isRetried) break;
+        if (packetId === undefined) {
+          window.retrySetAside(false);
+          isRetried = true;
+        } else if (fails(packetId, connection)) {
+          window.failed();
+          break;
+        } else {
+          pending.delete(packetId);
+          window.settled(packetId, true);
+        }
+      }
+    }
+    return { pending: [...pending], dropped };
+  }
+
+  test('gives up exactly the messages that the broker always fails on', () => {
+    fc.assert(
+      fc.property(fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 5 }), (bad) => {
+        const { pending, dropped } = play(30, (packetId) => bad.includes(packetId), 100);
+        expect(pending).toEqual([]);
+        expect(dropped.sort()).toEqual([...bad].sort());
+      }),
+    );
+  });
+
+  test('gives up nothing while the broker fails on everything', () => {
+    fc.assert(
+      fc.property(fc.integer({ min: 1, max: 80 }), (until) => {
+        expect(play(10, (_, connection) => connection < until, 100)).toEqual({ pending: [], dropped: [] });
+      }),
+    );
+  });
+});
+
+test('arbitrary bytes from the other broker are decoded or refused', () => {
+  fc.assert(
+    fc.property(
+      fc.nat(255),
+      fc.uint8Array({ maxLength: 24, max: 40 }),
+      fc.constantFrom(4, 5),
+      (first, body, version) => {
+        try {
+          expect(decodeServerPacket(first, body, version).type).toBeTypeOf('string');
+        } catch (error) {
+          expect(error).toBeInstanceOf(MqttError);
+        }
+      },
+    ),
+    { numRuns: 3000 },
+  );
+});

@@ -1,0 +1,144 @@
+/** One node with a bridge to each of several brokers that refuse, fail or misbehave. */
+import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { BridgeSite, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
+import { command, inFolder } from '../node-fixture.ts';
+import { scriptedBroker } from './scripted-broker.ts';
+
+const PASSWORD = 's3cr3t-bridge';
+const pem = (name) => join(import.meta.dirname, `../../../test/certificates/${name}.pem`);
+const [cert, key, ca] = ['server', 'server-key', 'authority'].map((name) => readFileSync(pem(name)));
+let isFull = true;
+
+const brokers = {
+  secure: await scriptedBroker({ tls: { cert, key, ca, requestCert: true } }),
+  stranger: await scriptedBroker({ tls: { cert, key } }),
+  login: await scriptedBroker({ connack: () => ({ reasonCode: 0x86 }) }),
+  picky: await scriptedBroker({
+    connack: () => ({ properties: { maximumPacketSize: 500, maximumQoS: 1, retainAvailable: false } }),
+    onPublish: (text) => (text === 'forbidden' ? 0x87 : 0),
+  }),
+  closing: await scriptedBroker({ onPublish: (text) => (text === 'poison' ? 'close' : 0) }),
+  full: await scriptedBroker({ onPublish: () => (isFull ? 0x97 : 0) }),
+  slow: await scriptedBroker({ connack: () => ({ properties: { receiveMaximum: 3 } }), onPublish: () => 'ignore' }),
+  sending: await scriptedBroker(),
+  forgetful: await scriptedBroker(),
+};
+const login = { remoteUsername: 'site', remotePassword: PASSWORD };
+const OWN_SETTINGS = {
+  secure: { ...login, tls: { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') } },
+  stranger: { tls: { authorities: pem('stranger-authority') } },
+  login,
+  closing: { protocolVersion: 'mqttv311' },
+};
+const bridges = Object.entries(brokers).map(([name, { address }]) => {
+  return { name, address, topics: [{ pattern: `${name}/#`, direction: 'both', qos: 2 }], ...OWN_SETTINGS[name] };
+});
+const limits = ['brokers.mqtt.maxPacketBytes=200000', 'defaults.maxMessageBytes=100000'];
+const site = await new BridgeSite().start([bridgesSetting(bridges), ...limits]);
+const here = await Watcher.open(site.port, '#');
+const dropped = (...labels) => site.metric('robust_mqtt_bridge_dropped_total', ...labels.map((label) => `"${label}"`));
+
+afterAll(async () => {
+  await here.close();
+  await site.close();
+  for (const broker of Object.values(brokers)) broker.close();
+});
+
+test('a bridge logs in with a client certificate and a password, and verifies the other broker', async () => {
+  await here.publish('secure/a', 'hello');
+  await expect.poll(() => brokers.secure.accepted).toEqual(['hello']);
+  expect(brokers.secure.socket.authorized).toBe(true);
+  expect(brokers.secure.received('connect')[0]).toMatchObject({ username: 'site', password: Buffer.from(PASSWORD) });
+  await site.until('stranger', { state: 'disconnected', lastError: { message: expect.stringMatching(/certificate/) } });
+  expect(brokers.stranger.packets).toEqual([]);
+});
+
+test('a refused login is explained, and the password is printed nowhere', async () => {
+  await site.until('login', { lastError: { message: expect.stringMatching(/0x86.*Check remoteUsername/) } });
+  const { out } = await command(['bridge', 'ls', '--admin', `http://127.0.0.1:${site.server.ports.admin}`]);
+  expect(out).toMatch(/login\s+127\S+\s+disconnected[\s\S]*login: last error at .*bad user name or password/);
+  expect(await site.metric('robust_mqtt_bridge_disconnected', '"login"')).toBe(1);
+  const texts = [out, site.server.log, JSON.stringify(await site.bridge('login'))];
+  await inFolder(async (cwd) => {
+    await writeFile(join(cwd, 'robust.yaml'), JSON.stringify({ brokers: { mqtt: { bridges } } }));
+    const invalid = bridgesSetting([{ ...bridges[2], protocolVersion: 'x' }]);
+    for (const flags of [[], ['--json'], ['--origin', '--set', bridgesSetting(bridges)], ['--set', invalid]]) {
+      const result = await command(['config', 'print', '-c', 'robust.yaml', ...flags], { cwd });
+      expect(result.out + result.error).toContain('********');
+      texts.push(result.out, result.error);
+    }
+  });
+  expect(texts.flatMap((text) => text.split('\n')).filter((line) => line.includes(PASSWORD))).toEqual([]);
+});
+
+test("messages keep to the other broker's limits, and those that it refuses are counted", async () => {
+  await here.publish('picky/a', ['forbidden', 'x'.repeat(600), 'fine'], 2);
+  await here.client.publishAsync('picky/a', 'retained', { qos: 1, retain: true });
+  await expect.poll(() => brokers.picky.accepted).toEqual(['fine', 'retained']);
+  expect(brokers.picky.received('publish').map(({ qos, retain }) => `${qos} ${retain}`)).toEqual(
+    Array(3).fill('1 false'),
+  );
+  expect([await dropped('picky', 'out', 'refused'), await dropped('picky', 'out', 'too_large')]).toEqual([1, 1]);
+});
+
+test('a message on which the other broker closes the connection does not block the bridge', async () => {
+  await here.publish('closing/a', ['1', 'poison', '2', '3']);
+  await site.until('closing', { state: 'connected', dropped: 1, lag: 0 });
+  expect([...new Set(brokers.closing.accepted)]).toEqual(['1', '2', '3']);
+});
+
+test('nothing is dropped while the other broker can store nothing', async () => {
+  await here.publish('full/a', numbered(3));
+  await expect.poll(() => site.metric('robust_mqtt_bridge_failures_total', '"full"')).toBeGreaterThan(5);
+  isFull = false;
+  await expect.poll(() => [...new Set(brokers.full.accepted)].sort()).toEqual(numbered(3));
+  await site.until('full', { dropped: 0, lag: 0 });
+});
+
+test('a broker that does not acknowledge gets no more than its receive maximum, and the rest stays in the log', async () => {
+  await here.publish('slow/a', numbered(3000));
+  await site.until('slow', { state: 'connected', lag: 3000 });
+  expect(brokers.slow.received('publish')).toHaveLength(3);
+});
+
+test('incoming messages that cannot be stored are acknowledged in order and counted', async () => {
+  await site.until('sending', { state: 'connected' });
+  const messages = [
+    ['sending/a', 'first'],
+    ['sending/a', 'x'.repeat(3_000_000)],
+    ['sending/a', 'x'.repeat(150_000)],
+    ['unasked', 'x'],
+    ['sending/a', 'last'],
+  ];
+  for (const [at, [topic, payload]] of messages.entries())
+    brokers.sending.send({ cmd: 'publish', topic, payload, qos: 1, messageId: at + 1 });
+  await expect
+    .poll(() => brokers.sending.received('puback').map(({ messageId }) => messageId))
+    .toEqual([1, 2, 3, 4, 5]);
+  await expect
+    .poll(() => here.got.filter((one) => /^(send|unasked)/.test(one)))
+    .toEqual(['sending/a first', 'sending/a last']);
+  for (const reason of ['too_large', 'refused', 'no_rule']) expect(await dropped('sending', 'in', reason)).toBe(1);
+  expect(await site.bridge('sending')).toMatchObject({ received: 2 });
+});
+
+test('a packet id of a session that the other broker has lost does not hide a new message', async () => {
+  const { forgetful } = brokers;
+  for (const [at, payload] of ['old', 'new'].entries()) {
+    await expect.poll(() => forgetful.received('subscribe').length).toBe(at + 1);
+    forgetful.send({ cmd: 'publish', topic: 'forgetful/a', payload, qos: 2, messageId: 7 });
+    await expect.poll(() => forgetful.received('pubrec').length).toBe(at + 1);
+    forgetful.socket.destroy();
+  }
+  await expect
+    .poll(() => here.got.filter((one) => one.startsWith('forget')))
+    .toEqual(['forgetful/a old', 'forgetful/a new']);
+});
+
+test("a client cannot take over a bridge's session", async () => {
+  const options = { clientId: '$bridge/mqtt/slow', reconnectPeriod: 0 };
+  await expect(Watcher.open(site.port, undefined, options)).rejects.toThrow(/Not authorized/);
+});

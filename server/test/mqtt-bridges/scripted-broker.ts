@@ -1,0 +1,47 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { generate, parser } from 'mqtt-packet';
+
+/**
+ * An MQTT broker that does what a test tells it. `onPublish` returns the reason code of the PUBACK, or `'close'` or
+ * `'ignore'`. `connack` returns fields of the CONNACK.
+ */
+export async function scriptedBroker({ tls = undefined, connack = () => ({}), onPublish = () => 0 } = {}) {
+  const sockets = new Set();
+  const broker = { packets: [], accepted: [], send: undefined, socket: undefined };
+  const serve = (socket) => {
+    sockets.add(socket);
+    let protocolVersion;
+    const send = (packet) => socket.write(generate(packet, { protocolVersion }));
+    const reader = parser();
+    reader.on('packet', (packet) => {
+      if (socket.writableEnded) return;
+      const { cmd, messageId } = packet;
+      broker.packets.push(packet);
+      if (cmd === 'connect') {
+        protocolVersion = packet.protocolVersion;
+        Object.assign(broker, { send, socket });
+        send({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent: false, ...connack(packet) });
+      }
+      if (cmd === 'subscribe') send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(({ qos }) => qos) });
+      if (cmd === 'pingreq') send({ cmd: 'pingresp' });
+      if (cmd !== 'publish') return;
+      const reasonCode = onPublish(`${packet.payload}`);
+      if (reasonCode === 0) broker.accepted.push(`${packet.payload}`);
+      if (reasonCode === 'close') socket.end();
+      else if (reasonCode !== 'ignore') send({ cmd: 'puback', messageId, reasonCode });
+    });
+    socket.on('error', () => {}).on('data', (chunk) => reader.parse(chunk));
+  };
+  const server = (tls ? createTlsServer(tls, serve) : createServer(serve)).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return Object.assign(broker, {
+    address: `127.0.0.1:${server.address().port}`,
+    received: (cmd) => broker.packets.filter((packet) => packet.cmd === cmd),
+    close: () => {
+      for (const socket of sockets) socket.destroy();
+      server.close();
+    },
+  });
+}
