@@ -4,8 +4,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { BridgeSite, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
+import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
 import { command, inFolder } from '../node-fixture.ts';
-import { scriptedBroker } from './scripted-broker.ts';
 
 const PASSWORD = 's3cr3t-bridge';
 const pem = (name) => join(import.meta.dirname, `../../../test/certificates/${name}.pem`);
@@ -23,6 +23,7 @@ const brokers = {
   closing: await scriptedBroker({ onPublish: (text) => (text === 'poison' ? 'close' : 0) }),
   full: await scriptedBroker({ onPublish: () => (isFull ? 0x97 : 0) }),
   slow: await scriptedBroker({ connack: () => ({ properties: { receiveMaximum: 3 } }), onPublish: () => 'ignore' }),
+  denied: await scriptedBroker(),
   sending: await scriptedBroker(),
   forgetful: await scriptedBroker(),
 };
@@ -136,6 +137,12 @@ test('a packet id of a session that the other broker has lost does not hide a ne
   await expect
     .poll(() => here.got.filter((one) => one.startsWith('forget')))
     .toEqual(['forgetful/a old', 'forgetful/a new']);
+});
+
+test('a refused subscription is reported, and outgoing messages still flow', async () => {
+  await here.publish('denied/a', 'x');
+  const lastError = { message: 'the other broker refused the subscription to denied/#' };
+  await site.until('denied', { state: 'connected', sent: 1, lastError });
 });
 
 test("a client cannot take over a bridge's session", async () => {

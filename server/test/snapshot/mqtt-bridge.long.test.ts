@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
-import { scriptedBroker } from '../mqtt-bridges/scripted-broker.ts';
+import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
 import { Site } from './site.ts';
 
 test("a restored node sends a bridge's backlog", async () => {
@@ -10,7 +10,7 @@ test("a restored node sends a bridge's backlog", async () => {
   const bridge = { name: 'hub', address: hub.address, topics: [{ pattern: 'a/#' }] };
   const site = await Site.open(['snapshots.dir=./snapshots', bridgesSetting([bridge])]);
   const old = await site.start();
-  const client = await Watcher.open(old.listeners.find(({ protocol }) => protocol === 'mqtt').port);
+  const client = await Watcher.open(old.listeners().find(({ protocol }) => protocol === 'mqtt').port);
   await client.publish('a/b', numbered(50)).finally(() => client.close());
   const { name } = await site.create(old);
   await old.stop();

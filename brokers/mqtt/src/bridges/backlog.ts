@@ -1,5 +1,6 @@
 import { type Counter, type Logger, lagFrom, type Shard, type StorageAdapter } from '@robustmq/core';
 import { shardAt } from '../session/persistent-session.ts';
+import type { StoredShardOffset } from '../session/records.ts';
 import type { LocalClient } from './local-client.ts';
 
 export interface BacklogOptions {
@@ -18,6 +19,7 @@ export class Backlog {
    * reader jumps over a removed range silently, so its current position would not reveal one.
    */
   #accounted = new Map<Shard, number>();
+  #measured: LocalClient | undefined;
 
   constructor(options: BacklogOptions) {
     this.#options = options;
@@ -26,14 +28,17 @@ export class Backlog {
   /** @returns the number of shards that were measured */
   async measure(local: LocalClient): Promise<number> {
     const { storage, logger, skipped } = this.#options;
-    const { next, sent } = local.positions();
     const unread = local.unread();
-    const oldest = this.#byShard([...next, ...sent.flatMap(({ place }) => (place === undefined ? [] : [place]))]);
-    const resumedAt = this.#byShard(local.resumedAt);
+    const oldest = this.#byShard(local.pending());
+    // a new connection reads again what the previous one had in memory
+    if (local !== this.#measured)
+      for (const [shard, offset] of this.#byShard(local.resumedAt))
+        this.#accounted.set(shard, Math.min(offset, this.#accounted.get(shard) ?? offset));
+    this.#measured = local;
     const accounted = new Map<Shard, number>();
     let lag = 0;
     for (const [shard, offset] of oldest) {
-      const before = this.#accounted.get(shard) ?? resumedAt.get(shard);
+      const before = this.#accounted.get(shard);
       const offsets = await shard.offsets().catch(() => undefined);
       if (offsets === undefined) {
         if (before !== undefined) accounted.set(shard, before);
@@ -57,7 +62,7 @@ export class Backlog {
   }
 
   /** The lowest offset in each shard. */
-  #byShard(places: LocalClient['resumedAt']): Map<Shard, number> {
+  #byShard(places: readonly StoredShardOffset[]): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const place of places) {
       const shard = shardAt(this.#options.storage, place);

@@ -1,7 +1,14 @@
 import { crc32 } from 'node:zlib';
 import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
 import { reachableNodes } from '@robustmq/broker-common/internal';
-import { type BridgeInfo, type BrokerContext, isStorageError, type Logger, RobustError } from '@robustmq/core';
+import {
+  type BridgeInfo,
+  type BrokerContext,
+  deletionTime,
+  isStorageError,
+  type Logger,
+  RobustError,
+} from '@robustmq/core';
 import { Condition, JSON_CODEC, Loop, Service, settlesWithin } from '@robustmq/core/internal';
 import type { ConnectionServices } from '../connection.ts';
 import type { MqttSettings } from '../settings.ts';
@@ -178,7 +185,7 @@ export class Bridges {
     if (row.removedAt === undefined) {
       if (await this.#isRunBy(row.node, name)) return;
       if (await rows.replace(name, row, { ...row, removedAt: clock.wall() })) this.#loop?.run();
-    } else if (clock.wall() - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
+    } else if (deletionTime(clock) - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
       const local = this.#newLocalClient(logger);
       await local.connect(this.#localClientId(name), 'delete').finally(() => local.session.end('deleted', true));
       if (await rows.replace(name, row, undefined)) this.#loop?.run();

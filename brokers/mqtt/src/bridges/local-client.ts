@@ -54,7 +54,7 @@ export class LocalClient extends Connection {
   readonly ended: Promise<string>;
   /** Whether the session existed before. */
   isResumed = false;
-  /** Where the session continued to read. */
+  /** The {@link pending} positions that the session was resumed with. */
   resumedAt: readonly StoredShardOffset[] = [];
   readonly #stream: Duplex;
   readonly #feed: LiveFeed;
@@ -125,8 +125,8 @@ export class LocalClient extends Connection {
   }
 
   /** The first unsent message of each shard, and the unacknowledged ones. */
-  positions(): Positions {
-    return this.subscriber.currentPositions();
+  pending(): StoredShardOffset[] {
+    return placesIn(this.subscriber.currentPositions());
   }
 
   /** The first offset of each shard that is not in the session's queue either. */
@@ -161,7 +161,7 @@ export class LocalClient extends Connection {
 
   protected override opened(resumed: ResumedSession | undefined): void {
     this.isResumed = resumed !== undefined;
-    this.resumedAt = resumed?.next ?? [];
+    this.resumedAt = resumed === undefined ? [] : placesIn(resumed);
     this.#storedFilters = resumed?.filters.map(({ filter }) => filter) ?? [];
   }
 
@@ -218,6 +218,10 @@ export class LocalClient extends Connection {
   }
 }
 
+function placesIn({ next, sent }: Positions): StoredShardOffset[] {
+  return [...next, ...sent.flatMap(({ place }) => (place === undefined ? [] : [place]))];
+}
+
 /** The limits for clients do not apply. The size of incoming messages is limited on the remote link. */
 function servicesOfBridge(services: ConnectionServices): ConnectionServices {
   return {
@@ -233,7 +237,6 @@ function servicesOfBridge(services: ConnectionServices): ConnectionServices {
     },
     identify: () => PRINCIPAL,
     isValid: () => true,
-    isDeleted: () => false,
     meter: () => undefined,
     authorize: () => true,
     mayRead: () => true,

@@ -10,9 +10,10 @@ import { generate, parser } from 'mqtt-packet';
 export async function scriptedBroker({ tls = undefined, connack = () => ({}), onPublish = () => 0 } = {}) {
   const sockets = new Set();
   const broker = { packets: [], accepted: [], send: undefined, socket: undefined };
+  const grant = ({ topic, qos }) => (topic.startsWith('denied/') ? 0x87 : qos);
   const serve = (socket) => {
     sockets.add(socket);
-    let protocolVersion;
+    let protocolVersion = 4;
     const send = (packet) => socket.write(generate(packet, { protocolVersion }));
     const reader = parser();
     reader.on('packet', (packet) => {
@@ -24,7 +25,7 @@ export async function scriptedBroker({ tls = undefined, connack = () => ({}), on
         Object.assign(broker, { send, socket });
         send({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent: false, ...connack(packet) });
       }
-      if (cmd === 'subscribe') send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(({ qos }) => qos) });
+      if (cmd === 'subscribe') send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(grant) });
       if (cmd === 'pingreq') send({ cmd: 'pingresp' });
       if (cmd !== 'publish') return;
       const reasonCode = onPublish(`${packet.payload}`);
