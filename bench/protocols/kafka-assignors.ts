@@ -3,6 +3,7 @@
  * joins. This covers the assignment and the encoding of the changed rows, without the disk.
  */
 
+import { SeededRandom } from '@robustmq/core/testing';
 import { ASSIGNORS, type Assignor } from '../../brokers/kafka/src/groups/consumer/assignors.ts';
 import type { ConsumerHeartbeatCommand } from '../../brokers/kafka/src/groups/consumer/commands.ts';
 import { groupMachine } from '../../brokers/kafka/src/groups/group-machine.ts';
@@ -14,15 +15,18 @@ const SIZES = [
   { members: 1000, topics: 1, partitions: 1000 },
   { members: 1000, topics: 1, partitions: 10_000 },
   { members: 1000, topics: 100, partitions: 100 },
+  // each member subscribes to its own random half of the topics
+  { members: 1000, topics: 100, partitions: 100, share: 0.5 },
 ];
 
 console.table(
   ASSIGNORS.flatMap((assignor) => SIZES.map((size) => ({ assignor, ...size, ...measure(assignor, size) }))),
 );
 
-function measure(assignor: Assignor, { members, topics, partitions }: (typeof SIZES)[number]) {
+function measure(assignor: Assignor, { members, topics, partitions, share = 1 }: (typeof SIZES)[number]) {
   const machine = groupMachine(DEFAULT_SETTINGS);
   const state = machine.create();
+  const random = new SeededRandom(1);
   const lookup = new FakeTopics();
   for (let i = 0; i < topics; i++) lookup.set(`t${i}`, partitions);
   const join = (index: number, now: number): number => {
@@ -36,7 +40,7 @@ function measure(assignor: Assignor, { members, topics, partitions }: (typeof SI
       clientId: 'bench',
       clientHost: '127.0.0.1',
       rebalanceTimeoutMs: 300_000,
-      topicNames: [...lookup.byName.keys()],
+      topicNames: [...lookup.byName.keys()].filter(() => random.next() < share),
       regex: null,
       assignor,
       owned: new Map(),

@@ -6,10 +6,17 @@ export interface Exception {
    * been run yet.
    */
   readonly apacheKafka?: 'passes' | 'fails';
+  /** Set if the test fails only with this `--group-protocol`. */
+  readonly groupProtocol?: 'consumer';
 }
 
 /** librdkafka's tests that do not pass here. A test that passes must be removed from the list. */
 export const EXCEPTIONS: Readonly<Record<string, Exception>> = {
+  '0045_resubscribe_with_regex': {
+    reason:
+      'it expects the topics of a regular expression one heartbeat after the named ones, and here they come together',
+    groupProtocol: 'consumer',
+  },
   '0081_admin': { reason: "it alters a broker's settings, which clients can only read here" },
   '0101_fetch_from_follower': { reason: 'it reads from another replica, and only the owner serves a partition' },
 };

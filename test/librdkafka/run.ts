@@ -59,7 +59,8 @@ process.exit(unexpected.length === 0 && results.length > 0 ? 0 : 1);
 
 function shouldPass(name: string): boolean {
   const exception = EXCEPTIONS[name];
-  return exception === undefined || (flags.apache && exception.apacheKafka !== 'fails');
+  const isForOtherProtocol = (exception?.groupProtocol ?? flags['group-protocol']) !== flags['group-protocol'];
+  return exception === undefined || isForOtherProtocol || (flags.apache && exception.apacheKafka !== 'fails');
 }
 
 /** Runs the tests in the `default` scenario, then runs those that skipped themselves in the `noautocreate` scenario. */

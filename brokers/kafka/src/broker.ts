@@ -43,6 +43,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     ctx.storage,
     ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, service: `${ctx.instance}.filtered` },
   );
+  const patterns = new TopicPatterns(ctx.storage, ctx.clock);
   const open = new ConnectionSet<Client>();
   const coordinators = Coordinators.acquire({ ...ctx, settings: config });
   const { groups, transactions, queues } = coordinators;
@@ -61,7 +62,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     validation,
     readAhead,
     filtered,
-    patterns: new TopicPatterns(ctx.storage, ctx.clock),
+    patterns,
     settings: config,
     clock: ctx.clock,
     random: ctx.random,
@@ -169,7 +170,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       socket.destroy();
     }
     released ??= coordinators.release();
-    await Promise.all([released, validation.close()]);
+    await Promise.all([released, validation.close(), patterns.close()]);
   };
   ctx.signal.addEventListener('abort', () => void close(), { once: true });
 

@@ -6,6 +6,7 @@ import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
+import { FakeTopics } from './fake-topics.ts';
 import { protocolsOf, storedIn } from './group-script.ts';
 
 const group = fc.constantFrom('g', 'g', 'h');
@@ -51,12 +52,33 @@ const commit = fc.record({
   retentionMs: fc.constantFrom(-1, 1000),
   offsets: fc.array(offset, { maxLength: 3 }),
 });
+const consumerHeartbeat = fc.record({
+  type: fc.constant('consumerHeartbeat'),
+  // the other group stays classic
+  group: fc.constant('h'),
+  memberId,
+  instanceId,
+  generation,
+  /** Undefined: the member's epoch. */
+  specialEpoch: fc.constantFrom(undefined, undefined, undefined, 0, 0, -1, -2),
+  rackId: fc.constant(null),
+  clientId: fc.constant('c'),
+  clientHost: fc.constant('h'),
+  rebalanceTimeoutMs: fc.constantFrom(null, 5000, 5000, 5000),
+  topicNames: fc.constantFrom(null, [], ['t'], ['t', 'u']),
+  regex: fc.constant(null),
+  assignor: fc.constantFrom(null, 'range'),
+  owned: fc.constantFrom(null, new Map(), new Map(), new Map(), new Map([['t', [0, 2, 9]]])),
+});
+const lookup = new FakeTopics();
+for (const name of ['t', 'u']) lookup.set(name, 3);
 const leaving = fc.array(fc.record({ memberId, instanceId }), { maxLength: 2 });
 const topics = fc.constant({ nameOf: (id: string) => (id === 't' ? 't' : undefined) });
 /** Any command, without its reply target. */
 const command = fc.oneof(
   { weight: 6, arbitrary: join },
   { weight: 4, arbitrary: sync },
+  { weight: 6, arbitrary: consumerHeartbeat },
   { weight: 2, arbitrary: commit },
   fc.record({ type: fc.constant('heartbeat'), group, memberId, instanceId, generation }),
   fc.record({ type: fc.constant('leave'), group, members: leaving }),
@@ -116,8 +138,10 @@ it('for any command sequence, each request gets one response and the log holds a
         } else if (one.type === 'owner') {
           machine.owed(state).forEach(answered);
           expect([...pending.values()]).toEqual([]);
+          const members = state.get('h')?.consumer?.members;
           state = replay();
           machine.loaded?.(state, now);
+          if (members !== undefined) expect(state.get('h')?.consumer?.members).toEqual(members);
         } else if (one.type === 'hangUp') {
           const [to, { group = '' } = {}] = ([...pending][(one as { which: number }).which] ?? []) as [
             Reply<never>?,
@@ -132,6 +156,7 @@ it('for any command sequence, each request gets one response and the log holds a
             ...one,
             ...resolveMembers(state, one),
             freshId: `m${fresh++}`,
+            lookup,
             to,
           } as unknown as GroupCommand;
           pending.set(to, given);
@@ -139,6 +164,10 @@ it('for any command sequence, each request gets one response and the log holds a
         }
         const waits = new Set([...pending.values()].map(({ type }) => type));
         expect([...waits].filter((type) => type !== 'join' && type !== 'sync')).toEqual([]);
+        const owned = [...(state.get('h')?.consumer?.members.values() ?? [])]
+          .flatMap(({ assigned, revoking }) => [...assigned, ...revoking])
+          .flatMap(([topic, partitions]) => partitions.map((partition) => `${topic}/${partition}`));
+        expect(owned, 'a partition has two owners').toEqual([...new Set(owned)]);
         expect(storedIn(state)).toEqual(storedIn(replay()));
       }
       machine.owed(state).forEach(answered);
@@ -152,16 +181,20 @@ interface IndexedCommand {
   readonly group?: string;
   readonly memberId?: number;
   readonly generation?: number;
+  readonly specialEpoch?: number;
   readonly members?: readonly { readonly memberId: number }[];
 }
 
-function resolveMembers(groups: Groups, { group = '', memberId = 0, generation = 0, members = [] }: IndexedCommand) {
+function resolveMembers(groups: Groups, command: IndexedCommand) {
+  const { group = '', memberId = 0, generation = 0, members = [] } = command;
   const known = groups.get(group);
-  const ids = ['', ...(known?.members.keys() ?? []), ...(known?.pendingMembers.keys() ?? [])];
+  const ids = ['', ...((known?.consumer ?? known)?.members.keys() ?? []), ...(known?.pendingMembers.keys() ?? [])];
   const nameOf = (number: number): string => ids[number] ?? '';
+  const current = (known?.consumer?.members.get(nameOf(memberId))?.epoch ?? known?.generation ?? 0) + generation;
   return {
-    memberId: nameOf(memberId),
-    generation: (known?.generation ?? 0) + generation,
+    memberId: nameOf(memberId) || ('specialEpoch' in command ? `consumer-${memberId}` : ''),
+    generation: current,
+    epoch: command.specialEpoch ?? Math.max(current, 1),
     members: members.map((one) => ({ ...one, memberId: nameOf(one.memberId) })),
   };
 }

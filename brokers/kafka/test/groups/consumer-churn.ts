@@ -1,7 +1,7 @@
 /**
- * Simulates groups of the consumer protocol. Members crash, leave, revoke slowly and lose replies. In every second group
- * they restart with a random protocol, and in the others the topics grow and are recreated. Two clients must never read
- * one partition at the same instant.
+ * Simulates groups of the consumer protocol. Members crash, leave, revoke slowly and lose replies. In every second
+ * group they restart with a random protocol, and in the others the topics grow and are recreated. Two clients must
+ * never read one partition at the same instant.
  */
 import type { ErrorName } from '../../src/error-codes.ts';
 import type { GroupCommand } from '../../src/groups/commands.ts';

@@ -48,6 +48,7 @@ describe.each(STORAGES)('the operator view of groups, over $over', ({ open }) =>
     const position = { topic: 'watched', shard: 1, offset: 3 };
     expect(await groups.describe('readers')).toEqual({
       group: 'readers',
+      type: 'classic',
       state: 'Empty',
       members: 0,
       protocol: '',

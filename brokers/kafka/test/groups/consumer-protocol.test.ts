@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import type { ConsumerHeartbeatCommand } from '../../src/groups/consumer/commands.ts';
 import { difference, NO_PARTITIONS, type Partitions } from '../../src/groups/consumer/partitions.ts';
 import { encodeAssignment } from '../../src/groups/consumer-protocol.ts';
-import { headRecord, readRecord } from '../../src/groups/records.ts';
+import { headRecord, memberRecord, readRecord } from '../../src/groups/records.ts';
 import type { KafkaSettings } from '../../src/settings.ts';
 import { FakeTopics } from './fake-topics.ts';
-import { GroupScript } from './group-script.ts';
+import { GroupScript, protocolsOf } from './group-script.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -149,9 +149,23 @@ describe('membership', () => {
     expect(group.send('a', { ...instance, epoch: 1 })).toBe('FENCED_INSTANCE_ID');
   });
 
+  it('makes a client start over if it rejoins with an incomplete request', () => {
+    const group = new Script(2);
+    group.send('a');
+    group.send('a', { epoch: -1, owned: null });
+    expect(group.send('a', { epoch: 0, owned: null, rebalanceTimeoutMs: null })).toBe('FENCED_MEMBER_EPOCH');
+    expect(group.send('a', { epoch: 0, owned: NO_PARTITIONS })).toBe('3 t:0,1');
+  });
+
   it('refuses one member more than the limit', () => {
     const group = new Script(2, { groupMaxMembers: 2 });
     expect(['a', 'b', 'c'].map((name) => group.send(name)).at(-1)).toBe('GROUP_MAX_SIZE_REACHED');
+  });
+
+  it('refuses to convert a classic member whose row would not fit in a batch', () => {
+    const group = new Script(2);
+    group.join('a', { protocols: protocolsOf(...Array.from({ length: 40 }, (_, i) => `${i}`.padEnd(30_000))) });
+    expect(group.send('b')).toBe('GROUP_ID_NOT_FOUND');
   });
 
   it('refuses to convert a classic group whose assignments carry user data', () => {
@@ -197,6 +211,17 @@ describe('offsets', () => {
     group.changeOwner();
     group.tidy('t', 'other');
     expect(group.committed()).toEqual(['t/0 5']);
+  });
+
+  it('expire after an older release has removed the members, and the node is upgraded again', () => {
+    const group = withOldOffsets();
+    group.log.delete(memberRecord('g', 'a', null).key);
+    group.changeOwner();
+    group.tidy('t', 'other');
+    expect(group.committed()).toHaveLength(2);
+    group.pass(7 * DAY_MS);
+    group.tidy('t', 'other');
+    expect(group.committed()).toEqual([]);
   });
 
   it('are kept by a release that ignores the fields of the consumer protocol', () => {

@@ -74,6 +74,7 @@ class Run implements MutateReport {
   async close(): Promise<void> {
     this.#client.connection.close('client');
     await this.#client.coordinators.release();
+    await this.#client.services.patterns.close();
     await this.#close();
   }
 

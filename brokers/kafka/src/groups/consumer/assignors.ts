@@ -22,6 +22,8 @@ export interface Subscriber {
 
 /** Balancing a pool can unbalance one that shares members with it. Each pass improves the balance. */
 const MAX_PASSES = 16;
+/** With many large pools there are fewer passes, so that together they visit about this many members and units. */
+const MAX_VISITS = 300_000;
 
 /** A member during an assignment. `held` and `quota` count the units of the pool that is being balanced. */
 interface Candidate extends Subscriber {
@@ -54,7 +56,8 @@ export function assignPartitions(
   );
   const pools = poolsOf(assignor, candidates, partitionCount);
   for (const { units } of pools) for (const { owner } of units) if (owner !== undefined) owner.load++;
-  const passes = assignor === 'uniform' && pools.length > 1 ? MAX_PASSES : 1;
+  const visits = pools.reduce((sum, pool) => sum + pool.candidates.length + pool.units.length, 0);
+  const passes = assignor === 'uniform' && pools.length > 1 ? Math.min(MAX_PASSES, MAX_VISITS / visits) : 1;
   for (let pass = 0, hasMoved = true; pass < passes && hasMoved; pass++) {
     hasMoved = false;
     for (const pool of pools) hasMoved = balance(pool, assignor) || hasMoved;

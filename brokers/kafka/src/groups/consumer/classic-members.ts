@@ -12,12 +12,9 @@ import { type GroupChange, renewDeadlines } from './group-change.ts';
 import { byTopicId, classicAssignment } from './migration.ts';
 import { NO_PARTITIONS } from './partitions.ts';
 import { canProgress, reconcile } from './reconcile.ts';
-import { areValidIds, subscriptionProblem } from './subscription-limits.ts';
+import { areValidIds, areValidProtocols, MAX_ID_LENGTH, subscriptionProblem } from './subscription-limits.ts';
 import type { TopicLookup } from './subscriptions.ts';
 import { updateMember } from './target.ts';
-
-/** The most assignment strategies that a member may list. */
-const MAX_PROTOCOLS = 16;
 
 export function classicJoin(change: GroupChange, command: JoinCommand): JoinAnswer {
   const { group, step } = change;
@@ -36,7 +33,7 @@ export function classicJoin(change: GroupChange, command: JoinCommand): JoinAnsw
   const requested: ConsumerMember = {
     ...(before ?? newMember(id, instanceId)),
     id,
-    clientId: command.clientId,
+    clientId: command.clientId.slice(0, MAX_ID_LENGTH),
     clientHost: command.clientHost,
     rebalanceTimeoutMs: command.rebalanceTimeoutMs > 0 ? command.rebalanceTimeoutMs : sessionTimeoutMs,
     topicNames,
@@ -59,7 +56,7 @@ function joinRefusal(
 ): ErrorName | undefined {
   if (before === undefined && group.members.size >= step.settings.groupMaxMembers) return 'GROUP_MAX_SIZE_REACHED';
   const names = protocols.map(({ name }) => name);
-  if (names.length > MAX_PROTOCOLS || !areValidIds(instanceId, ...names)) return 'INVALID_REQUEST';
+  if (!areValidProtocols(names) || !areValidIds(instanceId)) return 'INVALID_REQUEST';
   // the classic members need a common strategy for when the group returns to their protocol
   const others = [...group.members.values()].filter((member) => member !== before);
   const isCommon = (name: string): boolean => others.every(({ classic }) => classic?.protocols.includes(name) ?? true);

@@ -1,5 +1,6 @@
 import { type Api, defineApi, type RequestContext } from '../../api/api.ts';
 import { isFailure } from '../../api/partition.ts';
+import { coordinatorFailure } from '../../coordinator/failure.ts';
 import { ERRORS } from '../../error-codes.ts';
 import { readableTopic } from '../../filtered/readable-topic.ts';
 import {
@@ -28,8 +29,12 @@ export const consumerGroupHeartbeat: Api = defineApi({
     // from version 1, clients choose their member id (KIP-1082)
     const needsId = context.version === 0 && request.memberId === '' && request.memberEpoch === JOIN_EPOCH;
     const memberId = needsId ? context.services.random.uuid() : request.memberId;
-    const answer = await heartbeat({ ...request, memberId }, context);
+    // matching a regular expression takes time, and a leave that follows must not overtake the join
+    const release = context.hold();
+    const answer = await heartbeat({ ...request, memberId }, context).finally(release);
     if ('error' in answer) {
+      // librdkafka does not show the message
+      context.logger.debug({ group: request.groupId, memberId, reason: answer.message }, 'refused a group heartbeat');
       context.services.metrics.error(ERRORS[answer.error]);
       return { errorCode: ERRORS[answer.error], errorMessage: answer.message, memberEpoch: 0, heartbeatIntervalMs: 0 };
     }
@@ -56,8 +61,11 @@ async function heartbeat(request: Request, context: RequestContext): Promise<Acc
     callGroup<ConsumerHeartbeatAnswer>(context, group.id, (to) => ({ ...command, ...more, to }));
   const first = await run({});
   if (!('unmatched' in first)) return first;
-  const names = await context.services.patterns.matching(first.unmatched);
+  const names = await context.services.patterns
+    .matching(first.unmatched)
+    .catch((error: unknown) => coordinatorFailure(error, context));
   if (typeof names === 'string') return failure('INVALID_REGULAR_EXPRESSION', names);
+  if (isFailure(names)) return names;
   // the client has given up on this heartbeat, and may have sent a newer one
   if (context.signal.aborted) return failure('NOT_COORDINATOR', 'the connection is closing');
   const second = await run({ matches: { regex: first.unmatched, names } });
@@ -73,12 +81,6 @@ function validate(request: Request): Refusal | undefined {
   if (memberEpoch < STATIC_LEAVE_EPOCH) return invalid(`${memberEpoch} is not a member epoch`);
   if (memberEpoch === STATIC_LEAVE_EPOCH && request.instanceId === null)
     return invalid('only a static member can leave temporarily');
-  if (memberEpoch === JOIN_EPOCH) {
-    if (request.rebalanceTimeoutMs < 0) return invalid('a member that joins must state its rebalance timeout');
-    if (request.topicPartitions?.length !== 0) return invalid('a member that joins must list no owned partitions');
-    if (names === null && request.subscribedTopicRegex === null)
-      return invalid('a member that joins must state its topics or a regular expression');
-  }
   if (serverAssignor !== null && !ASSIGNORS.some((name) => name === serverAssignor))
     return failure('UNSUPPORTED_ASSIGNOR', `set group.remote.assignor to ${ASSIGNORS.join(' or ')}`);
   const problem = names === null ? undefined : subscriptionProblem(names);

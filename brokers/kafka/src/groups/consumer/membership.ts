@@ -18,8 +18,11 @@ import { areEqual, difference, NO_PARTITIONS, union } from './partitions.ts';
 import { reconcile } from './reconcile.ts';
 import { updateMember } from './target.ts';
 
-/** The heartbeat interval of a member that waits for partitions, which nobody reads until its next heartbeat. */
-const WAITING_HEARTBEAT_MS = 500;
+/**
+ * The heartbeat interval of a member that waits for partitions, which nobody reads until its next heartbeat. It cannot
+ * be much shorter, because librdkafka also uses the interval as the timeout of the request.
+ */
+const WAITING_HEARTBEAT_MS = 1000;
 
 export function consumerHeartbeat(groups: Groups, command: ConsumerHeartbeatCommand, step: StepContext): void {
   const group = groups.get(command.group);
@@ -43,11 +46,19 @@ export function consumerHeartbeat(groups: Groups, command: ConsumerHeartbeatComm
 /** Returns the member that the heartbeat continues, or undefined if a new one joins. */
 function findMember(
   group: ConsumerGroup | undefined,
-  { memberId, instanceId, epoch, owned }: ConsumerHeartbeatCommand,
+  command: ConsumerHeartbeatCommand,
 ): ConsumerMember | Refusal | undefined {
+  const { memberId, instanceId, epoch, owned } = command;
   const byId = group?.members.get(memberId);
   const member = instanceId === null ? byId : group?.staticMember(instanceId);
   if (epoch === JOIN_EPOCH) {
+    // librdkafka can send such a join when it subscribes again while it is leaving. INVALID_REQUEST would stop it for
+    // good, whereas a fenced client starts over.
+    if (!isComplete(command) || owned?.size !== 0)
+      return refusal(
+        group === undefined ? 'INVALID_REQUEST' : 'FENCED_MEMBER_EPOCH',
+        'a member that joins must state its rebalance timeout, its subscription and an empty list of partitions',
+      );
     if (byId !== undefined && byId !== member)
       return refusal('INVALID_REQUEST', `member ${memberId} has joined with another instance id`);
     const isReleased = member === byId || member?.epoch === STATIC_LEAVE_EPOCH || member?.classic !== null;
@@ -94,15 +105,18 @@ function joinOrStay(
   const member = reconcile(change, updated, owned, command.epoch);
   renewDeadlines(change.group, member, step);
   change.store();
-  // clients repeat all fields after an error or a timeout
-  const isFull =
-    command.rebalanceTimeoutMs !== null && (command.topicNames ?? command.regex) !== null && owned !== null;
-  const isKnown = !isFull && command.epoch === updated.epoch && areEqual(updated.assigned, member.assigned);
+  const isKnown =
+    !isComplete(command) && command.epoch === updated.epoch && areEqual(updated.assigned, member.assigned);
   return {
     epoch: member.epoch,
     intervalMs: intervalFor(change.group, member, step),
     assignment: isKnown ? null : member.assigned,
   };
+}
+
+/** Clients send all fields when they join, and after an error or a timeout. */
+function isComplete({ rebalanceTimeoutMs, topicNames, regex, owned }: ConsumerHeartbeatCommand): boolean {
+  return rebalanceTimeoutMs !== null && (topicNames ?? regex) !== null && owned !== null;
 }
 
 function requestedState(before: ConsumerMember | undefined, command: ConsumerHeartbeatCommand): ConsumerMember {

@@ -18,7 +18,13 @@ import type { StepContext } from '../step-context.ts';
 import { ConsumerGroup, type ConsumerMember, newMember } from './consumer-group.ts';
 import { GroupChange, renewDeadlines } from './group-change.ts';
 import { type Partitions, partitionsFrom, select } from './partitions.ts';
-import { subscriptionProblem } from './subscription-limits.ts';
+import {
+  areValidIds,
+  areValidProtocols,
+  MAX_ID_LENGTH,
+  subscriptionProblem,
+  topicsProblem,
+} from './subscription-limits.ts';
 import type { TopicLookup } from './subscriptions.ts';
 
 /** Converts a classic group, which may be empty. @returns a message if its members cannot be served */
@@ -30,8 +36,10 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
   const subscriptions = members.map((member) => subscribedTopics(subscriptionOf(member)));
   if (subscriptions.includes(undefined) || members.some(({ assignment }) => hasUserData(assignment)))
     return 'the group uses a custom assignor of the classic protocol: stop its members before changing the protocol';
-  const problem = subscriptions.map((names) => subscriptionProblem(names ?? [])).find((one) => one !== undefined);
-  if (problem !== undefined) return `a classic member of the group cannot be converted: ${problem}`;
+  for (const member of members) {
+    const problem = sizeProblem(member, subscriptionOf(member), lookup);
+    if (problem !== undefined) return `a classic member of the group cannot be converted: ${problem}`;
+  }
 
   const consumer = new ConsumerGroup(group.id, members.length > 0 ? Math.max(group.generation, 1) : group.generation);
   const change = new GroupChange(consumer, step);
@@ -45,7 +53,7 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
     const assigned = unowned(assignedPartitions(member.assignment));
     change.put({
       ...newMember(member.id, member.instanceId),
-      clientId: member.clientId,
+      clientId: member.clientId.slice(0, MAX_ID_LENGTH),
       clientHost: member.clientHost,
       rebalanceTimeoutMs: member.rebalanceTimeoutMs,
       topicNames,
@@ -68,6 +76,18 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
   }
   group.useConsumerProtocol(consumer);
   return change;
+}
+
+function sizeProblem(
+  { instanceId, protocols, assignment }: Member,
+  metadata: Uint8Array,
+  lookup: TopicLookup,
+): string | undefined {
+  if (!areValidIds(instanceId) || !areValidProtocols(protocols.map(({ name }) => name)))
+    return 'its instance id or its list of assignors is too long';
+  const names = subscribedTopics(metadata) ?? [];
+  const held = [...(assignedPartitions(assignment) ?? []), ...ownedPartitions(metadata)].map(({ topic }) => topic);
+  return subscriptionProblem(names) ?? topicsProblem(lookup.resolveAny([...names, ...held]).topics);
 }
 
 /**

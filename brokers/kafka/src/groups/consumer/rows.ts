@@ -8,7 +8,7 @@ import { headRecord, memberRecord, type StoredHead, type StoredMember } from '..
 import { ConsumerGroup, type ConsumerMember } from './consumer-group.ts';
 
 /** The `emptySince` of a group that has members. It keeps an older release from expiring the group's offsets. */
-const NOT_EMPTY = 2 ** 52;
+export const NOT_EMPTY: number = 2 ** 52;
 /** Matches no head, so the row is never restored as a member of a classic group. */
 const NO_GENERATION = -1;
 

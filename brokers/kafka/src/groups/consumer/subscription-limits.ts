@@ -5,11 +5,17 @@ import type { SubscribedTopic } from './subscriptions.ts';
 const MAX_TOPICS = 2500;
 const MAX_PARTITIONS = 40_000;
 const MAX_NAMES_BYTES = 128 * 1024;
+const MAX_PROTOCOLS = 16;
 export const MAX_ID_LENGTH = 300;
 
 /** For member, instance and rack ids. */
 export function areValidIds(...ids: readonly (string | null)[]): boolean {
   return ids.every((id) => id === null || (id !== '' && id.length <= MAX_ID_LENGTH && !id.includes(SEPARATOR)));
+}
+
+/** For the assignment strategies that a classic member lists. */
+export function areValidProtocols(names: readonly string[]): boolean {
+  return names.length <= MAX_PROTOCOLS && areValidIds(...names);
 }
 
 export function subscriptionProblem(names: readonly string[]): string | undefined {

@@ -1,31 +1,24 @@
-/**
- * Matches regular-expression subscriptions against topic names. Clients write them for RE2/J, and `re2js` is a port of
- * it. Matching takes linear time, and the size of a pattern is checked before it is compiled.
- */
-import { createRequire } from 'node:module';
+/** Matches regular-expression subscriptions against topic names, on a thread that starts with the first of them. */
+import { Worker } from 'node:worker_threads';
 import { lruSet } from '@robustmq/broker-common/internal';
-import { type Clock, Pace, type StorageAdapter } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { type Clock, type StorageAdapter, StorageError } from '@robustmq/core';
+import type { Job, JobResult } from './pattern-worker.ts';
 
 const MAX_PATTERN_LENGTH = 2000;
 /** The limit on a pattern's size with its counted repetitions written out. */
-const MAX_EXPANDED_SIZE = 4000;
-/** Compiling a Unicode class, or a range of characters beyond ASCII, costs as much as this many other characters. */
-const UNICODE_SIZE = 1000;
+const MAX_EXPANDED_SIZE = 10_000;
 const MAX_CACHED_PATTERNS = 256;
+/** A scan sends its names in parts, so that a slow pattern takes turns with the others. */
+const NAMES_PER_JOB = 32;
 /** The members of a group share one scan of the topics for this long. */
 const SCAN_LIFETIME_MS = 500;
 
-interface Compiled {
-  /** Whether the whole text matches. */
-  matches(text: string): boolean;
-}
+type Matches = readonly string[] | string;
 
 interface Entry {
-  readonly compiled: Compiled;
-  /** The result for each topic of the last scan. */
-  results: ReadonlyMap<string, boolean>;
-  scan: Promise<readonly string[]> | undefined;
+  /** The result for each topic of the last scan. Undefined until the pattern is known to be valid. */
+  results: ReadonlyMap<string, boolean> | undefined;
+  scan: Promise<Matches> | undefined;
   expiresAt: number;
 }
 
@@ -33,51 +26,82 @@ export class TopicPatterns {
   readonly #storage: StorageAdapter;
   readonly #clock: Clock;
   readonly #entries = new Map<string, Entry>();
+  /** In the order of their results. */
+  readonly #jobs: { resolve(result: JobResult): void; reject(error: Error): void }[] = [];
+  #worker: Worker | undefined;
+  #isClosed = false;
 
   constructor(storage: StorageAdapter, clock: Clock) {
     this.#storage = storage;
     this.#clock = clock;
   }
 
-  /** Returns the names of all matching topics except internal ones, or the reason why the pattern is invalid. */
-  async matching(pattern: string): Promise<readonly string[] | string> {
-    const entry = this.#entries.get(pattern) ?? newEntry(pattern);
-    if (typeof entry === 'string') return entry;
+  /**
+   * Returns the names of all matching topics except internal ones, or the reason why the pattern is invalid.
+   * @throws IO_ERROR if the thread stops. The next call starts a new one.
+   */
+  async matching(pattern: string): Promise<Matches> {
+    if (pattern.length > MAX_PATTERN_LENGTH || expandedSize(pattern) > MAX_EXPANDED_SIZE)
+      return `the regular expression is too large: it may have ${MAX_PATTERN_LENGTH} characters, and ${MAX_EXPANDED_SIZE} with its repetitions written out`;
+    const entry = this.#entries.get(pattern) ?? { results: undefined, scan: undefined, expiresAt: 0 };
     lruSet(this.#entries, pattern, entry, MAX_CACHED_PATTERNS);
-    if (entry.scan === undefined || entry.expiresAt <= this.#clock.monotonic()) entry.scan = this.#scan(entry);
+    if (entry.scan === undefined || entry.expiresAt <= this.#clock.monotonic()) {
+      entry.expiresAt = Number.POSITIVE_INFINITY;
+      entry.scan = this.#scan(pattern, entry).finally(() => {
+        entry.expiresAt = this.#clock.monotonic() + SCAN_LIFETIME_MS;
+      });
+    }
     return entry.scan;
   }
 
-  async #scan(entry: Entry): Promise<readonly string[]> {
-    entry.expiresAt = Number.POSITIVE_INFINITY;
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#stop(undefined);
+  }
+
+  async #scan(pattern: string, entry: Entry): Promise<Matches> {
+    const known = entry.results;
     const names = [...this.#storage.topics()].filter(({ internal }) => !internal).map(({ name }) => name);
-    const results = new Map<string, boolean>();
-    const pace = new Pace(this.#clock);
-    try {
-      for (const name of names) {
-        const known = entry.results.get(name);
-        results.set(name, known ?? entry.compiled.matches(name));
-        const turn = known === undefined ? pace.turn() : pace.step();
-        if (turn !== undefined) await turn;
-      }
-    } finally {
-      entry.expiresAt = this.#clock.monotonic() + SCAN_LIFETIME_MS;
+    const unknown = names.filter((name) => known?.has(name) !== true);
+    const results = new Map(names.map((name) => [name, known?.get(name) ?? false]));
+    // a new pattern is compiled even if there are no topics, to validate it
+    for (let at = 0; at < unknown.length || (at === 0 && known === undefined); at += NAMES_PER_JOB) {
+      const some = unknown.slice(at, at + NAMES_PER_JOB);
+      const result = await this.#run({ pattern, names: some });
+      if (typeof result === 'string') return result;
+      for (const [index, name] of some.entries()) results.set(name, result[index] === true);
     }
     entry.results = results;
     return names.filter((name) => results.get(name));
   }
+
+  #run(job: Job): Promise<JobResult> {
+    if (this.#isClosed) return Promise.reject(stopped(undefined));
+    this.#worker ??= this.#start();
+    this.#worker.postMessage(job);
+    return new Promise((resolve, reject) => this.#jobs.push({ resolve, reject }));
+  }
+
+  #start(): Worker {
+    const file = import.meta.url.endsWith('.ts') ? './pattern-worker.ts' : './pattern-worker.js';
+    // do not inherit the main thread's flags, such as a test runner's or a debugger's
+    const worker = new Worker(new URL(file, import.meta.url), { name: 'robustmq-patterns', execArgv: [] });
+    return worker
+      .on('message', (result: JobResult) => this.#worker === worker && this.#jobs.shift()?.resolve(result))
+      .on('error', (error) => void this.#stop(error));
+  }
+
+  async #stop(cause: unknown): Promise<void> {
+    const worker = this.#worker;
+    this.#worker = undefined;
+    for (const { reject } of this.#jobs.splice(0)) reject(stopped(cause));
+    await worker?.terminate();
+  }
 }
 
-function newEntry(pattern: string): Entry | string {
-  if (pattern.length > MAX_PATTERN_LENGTH || expandedSize(pattern) > MAX_EXPANDED_SIZE)
-    return `the regular expression is too large: it may have ${MAX_PATTERN_LENGTH} characters, and ${MAX_EXPANDED_SIZE} with its repetitions written out`;
-  // loaded on first use, to keep it out of the startup time
-  const { RE2JS }: { RE2JS: { compile(pattern: string): Compiled } } = createRequire(import.meta.url)('re2js');
-  try {
-    return { compiled: RE2JS.compile(pattern), results: new Map(), scan: undefined, expiresAt: 0 };
-  } catch (error) {
-    return `the regular expression is not valid RE2 syntax: ${errorMessage(error)}`;
-  }
+function stopped(cause: unknown): StorageError {
+  const message = `the thread that matches regular expressions has stopped${cause === undefined ? '' : `: ${cause}`}`;
+  return new StorageError('IO_ERROR', message, { cause, outcome: 'none', retryable: true });
 }
 
 /** An upper bound that needs no parser: a repeated group is assumed to contain everything before it. */
@@ -91,6 +115,5 @@ function expandedSize(pattern: string): number {
     size += (repeatsGroup ? size : 2) * Math.max(Number(min), Number(max ?? 0));
     if (size > MAX_EXPANDED_SIZE) return size;
   }
-  const unicode = pattern.match(/\\[pP]|\\x\{|[^\0-\x7f]/g)?.length ?? 0;
-  return size + pattern.length - end + unicode * UNICODE_SIZE;
+  return size + pattern.length - end;
 }

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { ERRORS } from '../../src/error-codes.ts';
 import { consumerGroups } from '../../src/groups/consumer-groups.ts';
 import { CoreClient, type CoreClientOptions, type Message } from '../support/core-client.ts';
@@ -10,6 +10,7 @@ const JOIN = { ...MEMBER, memberEpoch: 0, rebalanceTimeoutMs: 1000, subscribedTo
 
 async function clientWith(topics: readonly string[], options: CoreClientOptions = {}) {
   const client = new CoreClient(options);
+  onTestFinished(() => client.services.patterns.close());
   for (const name of topics) await client.storage.createTopic(name, { overrides: { shards: 1 } });
   return client;
 }
@@ -44,7 +45,7 @@ describe('ConsumerGroupHeartbeat', () => {
     ['INVALID_REGULAR_EXPRESSION', { subscribedTopicRegex: '(?<=a' }],
     ['INVALID_REGULAR_EXPRESSION', { subscribedTopicRegex: '(a)\\1' }],
     ['INVALID_REGULAR_EXPRESSION', { subscribedTopicRegex: `(${'a'.repeat(900)}){1000}` }],
-    ['INVALID_REGULAR_EXPRESSION', { subscribedTopicRegex: `(?i)${'[B-\\x{1E942}]'.repeat(100)}` }],
+    ['INVALID_REGULAR_EXPRESSION', { subscribedTopicRegex: 'a'.repeat(2001) }],
   ])('refuses a bad request with %s, and creates no group (case %#)', async (error, fields) => {
     const client = await clientWith(['t']);
     const answer = await client.call(HEARTBEAT, 1, { ...JOIN, ...fields });

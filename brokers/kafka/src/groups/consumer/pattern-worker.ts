@@ -1,0 +1,33 @@
+/**
+ * The thread that compiles and matches regular expressions. Clients write them for RE2/J, and `re2js` is a port of it.
+ * Matching takes linear time, but a large pattern can still take tens of milliseconds per name.
+ */
+import { createRequire } from 'node:module';
+import { parentPort } from 'node:worker_threads';
+
+export interface Job {
+  readonly pattern: string;
+  readonly names: readonly string[];
+}
+
+/** Whether each name matches, or the reason why the pattern is invalid. */
+export type JobResult = readonly boolean[] | string;
+
+interface Compiled {
+  /** Whether the whole text matches. */
+  matches(text: string): boolean;
+}
+
+const { RE2JS }: { RE2JS: { compile(pattern: string): Compiled } } = createRequire(import.meta.url)('re2js');
+
+parentPort?.on('message', (job: Job) => parentPort?.postMessage(run(job)));
+
+function run({ pattern, names }: Job): JobResult {
+  let compiled: Compiled;
+  try {
+    compiled = RE2JS.compile(pattern);
+  } catch (error) {
+    return `the regular expression is not valid RE2 syntax: ${error instanceof Error ? error.message : error}`;
+  }
+  return names.map((name) => compiled.matches(name));
+}
