@@ -10,6 +10,11 @@ export interface Exception {
   readonly groupProtocol?: 'consumer';
 }
 
+const EXPECTS_EAGER_REBALANCE: Exception = {
+  reason: 'it expects all partitions to be revoked and assigned again, which the consumer protocol never does',
+  groupProtocol: 'consumer',
+};
+
 /** librdkafka's tests that do not pass here. A test that passes must be removed from the list. */
 export const EXCEPTIONS: Readonly<Record<string, Exception>> = {
   '0045_resubscribe_with_regex': {
@@ -17,6 +22,8 @@ export const EXCEPTIONS: Readonly<Record<string, Exception>> = {
       'it expects the topics of a regular expression one heartbeat after the named ones, and here they come together',
     groupProtocol: 'consumer',
   },
+  '0045_subscribe_update_non_exist_and_partchange': EXPECTS_EAGER_REBALANCE,
+  '0045_subscribe_update_topic_remove': EXPECTS_EAGER_REBALANCE,
   '0081_admin': { reason: "it alters a broker's settings, which clients can only read here" },
   '0101_fetch_from_follower': { reason: 'it reads from another replica, and only the owner serves a partition' },
 };
