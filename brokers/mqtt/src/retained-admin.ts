@@ -18,6 +18,8 @@ import type { Retained } from './retained.ts';
 
 const PREVIEW_BYTES = 1024;
 const TIME_SLICE_MS = 2;
+/** Deletions that may share an append, whose records are encoded without yielding. */
+const NAMES_PER_APPEND = 500;
 
 export interface RetainedAdminOptions {
   readonly retained: Pick<Retained, 'find'>;
@@ -79,8 +81,13 @@ export class RetainedAdmin implements RetainedStore {
     return levels.page().map(([, level]) => level);
   }
 
-  /** Publishes an empty retained message to each name, as a client would, so that the log and its copies agree. */
   async delete(names: readonly string[]): Promise<void> {
+    for (let at = 0; at < names.length; at += NAMES_PER_APPEND)
+      await this.#clear(names.slice(at, at + NAMES_PER_APPEND));
+  }
+
+  /** Publishes an empty retained message to each name, as a client would, so that the log and its copies agree. */
+  async #clear(names: readonly string[]): Promise<void> {
     const { publishing, clock } = this.#options;
     const sender = { principal: undefined, shards: new Set<Shard>() };
     const failures: StorageError[] = [];

@@ -17,6 +17,9 @@ import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { Phase } from '../node/readiness.ts';
 import { notReady } from './errors.ts';
 
+/** Concurrent deletions of sessions. Their steps run in one event loop iteration. */
+const SESSIONS_AT_ONCE = 20;
+
 export interface ReportParts {
   readonly clock: Clock;
   readonly metrics: PrometheusMetrics;
@@ -71,7 +74,11 @@ export class OwnReports {
   /** Deletes those of the sessions that this node holds, and returns their client ids. */
   async deleteSessions(clientIds: readonly string[]): Promise<string[]> {
     const broker = this.#sessionBroker();
-    const deleted = await Promise.all(clientIds.map((id) => broker?.deleteSession?.(id)));
+    const deleted = await new Pace(this.#parts.clock).map(
+      clientIds,
+      (id) => broker?.deleteSession?.(id),
+      SESSIONS_AT_ONCE,
+    );
     return clientIds.filter((_, at) => deleted[at] === true);
   }
 

@@ -181,10 +181,8 @@ export class KeyIndex {
     const pace = new Pace(this.#options.clock);
     // sorts after all entries of that name
     const first = `${keyToName(Buffer.from(after))}\u0001`;
-    for await (const { entries, values } of this.#names.match(keyToName(Buffer.from(filter)), SORTED_NAMES, pace)) {
-      const from = entries.findIndex((entry) => entry >= first);
-      if (from >= 0) yield* this.#sorted({ entries: entries.slice(from), values: values.slice(from) }, pace);
-    }
+    for await (const slice of this.#names.match(keyToName(Buffer.from(filter)), SORTED_NAMES, pace, first))
+      yield* this.#sorted(slice, pace);
   }
 
   /** A slice whose records take too much memory is read in halves. */

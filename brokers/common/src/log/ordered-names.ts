@@ -89,10 +89,11 @@ export class OrderedNames {
   /**
    * Entries whose names match a topic filter, in order, in slices of up to `most` entries plus one block. The entries
    * of a name are never split across slices. Yields to the event loop, so concurrent changes are visible in the part
-   * not yet searched.
+   * not yet searched. Entries below `first` are skipped.
    */
-  match(filter: string, most: number, pace: Pace): AsyncGenerator<EntrySlice> {
-    return this.#slices(rangesOf(filter), matcher(filter), most, pace);
+  match(filter: string, most: number, pace: Pace, first = ''): AsyncGenerator<EntrySlice> {
+    const ranges = rangesOf(filter).map((range) => (range.from < first ? { ...range, from: first } : range));
+    return this.#slices(ranges, matcher(filter), most, pace);
   }
 
   async *#slices(

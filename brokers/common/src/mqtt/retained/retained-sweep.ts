@@ -4,7 +4,7 @@ import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';
 
 /** Names examined per batch of removals. */
-const NAMES_PER_BATCH = 4096;
+const NAMES_PER_BATCH = 512;
 
 export interface SweepOptions {
   readonly storage: StorageAdapter;
