@@ -34,7 +34,15 @@ test('the import reports each line, changes nothing in a dry or second run, and 
       await run('user add taken --role none --password-file -', 'another');
       await writeFiles(cwd, {
         passwd: [`meter:${HASH}`, `admin:${HASH}`, `taken:${HASH}`, 'plain:s3cret', `a,b:${HASH}`],
-        acl: ['user meter', 'topic m/#', 'user taken', 'topic read #', 'topic deny keys/#', 'user cert', 'topic read c'],
+        acl: [
+          'user meter',
+          'topic m/#',
+          'user taken',
+          'topic read #',
+          'topic deny keys/#',
+          'user cert',
+          'topic read c',
+        ],
       });
       const listings = async () => (await run('user ls')).out + (await run('acl ls')).out;
       const empty = await listings();
@@ -76,10 +84,14 @@ test('invalid input imports nothing, and open anonymous access causes a warning'
     expect(await run(IMPORT)).toMatchObject({ code: 1, out: expect.stringMatching(/^acl:3: error: "dney"/) });
     const swapped = await run('import mosquitto --passwords acl --acl passwd');
     expect([swapped.code, swapped.out.includes(DIGEST.slice(0, 8))]).toEqual([1, false]);
-    for (const flags of ['', ' --role admin', ' --role write --acl acl'])
+    for (const flags of ['', ' --role admin', ' --acl -', ' --role write --acl acl'])
       expect((await run(`import mosquitto --passwords passwd${flags}`)).code).toBe(2);
     const users = Array.from({ length: 1001 }, (_, at) => ({ name: `m${at}`, role: 'none' }));
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ users }) };
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ users }),
+    };
     expect((await fetch(`${urlOf(node)}/api/v1/access/import`, request)).status).toBe(400);
     expect((await run('user ls')).out).toContain('No users yet');
     expect(await run('import mosquitto --passwords passwd --role read')).toMatchObject({
@@ -150,4 +162,5 @@ test("an import that is cut off by the leader's kill -9 is completed on another 
     } finally {
       await cluster.close();
     }
-  }));
+  }),
+);

@@ -90,6 +90,7 @@ describe('an ACL file', () => {
   test.each([
     'Topic deny a',
     'usr bob',
+    'topic\u00A0deny a',
     'user',
     'topic Deny a',
     'topic deny\ta',

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import mqtt from 'mqtt';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { BIN, ServerProcess } from '../support/server-process.ts';
 import { startMosquitto } from '../support/servers/mosquitto.ts';
 
@@ -77,22 +77,29 @@ test('after the import, a node answers logins, publishes and subscriptions like 
 
 test('devices move one by one over the bridge, and retained messages follow', async () => {
   const site = await prepareSite();
-  const node = await startNode(site, block('yaml', 'access:'));
-  await shell(site, node, block('sh', 'import mosquitto'));
+  const first = await startNode(site, block('yaml', 'access:'));
+  await shell(site, first, block('sh', 'import mosquitto'));
   const persistence = ['persistence true', `persistence_location ${site}/`];
   const before = await startOriginal(site, persistence);
-  const sensor = await client(before.port, 'bob', 'sensor');
+  const sensor = await client(before.port, 'hub', 'sensor');
   await sensor.publishAsync('house/hall/lamp', 'from before', { qos: 1, retain: true });
+  // more than mosquitto queues by default
+  const meters = Array.from({ length: 1500 }, (_, at) => `meters/${at}`);
+  for (const topic of meters) await sensor.publishAsync(topic, '0', { qos: 1, retain: true });
+
+  vi.stubEnv('BRIDGE_PASSWORD', passwordOf('robustmq'));
+  onTestFinished(() => vi.unstubAllEnvs());
+  await shell(site, first, block('sh', 'mosquitto_passwd'));
   await sensor.endAsync();
   await before.stop();
+  const mosquitto = await startOriginal(site, [...persistence, block('conf', 'max_queued_messages')]);
+  await first.stop();
+  const bridge = block('yaml', 'bridges:').replace('mosquitto.example.com:1883', `127.0.0.1:${mosquitto.port}`);
+  const node = await startNode(site, block('yaml', 'access:') + bridge);
 
-  await writeFile(join(site, 'bridge-password'), 'secret-of-the-bridge\n');
-  await shell(site, node, block('sh', 'user add bridge'));
-  const bridge = block('conf', 'connection')
-    .replace('robustmq.example.com:1883', `127.0.0.1:${node.ports.mqtt}`)
-    .replace('BRIDGE_PASSWORD', 'secret-of-the-bridge');
-  const mosquitto = await startOriginal(site, [...persistence, bridge]);
-
+  const hub = await client(node.ports.mqtt, 'hub', 'hub');
+  await hub.subscribeAsync('meters/#', { qos: 1 });
+  await expect.poll(() => new Set(hub.got).size).toBe(meters.length);
   const moved = await client(node.ports.mqtt, 'alice', 'moved');
   await moved.subscribeAsync('house/#', { qos: 1 });
   await expect.poll(() => moved.got).toContain('house/hall/lamp from before');
@@ -110,8 +117,6 @@ test('devices move one by one over the bridge, and retained messages follow', as
     await expect.poll(() => late.got.toSorted()).toEqual(retained);
   };
   await retainedAt(mosquitto.port);
-  await mosquitto.stop();
-  await shell(site, node, 'robust-server user delete bridge');
   await node.kill();
   await retainedAt((await startNode(site, block('yaml', 'access:'))).ports.mqtt);
 });

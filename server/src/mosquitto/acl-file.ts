@@ -40,7 +40,8 @@ export function parseAclFile(bytes: Uint8Array): AclFile {
     const [keyword = ''] = text.split(/[ \t]/, 1);
     const rest = trimBlanks(text.slice(keyword.length));
     // the line is not quoted, in case this is the password file
-    if (!['user', 'topic', 'pattern'].includes(keyword)) fail('a line must begin with user, topic, pattern or #');
+    if (/[\p{Z}\p{C}]/u.test(keyword)) fail('the first word has an invisible character, such as a no-break space');
+    else if (!['user', 'topic', 'pattern'].includes(keyword)) fail('a line must begin with user, topic, pattern or #');
     else if (rest === '') fail(`${keyword} needs a name`);
     else if (/[\uFFFD\p{Cc}]/u.test(rest)) fail('the line has a tab or control character, or is not UTF-8');
     else if (rest.length > IMPORT_LIMITS.characters)

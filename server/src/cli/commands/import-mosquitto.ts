@@ -72,6 +72,7 @@ async function fileIn({ flags, io }: Call, flag: string): Promise<Uint8Array | u
   const file = flags.get(flag);
   if (file === undefined) return undefined;
   const bytes = await readInput(io, importMosquitto, file);
+  if (bytes.length === 0) throw usage(importMosquitto, `${file} is empty`);
   if (bytes.length > MAX_FILE_BYTES) throw usage(importMosquitto, `${file} is larger than 128 MiB`);
   return bytes;
 }
