@@ -244,7 +244,7 @@ async function admittedOf(port, logins) {
 }
 
 /**
- * The topics that each client can write and read. mosquitto delivers in order, so the message `done` is its last. A node
+ * The topics that each client can write and read. mosquitto delivers in order, so `done` comes last. A node
  * orders only within a topic, so this also waits for what is `expected`.
  */
 async function permissionsAt(port, expected = {}) {

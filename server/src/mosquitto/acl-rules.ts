@@ -23,7 +23,7 @@ export interface AclRules {
 export interface AclUsers {
   /** The names in the password file. */
   readonly names: Iterable<string>;
-  /** Users that are not imported. Their names may belong to someone else here. They get their denials but not their grants. */
+  /** Skipped users, whose names may belong to someone else here. They get their denials but not their grants. */
   readonly withheld: ReadonlySet<string>;
 }
 

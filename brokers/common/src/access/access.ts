@@ -150,7 +150,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   /**
-   * Creates users of another broker, many per commit. After a failure, repeat the call: it changes only what is missing.
+   * Creates users of another broker, many per commit. After a failure, repeat the call.
    * @returns one result per user, in order
    * @throws NOT_SUPPORTED if a node of the cluster cannot read imported hashes
    */
