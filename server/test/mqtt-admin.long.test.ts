@@ -44,6 +44,7 @@ test('retained messages are listed by filter and by level, and a wildcard delete
     expect((await run('retained', 'ls')).out).toBe('No retained messages.\n');
     await retain(portOf(node, 'mqtt'), ['a', 'a/b', 'a/b/c', 'a//d', 'a-z', 'é/1']);
     expect(await names()).toEqual(['a', 'a-z', 'a//d', 'a/b', 'a/b/c', 'é/1']);
+    expect((await run('retained', 'ls', 'a/')).out).toMatch(/^No retained messages match a\/\. .* add # /);
     expect(await json('retained', 'ls', 'a/+')).toEqual([
       { name: 'a/b', qos: 1, bytes: 2, value: 'on', timestamp: expect.any(Number) },
     ]);
@@ -130,6 +131,7 @@ test("a bridge's session is not deleted, and is not reported as a connected clie
       const { run, json } = cliOf(urlOf(node));
       const clientId = '$bridge/mqtt/up';
       await expect.poll(() => json('session', 'ls')).toMatchObject([{ clientId }]);
+      expect((await run('session', 'ls')).out).toMatch(/ see bridge ls +never /);
       expect((await json('session', 'delete', '--search', '', '--dry-run')).deleted).toEqual([]);
       const body = JSON.stringify({ clientIds: [clientId] });
       const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };

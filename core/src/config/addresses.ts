@@ -13,7 +13,7 @@ export function bindHostProblem(host: string): ValueProblem | undefined {
   return { message, hint: 'Write one IP address or host name, such as 127.0.0.1, or 0.0.0.0 for all interfaces' };
 }
 
-/** Checks an address that is advertised to others. */
+/** Checks an address that this node connects to, or advertises to others. */
 export function hostPortProblem(address: string): ValueProblem | undefined {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
@@ -25,7 +25,7 @@ export function hostPortProblem(address: string): ValueProblem | undefined {
     portProblem(address.slice(colon + 1)) ??
     (/^[0.:]+$/.test(host) ? 'is a wildcard address, which other machines cannot connect to' : undefined);
   if (message === undefined) return undefined;
-  return { message, hint: 'Write one host:port at which this node can be reached, such as node1.example.com:9092' };
+  return { message, hint: 'Write one host:port, such as node1.example.com:9092' };
 }
 
 export function httpUrlProblem(text: string): ValueProblem | undefined {

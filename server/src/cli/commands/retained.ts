@@ -4,7 +4,7 @@ import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../command.ts';
 import { LIMIT_FLAG, limitOf, moreNote, pages } from '../pages.ts';
 import { usage } from '../parse.ts';
-import { table } from '../table.ts';
+import { printable, table } from '../table.ts';
 
 const MAX_VALUE_CHARACTERS = 40;
 const NONE = 'No retained messages.\n';
@@ -22,7 +22,7 @@ const retainedLs: Command = {
     const messages = all.flatMap((page) => page.messages);
     return printResult(call, messages, () =>
       messages.length === 0
-        ? NONE
+        ? noMatch(filter)
         : table(['NAME', 'QOS', 'BYTES', 'TIME', 'VALUE'], messages.map(rowOf)) + moreNote(all),
     );
   },
@@ -89,6 +89,12 @@ const retainedDelete: Command = {
 };
 
 export const retainedCommands: readonly Command[] = [retainedLs, retainedTree, retainedDelete];
+
+function noMatch(filter: string): string {
+  if (filter === '#') return NONE;
+  const hint = filter.endsWith('/') ? ' To list the levels below it, add # to the filter.' : '';
+  return `No retained messages match ${printable(filter)}.${hint}\n`;
+}
 
 function rowOf({ name, qos, bytes, timestamp, value = '(binary)' }: RetainedJson['messages'][number]): unknown[] {
   const shown = value.length > MAX_VALUE_CHARACTERS ? `${value.slice(0, MAX_VALUE_CHARACTERS)}…` : value;

@@ -10,6 +10,8 @@ import { printable, table } from '../table.ts';
 
 /** The node does not delete the sessions of its own bridges. */
 const BRIDGE_PREFIX = '$bridge/';
+/** MQTT's largest session expiry interval means that the session does not expire. */
+const NEVER_EXPIRES_MS = 0xffff_ffff * 1000;
 const HEADS = ['CLIENT', 'USER', 'STATE', 'EXPIRY', 'SUBSCRIPTIONS'];
 
 const sessionLs: Command = {
@@ -114,5 +116,7 @@ function silentIn(responses: readonly { readonly silent?: readonly number[] }[])
 
 function rowOf({ clientId, user = '-', awaySince, expiryMs, subscriptions }: SessionInfo): unknown[] {
   const state = awaySince === undefined ? 'connected' : `away since ${new Date(awaySince).toISOString()}`;
-  return [clientId, user, state, formatUnit('ms', expiryMs), subscriptions.count];
+  const expiry = expiryMs >= NEVER_EXPIRES_MS ? 'never' : formatUnit('ms', expiryMs);
+  // a bridge's session is connected even while its link is down
+  return [clientId, user, clientId.startsWith(BRIDGE_PREFIX) ? 'see bridge ls' : state, expiry, subscriptions.count];
 }
