@@ -188,6 +188,15 @@ test('a missing or unreadable file is rejected', async () => {
   await expect(device).rejects.toThrow(/not a regular file/);
 });
 
+test('a map or list of the wrong type is not quoted, because it may contain a secret', () => {
+  const schema = { type: 'object', properties: { bridges: { type: 'array' }, hub: { type: 'object' } } };
+  const bridge = { remotePassword: 'hunter2' };
+  expect(validateData({ bridges: bridge, hub: [bridge] }, schema)).toEqual([
+    { path: 'bridges', message: 'a map is not a list' },
+    { path: 'hub', message: 'a list is not a map of settings' },
+  ]);
+});
+
 test('an invalid secret is not echoed in the error', () => {
   const schema = { type: 'object', properties: { key: { type: 'string', secret: true } } };
   expect(validateData({ key: 4711 }, schema)).toEqual([
