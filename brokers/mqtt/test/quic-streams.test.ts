@@ -242,6 +242,16 @@ describe('unread bytes', () => {
     expect([evicted, budget.total]).toEqual([[1], 115e6]);
   });
 
+  test('clients without a login evict only each other, and the one that holds least stays', () => {
+    const budget = new UnreadBudget(MAX_PACKET_BYTES);
+    const evicted = new Set();
+    const hold = (name, isLoggedIn, bytes) => budget.set({ isLoggedIn, overflowed: () => evicted.add(name) }, bytes);
+    hold('logged in', true, 16e6);
+    hold('connecting', false, 256);
+    for (let index = 0; index < 998; index++) hold('flooding', false, 1e6);
+    expect([[...evicted], budget.total]).toEqual([['flooding'], 16e6 + 256 + 33e6]);
+  });
+
   test('a unidirectional stream closes the connection', () => {
     const { connection } = open();
     connection.accept(new FakeStream(2));

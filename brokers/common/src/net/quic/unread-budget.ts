@@ -1,7 +1,9 @@
-/** Bytes that all connections of a listener together may have received and not yet processed, at least. */
+/** Bytes that all logged-in connections of a listener together may have received and not yet processed, at least. */
 const MIN_LISTENER_BYTES = 134_217_728;
 /** What a connection may hold before its login. */
 const BEFORE_LOGIN_BYTES = 1_048_576;
+/** What all connections without a login may hold together. */
+const ALL_BEFORE_LOGIN_BYTES = 33_554_432;
 /** What a connection may hold after its login, in addition to one packet of the largest size. */
 const SPARE_BYTES = 8_388_608;
 /** A smaller chunk counts as this much, because each one is also an object on the heap. */
@@ -22,36 +24,58 @@ export function chunkCost(chunk: Uint8Array): number {
  * sender cannot be slowed down, only disconnected.
  */
 export class UnreadBudget {
-  readonly #connectionBytes: number;
-  readonly #listenerBytes: number;
-  readonly #held = new Map<UnreadHolder, number>();
-  #total = 0;
+  /** Separate, so that clients without a login cannot get others disconnected. */
+  readonly #beforeLogin = new Pool(BEFORE_LOGIN_BYTES, ALL_BEFORE_LOGIN_BYTES, 'clients without a login');
+  readonly #loggedIn: Pool;
 
   constructor(maxPacketBytes: number) {
-    this.#connectionBytes = maxPacketBytes + SPARE_BYTES;
-    this.#listenerBytes = Math.max(MIN_LISTENER_BYTES, 2 * this.#connectionBytes);
+    const connectionBytes = maxPacketBytes + SPARE_BYTES;
+    this.#loggedIn = new Pool(connectionBytes, Math.max(MIN_LISTENER_BYTES, 2 * connectionBytes), 'all clients');
   }
 
   get total(): number {
-    return this.#total;
+    return this.#beforeLogin.total + this.#loggedIn.total;
   }
 
-  /** Records what a connection holds now. If the listener is over its limit, closes the one that holds most. */
+  /** Records what a connection holds now, and closes connections if a limit is exceeded. */
   set(holder: UnreadHolder, bytes: number): void {
-    this.#total += bytes - (this.#held.get(holder) ?? 0);
+    if (holder.isLoggedIn) this.#beforeLogin.release(holder);
+    (holder.isLoggedIn ? this.#loggedIn : this.#beforeLogin).set(holder, bytes);
+  }
+}
+
+/** Connections that share a limit. When they exceed it, the one that holds most is closed. */
+class Pool {
+  total = 0;
+  readonly #connectionBytes: number;
+  readonly #poolBytes: number;
+  readonly #name: string;
+  readonly #held = new Map<UnreadHolder, number>();
+
+  constructor(connectionBytes: number, poolBytes: number, name: string) {
+    this.#connectionBytes = connectionBytes;
+    this.#poolBytes = poolBytes;
+    this.#name = name;
+  }
+
+  set(holder: UnreadHolder, bytes: number): void {
+    this.total += bytes - (this.#held.get(holder) ?? 0);
     if (bytes === 0) this.#held.delete(holder);
     else this.#held.set(holder, bytes);
-    const limit = holder.isLoggedIn ? this.#connectionBytes : BEFORE_LOGIN_BYTES;
-    if (bytes > limit) this.#evict(holder, `more than ${limit} bytes from this client are waiting to be processed`);
-    while (this.#total > this.#listenerBytes) {
+    if (bytes > this.#connectionBytes) this.#evict(holder, this.#connectionBytes, 'this client');
+    while (this.total > this.#poolBytes) {
       const [largest] = [...this.#held].reduce((a, b) => (b[1] > a[1] ? b : a));
-      this.#evict(largest, `more than ${this.#listenerBytes} bytes from all clients are waiting to be processed`);
+      this.#evict(largest, this.#poolBytes, this.#name);
     }
   }
 
-  #evict(holder: UnreadHolder, reason: string): void {
-    this.#total -= this.#held.get(holder) ?? 0;
+  release(holder: UnreadHolder): void {
+    this.total -= this.#held.get(holder) ?? 0;
     this.#held.delete(holder);
-    holder.overflowed(reason);
+  }
+
+  #evict(holder: UnreadHolder, limit: number, senders: string): void {
+    this.release(holder);
+    holder.overflowed(`more than ${limit} bytes from ${senders} are waiting to be processed`);
   }
 }
