@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { PRESENCE_TOPIC, watchEvents } from '../../brokers/mqtt/test/event-watcher.ts';
 import { Peer } from '../../brokers/mqtt/test/peer.ts';
 import { Clients } from '../support/clients.ts';
 import { TLS } from '../support/dial.ts';
@@ -16,14 +17,17 @@ let node: QuicNode;
 
 beforeAll(async () => {
   copyFileSync(pem('authority'), authorities);
-  node = await QuicNode.start([
-    QUIC_LISTENER,
-    { ...QUIC_LISTENER, tls: { ...TLS, clientAuthorities: pem('authority') } },
-    { ...QUIC_LISTENER, maxConnections: 1 },
-    { ...QUIC_LISTENER, host: 'localhost' },
-    { ...QUIC_LISTENER, tls: { ...TLS, clientAuthorities: authorities } },
-    QUIC_LISTENER,
-  ]);
+  node = await QuicNode.start(
+    [
+      QUIC_LISTENER,
+      { ...QUIC_LISTENER, tls: { ...TLS, clientAuthorities: pem('authority') } },
+      { ...QUIC_LISTENER, maxConnections: 1 },
+      { ...QUIC_LISTENER, host: 'localhost' },
+      { ...QUIC_LISTENER, tls: { ...TLS, clientAuthorities: authorities } },
+      QUIC_LISTENER,
+    ],
+    { sets: ['brokers.mqtt.presence=true'] },
+  );
 });
 
 const publish = (topic: string, qos: number, messageId = 1) => ({
@@ -122,6 +126,28 @@ describe('quic-go with paho.golang', () => {
   });
 });
 
+describe('client events', () => {
+  test('a client is reported with the reason of its disconnect, also in the presence topic', async () => {
+    const watcher = await watchEvents(node.listener(TCP), '$SYS/brokers/+/clients/seen/+');
+    const { quic } = await logIn(node.listener(OPEN), 'seen');
+    expect(await watcher.next()).toMatchObject({ event: 'connected', sockport: node.listener(OPEN) });
+    await quic.close();
+    expect(await watcher.take(1)).toEqual(['seen@1 tcp_closed']);
+    const presence = () =>
+      new Clients(node.ports).robust('topic', 'get', PRESENCE_TOPIC, 'seen').then(JSON.stringify, String);
+    await expect.poll(presence, { timeout: 20_000 }).toContain('tcp_closed');
+  });
+
+  test('a client that loses the permission to read its subscription is disconnected', async () => {
+    const watcher = await watchEvents(node.listener(TCP), '$SYS/brokers/+/clients/revoked/disconnected');
+    const { quic, control } = await logIn(node.listener(OPEN), 'revoked');
+    await new Peer(quic.openStream()).subscribe('revoked');
+    await new Clients(node.ports).robust('acl', 'add', 'deny', '*', 'read', 'mqtt-topic', 'revoked');
+    expect(await control.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x87 });
+    expect(await watcher.take(1)).toEqual(['revoked@1 not_authorized']);
+  });
+});
+
 describe('limits', () => {
   test('a client may open 16 streams', async () => {
     expect(await runGo(node.listener(OPEN), 'streams')).toBe('16 streams');
@@ -135,7 +161,9 @@ describe('limits', () => {
 
   test('a publisher that outruns its quota without stopping is disconnected', async () => {
     await new Clients(node.ports).robust('quota', 'set', '--client-id', 'burst', '--bytes-in', '1MB');
+    const watcher = await watchEvents(node.listener(TCP), '$SYS/brokers/+/clients/burst/disconnected');
     expect(await runGo(node.listener(FLOODED), 'burst', 300_000, 1000)).toContain('more than 26214400 bytes');
+    expect(await watcher.take(1)).toEqual(['burst@1 quota_exceeded']);
   });
 
   test('150 subscribers that read nothing stop nobody else, and their messages do not pile up', async () => {

@@ -82,7 +82,8 @@ export class Transport implements Deadline {
     );
     // 'close' follows
     stream.on('error', (error) => {
-      if (this.#quic !== undefined) this.#session.lost(error.message); // it names the limit that was exceeded
+      // over QUIC, the error names the limit that was exceeded
+      if (this.#quic !== undefined) this.#session.lost(error.message, REASON.quotaExceeded);
     });
     stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
   }

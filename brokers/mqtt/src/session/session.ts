@@ -191,9 +191,9 @@ export class Session implements DeliverySink, OutboxPort {
     if (this.#state !== 'closed') this.#fail(reason, why);
   }
 
-  /** The socket is closed or closing. */
-  lost(why: string): void {
-    if (this.#state !== 'closed') this.end(why);
+  /** The socket is closed or closing. `reason` is given if the broker closed it. */
+  lost(why: string, reason?: DisconnectReason): void {
+    if (this.#state !== 'closed') this.end(why, false, reason);
   }
 
   /** `isGraceful`: the client sent a DISCONNECT. */
