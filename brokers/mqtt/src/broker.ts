@@ -148,7 +148,7 @@ export class MqttBroker implements Broker {
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,
-      released: () => events.flushed(TAKEOVER_EVENT_TIMEOUT_MS),
+      released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
     const groups = new SharedGroups(this.#feed, clock, queues);
@@ -170,8 +170,10 @@ export class MqttBroker implements Broker {
     });
     this.retained = new RetainedAdmin({ retained, publishing: direct, clock, resourceOf });
     // client events show the same addresses and user names as the list of clients, and need the same permission
+    const mayReadEvents = (principal: Principal): boolean =>
+      wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
     const hidesEvents = (principal: Principal, name: string): boolean =>
-      matchesEvents(name) && !wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
+      matchesEvents(name) && !mayReadEvents(principal);
     this.#services = {
       settings,
       sessions,
@@ -219,6 +221,7 @@ export class MqttBroker implements Broker {
       },
       mayRead: (principal, name) =>
         !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
+      mayReadEvents,
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),

@@ -148,6 +148,10 @@ export class Connection implements SessionPort, TransportOwner {
     return this.#principal !== undefined && this.#services.mayRead(this.#principal, name);
   }
 
+  mayReadEvents(): boolean {
+    return this.#principal !== undefined && this.#services.mayReadEvents(this.#principal);
+  }
+
   /** Describes the client for operators. Undefined before its CONNECT. */
   describe(): ConnectedClient | undefined {
     const connectedMs = Math.round(this.#services.clock.monotonic() - this.#since);
@@ -169,6 +173,7 @@ export class Connection implements SessionPort, TransportOwner {
         this.session.kick(REASON.notAuthorized, `the client may no longer read ${filter.slice(0, 200)}`);
         return;
       }
+    this.#subscriber.permissionsChanged();
   }
 
   kickInvalidLogin(): void {

@@ -42,5 +42,6 @@ export interface MqttServices {
   authorize(principal: Principal, operation: 'read' | 'write', name: string): boolean;
   /** Like `authorize`, but without an audit log entry. */
   mayRead(principal: Principal, name: string): boolean;
+  mayReadEvents(principal: Principal): boolean;
   newClientId(): string;
 }

@@ -13,6 +13,7 @@ import { EMPTY_MAP, type LazyMap, retryUntil, withEntry } from '@robustmq/broker
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
+import { matchesEvents } from './events/event.ts';
 import { EventQueue } from './events/event-queue.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
@@ -100,6 +101,10 @@ export class Subscriber implements DeliverySink, GroupMember {
       if (!this.#readCheck.isRestricted(filter)) yield filter;
     if (this.#readCheck.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
     for (const { subscription } of this.#shared.values()) yield subscription.filter;
+  }
+
+  permissionsChanged(): void {
+    for (const subscription of this.#sys.values()) void this.#watchEvents(subscription);
   }
 
   describe(): Subscriptions {
@@ -227,7 +232,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       else if (SysTopics.isIn(filter)) {
         this.#sys = withEntry(this.#sys, filter, subscription);
         if (!this.inbox.closed) sys.subscribe(this, subscription);
-        void this.#services.events.watch(filter);
+        void this.#watchEvents(subscription);
       } else own.push(subscription);
     }
     const next = this.#positions(resumeFrom.next);
@@ -331,6 +336,16 @@ export class Subscriber implements DeliverySink, GroupMember {
     return !this.#isResuming && this.#session.hasRoom();
   }
 
+  /** Only a subscriber that may read client events makes the nodes build them. Never rejects. */
+  async #watchEvents(subscription: Subscription): Promise<void> {
+    const { sys, events } = this.#services;
+    const { filter } = subscription;
+    if (this.inbox.closed || !matchesEvents(filter)) return;
+    const mayRead = !this.#readCheck.isRestricted(filter) || this.#session.port.mayReadEvents();
+    sys.setReadsEvents(subscription, mayRead);
+    if (mayRead) await events.watch();
+  }
+
   #sendSys(): void {
     for (const [name, outbound] of this.#pendingSys) {
       if (!this.hasRoom()) return;
@@ -390,7 +405,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       this.#sys = withEntry(this.#sys, filter, subscription);
       this.#isAwaitingSuback = true;
       const now = sys.subscribe(this, subscription);
-      await this.#services.events.watch(filter);
+      await this.#watchEvents(subscription);
       if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // after the SUBACK
       return;
     }

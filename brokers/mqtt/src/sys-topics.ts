@@ -1,6 +1,5 @@
 import { Match, type Message, NO_PROPERTIES, type Subscription, SubscriptionTrie } from '@robustmq/broker-common';
 import type { Clock, Timer } from '@robustmq/core';
-import { matchesEvents } from './events/event.ts';
 import type { Outbound } from './session/outbox.ts';
 
 /** A subscriber to `$SYS`. */
@@ -30,7 +29,8 @@ export class SysTopics {
   readonly #changed = new Set<string>();
   readonly #bridgeStates = new Map<string, Message>();
   readonly #trie = new SubscriptionTrie<SysSubscriber, Subscription>();
-  #eventSubscriptions = 0;
+  /** The subscriptions that match client events, if their user may read them. */
+  readonly #eventSubscriptions = new Set<Subscription>();
   #timer: Timer | undefined;
 
   /** `read` maps each name, without the `$SYS/` prefix, to a function that returns its value. */
@@ -44,14 +44,13 @@ export class SysTopics {
   }
 
   get hasEventSubscribers(): boolean {
-    return this.#eventSubscriptions > 0;
+    return this.#eventSubscriptions.size > 0;
   }
 
   /** @returns the current values that match the subscription. */
   subscribe(subscriber: SysSubscriber, subscription: Subscription): Message[] {
     this.unsubscribe(subscriber, subscription.filter);
     this.#trie.set(subscription.filter, subscriber, subscription);
-    if (matchesEvents(subscription.filter)) this.#eventSubscriptions++;
     this.#update();
     // The first subscriber gets all values now, so no change is pending.
     if (this.#timer === undefined) this.#changed.clear();
@@ -65,9 +64,15 @@ export class SysTopics {
 
   /** @returns whether there was such a subscription. */
   unsubscribe(subscriber: SysSubscriber, filter: string): boolean {
-    const existed = this.#trie.delete(filter, subscriber) !== undefined;
-    if (existed && matchesEvents(filter)) this.#eventSubscriptions--;
-    return existed;
+    const subscription = this.#trie.delete(filter, subscriber);
+    if (subscription !== undefined) this.#eventSubscriptions.delete(subscription);
+    return subscription !== undefined;
+  }
+
+  /** Sets whether an existing subscription counts for {@link hasEventSubscribers}. */
+  setReadsEvents(subscription: Subscription, readsEvents: boolean): void {
+    if (readsEvents) this.#eventSubscriptions.add(subscription);
+    else this.#eventSubscriptions.delete(subscription);
   }
 
   /** Publishes the state that a bridge reports. */

@@ -12,19 +12,24 @@ export class Cluster {
   readonly #links = new LocalNodes(systemClock);
   readonly #running = new Map();
 
-  async start(id, { settings = {}, clock = systemClock, authenticator = undefined, ...options } = {}) {
+  async start(
+    id,
+    { settings = {}, clock = systemClock, authenticator = undefined, authorize = undefined, ...options } = {},
+  ) {
     const { storage } = await this.#nodes.start(id, options);
     const process = { isDead: false };
     const nodeLinks = this.#links.of(id);
+    const link = { call: (...request) => nodeLinks.call(...request) };
     const call = async (...request) => {
       if (process.isDead) throw new StorageError('NODE_DOWN', 'the node was killed');
-      return nodeLinks.call(...request);
+      return link.call(...request);
     };
     // timers of a dead node fire immediately
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
     const started = await startOn(storage, settings, {
       clock: { ...clock, timer },
       authenticator,
+      authorize,
       node: id,
       nodes: { ...nodeLinks, call },
     });
@@ -35,7 +40,7 @@ export class Cluster {
       await this.#nodes.kill(id);
     };
     this.#running.set(id, started);
-    return Object.assign(started, { id, kill });
+    return Object.assign(started, { id, kill, link });
   }
 
   /**

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { systemClock } from '@robustmq/core';
 import mqttPacket from 'mqtt-packet';
 import { afterEach, expect, test, vi } from 'vitest';
 import { isFullRun } from '../../../test/support/seeds.ts';
@@ -34,9 +35,51 @@ test('a subscriber gets the events of all nodes, and the two events of a takeove
     await client.publish('a', 'x');
     if (round > 0) expected.push(`c@${before.id} ${isClean ? 'discarded' : 'takenover'}`);
     expected.push(`c@${node.id} connected`);
+    // a takeover does not wait for the presence topic
+    await expect.poll(() => presenceOf(nodes[0].storage, 'c')).toEqual(expected);
   }
   expect(await watcher.take(expected.length)).toEqual(expected);
-  await expect.poll(() => presenceOf(nodes[0].storage, 'c')).toEqual(expected);
+});
+
+test('a takeover waits neither for the presence topic nor for events that were published after it', async () => {
+  // the timeout of the wait never fires
+  const clock = { ...systemClock, timer: (ms, run) => systemClock.timer(ms === 500 ? 600_000 : ms, run) };
+  const old = await cluster.start(1, { settings: { presence: true }, clock });
+  const other = await cluster.start(2, { settings: { presence: true } });
+  await cluster.own('c', other, PRESENCE_TOPIC);
+  const watcher = await watchEvents(other.port);
+  await Peer.connect(old.port, 'c', PERSISTENT_SESSION);
+  await expect.poll(() => presenceOf(other.storage, 'c')).toEqual(['c@1 connected']);
+  expect(await watcher.take(1)).toEqual(['c@1 connected']);
+  const { call } = old.link;
+  const stalled = Promise.withResolvers();
+  let batches = 0;
+  vi.spyOn(old.link, 'call').mockImplementation(async (node, service, ...rest) => {
+    if (service.includes('presence')) await stalled.promise;
+    if (service === 'mqtt.events') await (batches++ === 0 ? Peer.connect(old.port, 'later') : stalled.promise);
+    return call(node, service, ...rest);
+  });
+  const calls = vi.spyOn(other.link, 'call');
+  await Peer.connect(other.port, 'c', PERSISTENT_SESSION);
+  const release = calls.mock.calls.findIndex(([, service]) => service === 'mqtt.release');
+  const outcome = calls.mock.settledResults[release].type;
+  stalled.resolve();
+  expect(outcome).toBe('fulfilled');
+  expect(await watcher.take(1)).toEqual(['c@1 takenover']);
+  await expect.poll(() => presenceOf(other.storage, 'c')).toEqual(['c@1 connected', 'c@1 takenover', 'c@2 connected']);
+});
+
+test('a SUBSCRIBE with 100 filters for events shares one announcement to the other nodes', async () => {
+  const [first, second] = await startNodes(2);
+  const calls = vi.spyOn(second.link, 'call');
+  const client = await Peer.connect(second.port, 'many');
+  const subscriptions = Array.from({ length: 100 }, (_, at) => ({ topic: `$SYS/brokers/+/clients/${at}/+`, qos: 0 }));
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions });
+  expect(await client.next()).toMatchObject({ cmd: 'suback' });
+  // a slow run also has the periodic announcements
+  expect(calls.mock.calls.filter(([, service]) => service === 'mqtt.event-interest').length).toBeLessThan(10);
+  await Peer.connect(first.port, '99');
+  expect((await client.next()).topic).toBe('$SYS/brokers/1/clients/99/connected');
 });
 
 test('nodes stop sending events when the last subscriber has left, and resume for the next one', async () => {

@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '@robustmq/broker-common';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { watchEvents } from './event-watcher.ts';
@@ -93,4 +94,26 @@ test('no event is built without a subscriber for it', async () => {
   const published = metric('robust_mqtt_events_total');
   await (await Peer.connect(port, 'after')).leave();
   expect(metric('robust_mqtt_events_total')).toBe(published);
+});
+
+test('events are built for a wildcard subscriber only while its user may read them', async () => {
+  let mayDescribe = false;
+  let changed = () => {};
+  const authenticator = { unnamed: () => ANONYMOUS, onChange: (listener) => (changed = listener) };
+  const authorize = (_, operation) => operation !== 'describe' || mayDescribe;
+  const { port, metric } = await startBroker({}, { authenticator, authorize });
+  const watcher = await watchEvents(port);
+  const eventsOfOneConnect = async () => {
+    const before = metric('robust_mqtt_events_total');
+    await Peer.connect(port, 'c');
+    return metric('robust_mqtt_events_total') - before;
+  };
+  expect(await eventsOfOneConnect()).toBe(0);
+  mayDescribe = true;
+  changed();
+  await expect.poll(eventsOfOneConnect).toBeGreaterThan(0);
+  expect(await watcher.next()).toMatchObject({ clientid: 'c' });
+  mayDescribe = false;
+  changed();
+  await expect.poll(eventsOfOneConnect).toBe(0);
 });

@@ -11,7 +11,6 @@ import {
   disconnectedEvent,
   type EventSource,
   eventMessage,
-  matchesEvents,
   type PresenceEvent,
   subscribedEvent,
   unsubscribedEvent,
@@ -67,9 +66,9 @@ export class ClientEvents {
       });
   }
 
-  /** Call this after a subscription to `$SYS`. Resolves when the other nodes send their events. Never rejects. */
-  async watch(filter: string): Promise<void> {
-    if (matchesEvents(filter)) await this.#relay?.announce();
+  /** Call this after a subscription to events. Resolves when the other nodes send their events. Never rejects. */
+  async watch(): Promise<void> {
+    await this.#relay?.announce();
   }
 
   /** Does nothing if it was already called for this connection. */
@@ -96,6 +95,11 @@ export class ClientEvents {
   /** Like {@link subscribed}. */
   unsubscribed(source: EventSource, filters: readonly string[]): Promise<void> | undefined {
     return this.#isWanted ? this.#publishEach(source, filters, unsubscribedEvent) : undefined;
+  }
+
+  /** Resolves when the events so far have reached the other nodes, or after the timeout. */
+  async relayed(timeoutMs: number): Promise<void> {
+    if (this.#relay !== undefined) await settlesWithin(this.#ctx.clock, timeoutMs, this.#relay.flushed());
   }
 
   /** Resolves when the events so far have reached the other nodes and the presence topic, or after the timeout. */

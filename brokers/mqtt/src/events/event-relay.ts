@@ -1,6 +1,6 @@
 import { reachableNodes } from '@robustmq/broker-common/internal';
 import type { Clock, Counter, Logger, Nodes, StorageAdapter } from '@robustmq/core';
-import { JSON_CODEC, Loop, Service } from '@robustmq/core/internal';
+import { Condition, JSON_CODEC, Loop, Service } from '@robustmq/core/internal';
 import { type ClientEvent, eventBytes } from './event.ts';
 import { BATCH_BYTES, EventQueue } from './event-queue.ts';
 
@@ -28,7 +28,10 @@ interface Target {
   interest: 'yes' | 'no' | 'unknown';
   /** Counts the node's announcements, so that an older response does not cancel a newer announcement. */
   announcements: number;
-  sending: Promise<void> | undefined;
+  /** How many events were ever queued, and how many of them have been sent or dropped. */
+  queued: number;
+  done: number;
+  readonly progress: Condition;
 }
 
 /** Sends this node's events, in order and at most once, to the other nodes that have subscribers for them. */
@@ -40,16 +43,18 @@ export class EventRelay {
   readonly #targets = new Map<number, Target>();
   readonly #announcements: Loop;
   readonly #unregister: readonly (() => void)[];
+  /** The announcement that subscribers share. It holds until this node is found to have none. */
+  #announced: Promise<void> | undefined;
 
   constructor(options: EventRelayOptions) {
-    const { nodes, broker, clock, logger, hasSubscribers, deliver } = options;
+    const { nodes, broker, clock, logger, deliver } = options;
     this.#options = options;
     this.#events = new Service(nodes, `${broker}.events`, CODECS);
     this.#interest = new Service(nodes, `${broker}.event-interest`, CODECS);
     this.#unregister = [
       this.#events.serve((events) => {
         for (const event of events) deliver(event);
-        return hasSubscribers();
+        return this.#checkSubscribers();
       }),
       this.#interest.serve((_, from) => {
         const target = this.#target(from);
@@ -58,7 +63,7 @@ export class EventRelay {
         return true;
       }),
     ];
-    const round = async (): Promise<void> => (hasSubscribers() ? this.announce() : undefined);
+    const round = async (): Promise<void> => (this.#checkSubscribers() ? this.#announceNow() : undefined);
     this.#announcements = new Loop({ name: 'mqtt-events', intervalMs: ANNOUNCE_INTERVAL_MS, clock, logger, round });
   }
 
@@ -67,28 +72,43 @@ export class EventRelay {
   }
 
   /** Asks the other nodes for their events. Never rejects. */
-  async announce(): Promise<void> {
+  announce(): Promise<void> {
     this.#announcements.start();
-    await this.#interest.callAll(this.#otherNodes(), true, { timeoutMs: ANNOUNCE_TIMEOUT_MS });
+    this.#announced ??= this.#announceNow();
+    return this.#announced;
   }
 
   send(event: ClientEvent): void {
     for (const id of this.#otherNodes()) {
       const target = this.#target(id);
       if (target.interest === 'no') continue;
-      if (target.queue.push(event)) target.sending ??= this.#sendQueued(id, target);
-      else this.#options.dropped.value++;
+      const isIdle = target.done === target.queued;
+      if (target.queue.push(event)) {
+        target.queued++;
+        if (isIdle) void this.#sendQueued(id, target);
+      } else this.#options.dropped.value++;
     }
   }
 
-  /** Resolves when the queues are empty. */
+  /** Resolves when the events that are queued now have been sent or dropped. */
   async flushed(): Promise<void> {
-    await Promise.all([...this.#targets.values()].map(({ sending }) => sending));
+    const ends = [...this.#targets.values()].map((target) => ({ target, end: target.queued }));
+    for (const { target, end } of ends) while (target.done < end) await target.progress.wait();
   }
 
   close(): void {
     void this.#announcements.stop();
     for (const unregister of this.#unregister) unregister();
+  }
+
+  #checkSubscribers(): boolean {
+    const hasSubscribers = this.#options.hasSubscribers();
+    if (!hasSubscribers) this.#announced = undefined;
+    return hasSubscribers;
+  }
+
+  async #announceNow(): Promise<void> {
+    await this.#interest.callAll(this.#otherNodes(), true, { timeoutMs: ANNOUNCE_TIMEOUT_MS });
   }
 
   #otherNodes(): number[] {
@@ -99,7 +119,8 @@ export class EventRelay {
   #target(node: number): Target {
     let target = this.#targets.get(node);
     if (target === undefined) {
-      target = { queue: new EventQueue(eventBytes), interest: 'unknown', announcements: 0, sending: undefined };
+      const queue = new EventQueue(eventBytes);
+      target = { queue, interest: 'unknown', announcements: 0, queued: 0, done: 0, progress: new Condition() };
       this.#targets.set(node, target);
     }
     return target;
@@ -120,7 +141,8 @@ export class EventRelay {
       }
       if (target.announcements === announcements) target.interest = isWanted ? 'yes' : 'no';
       if (target.interest === 'no') target.queue.take(Number.POSITIVE_INFINITY);
+      target.done = target.queued - target.queue.size;
+      target.progress.notifyAll();
     } while (target.queue.size > 0);
-    target.sending = undefined;
   }
 }

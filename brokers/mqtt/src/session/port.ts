@@ -18,6 +18,8 @@ export interface SessionPort {
   authorize(operation: 'read' | 'write', name: string): boolean;
   /** Like `authorize`, but a refusal is not audited: for messages that a wildcard subscription leaves out. */
   mayRead(name: string): boolean;
+  /** Whether the user has the permission that client events need in addition to `read`. */
+  mayReadEvents(): boolean;
   /** A message is dropped because the client may not publish it. */
   publishDenied(topic: string): void;
   /**

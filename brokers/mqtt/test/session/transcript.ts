@@ -121,6 +121,10 @@ export class Transcript implements SessionPort {
     return this.authorize('read', name);
   }
 
+  mayReadEvents(): boolean {
+    return true;
+  }
+
   publishDenied(topic: string): void {
     this.#lines.push(`= denied ${topic}`);
   }
