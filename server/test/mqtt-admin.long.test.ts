@@ -1,10 +1,12 @@
 import { join } from 'node:path';
+import { systemClock } from '@robustmq/core';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Peer } from '../../brokers/mqtt/test/peer.ts';
 import { isFullRun } from '../../test/support/seeds.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
+import { OwnReports } from '../src/admin/own-reports.ts';
 import { command, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
 
 const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
@@ -118,6 +120,33 @@ test('a session is described and deleted; its client is disconnected, and a pend
     expect(await reader.atLeast(1)).toEqual(['dev/lost']);
     expect((await connect('dev/online')).connack.sessionPresent).toBe(false);
   }));
+
+test('a session that cannot be deleted is reported, and does not hide the deletion of the others', () =>
+  withNode({}, async (node) => {
+    const { run, json } = cliOf(urlOf(node));
+    for (const id of ['a', 'b', 'c']) await (await Peer.connect(portOf(node, 'mqtt'), id, PERSISTENT_SESSION)).leave();
+    const { deleteSessions } = OwnReports.prototype;
+    const deleteSession = async (id) => (id === 'b' ? Promise.reject(new Error('it has reconnected')) : true);
+    const failing = new OwnReports({ clock: systemClock, clients: () => [{ sessions: () => [], deleteSession }] });
+    expect(await deleteSessions.call(failing, ['a', 'b', 'c'])).toEqual({
+      deleted: ['a', 'c'],
+      failed: [{ clientId: 'b', message: 'it has reconnected' }],
+    });
+    const spy = vi.spyOn(OwnReports.prototype, 'deleteSessions');
+    spy.mockImplementationOnce((ids) => deleteSessions.call(failing, ids));
+    expect(await run('session', 'delete', '--search', '', '--yes')).toEqual({
+      code: 1,
+      out: 'Deleted 2 sessions.\n',
+      error: 'error: cannot delete the session of b: it has reconnected\n',
+    });
+    spy.mockRestore();
+    expect((await json('session', 'delete', 'b')).deleted).toEqual(['b']);
+  }));
+
+test('a node refuses to start with presence on two MQTT brokers', async () => {
+  const sets = ['brokers.mqtt.presence=true', 'brokers.second={use: mqtt, port: 0, presence: true}'];
+  await expect(withNode({ sets }, async () => {})).rejects.toThrow('only one MQTT broker of a node can have presence');
+});
 
 test("a bridge's session is not deleted, and is not reported as a connected client", () =>
   withNode({}, (remote) => {

@@ -13,6 +13,7 @@ import {
   type Storage,
   type Topic,
 } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { Phase } from '../node/readiness.ts';
 import { notReady } from './errors.ts';
@@ -32,6 +33,16 @@ export type ShardEnds = Record<string, ShardOffsets | number | undefined>;
 
 export interface ClientQuery extends SessionQuery {
   readonly user?: string | undefined;
+}
+
+export interface SessionDeletion {
+  readonly deleted: string[];
+  readonly failed: FailedDeletion[];
+}
+
+export interface FailedDeletion {
+  readonly clientId: string;
+  readonly message: string;
 }
 
 export interface TopicUsageReport {
@@ -71,15 +82,19 @@ export class OwnReports {
     return found === undefined ? [] : [found];
   }
 
-  /** Deletes those of the sessions that this node holds, and returns their client ids. */
-  async deleteSessions(clientIds: readonly string[]): Promise<string[]> {
+  /** Deletes those of the sessions that this node holds. One failure does not affect the others. */
+  async deleteSessions(clientIds: readonly string[]): Promise<SessionDeletion> {
     const broker = this.#sessionBroker();
-    const deleted = await new Pace(this.#parts.clock).map(
-      clientIds,
-      (id) => broker?.deleteSession?.(id),
-      SESSIONS_AT_ONCE,
-    );
-    return clientIds.filter((_, at) => deleted[at] === true);
+    const result: SessionDeletion = { deleted: [], failed: [] };
+    const deleteOne = async (clientId: string): Promise<void> => {
+      try {
+        if (await broker?.deleteSession?.(clientId)) result.deleted.push(clientId);
+      } catch (error) {
+        result.failed.push({ clientId, message: errorMessage(error) });
+      }
+    };
+    await new Pace(this.#parts.clock).map(clientIds, deleteOne, SESSIONS_AT_ONCE);
+    return result;
   }
 
   bridges(_none: undefined): BridgeInfo[] {

@@ -4,6 +4,7 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { type NodeResponses, withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
+import type { FailedDeletion } from './own-reports.ts';
 import { MAX_DELETED_SESSIONS, SESSIONS } from './paths.ts';
 import { parseLimit } from './query.ts';
 import { checkBody } from './topic-routes.ts';
@@ -23,6 +24,8 @@ export interface SessionsJson {
 export interface SessionDeletionJson {
   /** The client ids that had a session. */
   readonly deleted: readonly string[];
+  /** The sessions that could not be deleted, if any. */
+  readonly failed?: readonly FailedDeletion[];
   /** Nodes that did not respond, if any. The sessions that they hold may still exist. */
   readonly silent?: readonly number[];
 }
@@ -90,13 +93,15 @@ export function sessionRoutes(app: FastifyInstance, { reports, storage }: AdminC
     documented({
       summary: 'Deletes persistent MQTT sessions, disconnects their clients, and publishes their pending wills',
       body: DELETION,
-      responses: { 200: 'the client ids that had a session', 400: 'error' },
+      responses: { 200: 'the client ids whose session was deleted, and those that failed', 400: 'error' },
     }),
     async (request): Promise<SessionDeletionJson> => {
       allow(request, 'alter');
       const { clientIds } = checkBody<{ clientIds: string[] }>(request.body, DELETION);
       const { answers, ...silent } = complete(await reports.all('deleteSessions', [...new Set(clientIds)]));
-      return { deleted: answers.flatMap(({ answer }) => answer).sort(), ...silent };
+      const deleted = answers.flatMap(({ answer }) => answer.deleted).sort();
+      const failed = answers.flatMap(({ answer }) => answer.failed);
+      return { deleted, ...(failed.length > 0 && { failed }), ...silent };
     },
   );
 }

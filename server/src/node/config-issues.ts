@@ -10,7 +10,7 @@ export function configIssues(config: Config): ConfigIssue[] {
   const issues = findUnusableSettings(config);
   // a rule with an unset variable is reported once, with that cause
   const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
-  const more = [...accessRuleIssues(config), ...mappingIssues(config), ...bridgeIssues(config)];
+  const more = [...accessRuleIssues(config), ...mappingIssues(config), ...fatalIssues(config)];
   return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
@@ -40,8 +40,7 @@ function accessRuleIssues(config: Config): ConfigIssue[] {
  * it can hide later mappings.
  */
 function mappingIssues(config: Config): ConfigIssue[] {
-  return config.brokers.flatMap(({ name, definition, source, config: settings }) => {
-    if (source !== 'first-party' || definition.name !== 'mqtt') return [];
+  return config.brokers.filter(isMqtt).flatMap(({ name, config: settings }) => {
     // the broker's schema has checked them
     const mappings = (settings.mappings ?? []) as readonly MappingRule[];
     return mappings.flatMap(({ match }, index) => {
@@ -56,16 +55,34 @@ function mappingIssues(config: Config): ConfigIssue[] {
   });
 }
 
+/** The issues with which a node refuses to start. */
+export function fatalIssues(config: Config): ConfigIssue[] {
+  return [...bridgeIssues(config), ...presenceIssues(config)];
+}
+
+/** Two brokers would both write the presence topic, and each would report the other's clients as disconnected. */
+function presenceIssues(config: Config): ConfigIssue[] {
+  const brokers = config.brokers.filter((broker) => isMqtt(broker) && broker.config.presence === true);
+  return brokers.slice(1).map(({ name }) => {
+    const hint = `Move its listeners to brokers.${brokers[0]?.name}, or remove this setting`;
+    return issueAt(config, ['brokers', name, 'presence'], 'only one MQTT broker of a node can have presence', hint);
+  });
+}
+
 /**
  * Finds MQTT brokers that bridge to AMQP although no AMQP broker is configured. Their messages would wait for that
  * broker to join the bridge, so the node refuses to start.
  */
-export function bridgeIssues(config: Config): ConfigIssue[] {
+function bridgeIssues(config: Config): ConfigIssue[] {
   if (config.brokers.some(isAmqp)) return [];
   return config.brokers.filter(createsBridge).map(({ name }) => {
     const hint = 'Add brokers.amqp, or remove this setting';
     return issueAt(config, ['brokers', name, 'amqpVirtualHost'], 'needs the AMQP broker', hint);
   });
+}
+
+function isMqtt({ source, definition }: Config['brokers'][number]): boolean {
+  return source === 'first-party' && definition.name === 'mqtt';
 }
 
 function issueAt({ draft }: Config, path: Path, message: string, hint: string | undefined): ConfigIssue {

@@ -3,7 +3,7 @@ import { type Config, ConfigError } from '@robustmq/core/config';
 import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
-import { bridgeIssues } from './config-issues.ts';
+import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
 import { journalOf, withJournal } from './journal.ts';
 import { createLogger } from './logger.ts';
@@ -24,8 +24,8 @@ export async function startNode(
   config: Config,
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
-  const [bridgeIssue] = bridgeIssues(config);
-  if (bridgeIssue !== undefined) throw new ConfigError([bridgeIssue]);
+  const [fatalIssue] = fatalIssues(config);
+  if (fatalIssue !== undefined) throw new ConfigError([fatalIssue]);
   const parts = new NodeParts(config, world);
   const { signal, expedite, shutdown } = parts;
   const abortPendingWork = (): void => expedite.abort();

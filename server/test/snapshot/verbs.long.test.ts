@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { encodeBatch, systemClock, systemRandom } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
+import { presenceOf } from '../../../brokers/mqtt/test/event-watcher.ts';
 import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
 import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
@@ -115,6 +116,19 @@ test('delayed messages, queues and schemas are restored too', async () => {
   expect((await receive(node, 10)).map(({ value }) => value)).toEqual(['2', '3']);
   expect(await runCli(node, 'schema', 'get', 'job')).toContain('number');
   expect(await runCli(node, 'pub', 'jobs', '"text"')).toMatch(/^SCHEMA_MISMATCH/);
+});
+
+test('a restored node has the presence topic, and reports the clients of the old node as disconnected', async () => {
+  const site = await Site.open(['snapshots.dir=./snapshots', 'brokers.mqtt.presence=true']);
+  const old = await site.start();
+  const device = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(old, 'mqtt')}`, { clientId: 'device' });
+  await expect.poll(() => presenceOf(old.storage, 'device'), POLL_OPTIONS).toEqual(['device@1 connected']);
+  await site.create(old, 'one');
+  await device.endAsync();
+  const { storage } = await site.restored('one');
+  await expect
+    .poll(() => presenceOf(storage, 'device'), POLL_OPTIONS)
+    .toEqual(['device@1 connected', 'device@1 node_down']);
 });
 
 test('a snapshot stores only new data, even after segments have moved, and deleting one leaves the others intact', async () => {

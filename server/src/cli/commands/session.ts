@@ -83,8 +83,11 @@ const sessionDelete: Command = {
     printResult(call, { deleted, dryRun }, () =>
       dryRun ? `${deleted.map((id) => `${printable(id)}\n`).join('')}Would delete ${what}.\n` : `Deleted ${what}.\n`,
     );
+    const failed = results.flatMap((result) => result.failed ?? []);
+    for (const { clientId, message } of failed)
+      io.error(`error: cannot delete the session of ${printable(clientId)}: ${printable(message)}\n`);
     const silent = silentIn([...found, ...results]);
-    if (silent === undefined || (!isSearch && deleted.length > 0)) return EXIT.ok;
+    if (silent === undefined || (!isSearch && deleted.length > 0)) return failed.length > 0 ? EXIT.failed : EXIT.ok;
     io.error(`error: no response from node ${silent.join(', ')}, so sessions may remain. Run the command again\n`);
     return EXIT.failed;
   },
