@@ -140,9 +140,15 @@ describe('client events', () => {
 
   test('a client that loses the permission to read its subscription is disconnected', async () => {
     const watcher = await watchEvents(node.listener(TCP), '$SYS/brokers/+/clients/revoked/disconnected');
-    const { quic, control } = await logIn(node.listener(OPEN), 'revoked');
-    await new Peer(quic.openStream()).subscribe('revoked');
-    await new Clients(node.ports).robust('acl', 'add', 'deny', '*', 'read', 'mqtt-topic', 'revoked');
+    const password = 'password-of-ann';
+    await fetch(`http://127.0.0.1:${node.ports.admin}/api/v1/users/ann`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ role: 'read', password }),
+    });
+    const { quic, control } = await logIn(node.listener(OPEN), 'revoked', { username: 'ann', password });
+    expect(await new Peer(quic.openStream()).subscribe('revoked')).toEqual([1]);
+    await new Clients(node.ports).robust('acl', 'add', 'deny', 'ann', 'read', 'mqtt-topic', 'revoked');
     expect(await control.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x87 });
     expect(await watcher.take(1)).toEqual(['revoked@1 not_authorized']);
   });
