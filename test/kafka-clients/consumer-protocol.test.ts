@@ -83,6 +83,52 @@ describe.each(SUPPORTING_CLIENTS)('$name', (client) => {
   });
 });
 
+describe.each(CLIENTS.python.filter(({ name }) => name === 'confluent-kafka'))('$name', (client) => {
+  test('changes a live group with the cooperative-sticky assignor, and back', async ({ signal }) => {
+    const topic = 'cooperative';
+    await broker.create(topic, 6);
+    const reading = new GroupReading(broker, topic, 6, signal);
+    const [first, second, third] = [started(client), started(client), started(client)];
+    const classic = { group: topic, topic, strategy: 'cooperative-sticky' };
+    await first.do('join', classic);
+    await reading.untilShared(first);
+    // from the second rebalance on, librdkafka's assignments have user data
+    await second.do('join', classic);
+    await reading.untilShared(first, second);
+    await third.do('join', { group: topic, topic, protocol: 'consumer' });
+    await reading.untilShared(first, second, third);
+    expect(await protocolsIn(topic)).toEqual(['classic', 'classic', 'consumer']);
+    await third.do('leave');
+    await reading.untilShared(first, second);
+    await reading.untilAllRead(first, second);
+    expect(await protocolsIn(topic)).toBe('a classic group');
+  });
+
+  test('copies each record once with offsets in transactions, while members join and leave', async ({ signal }) => {
+    const [topic, copies] = ['originals', 'copies'];
+    await broker.create(topic, PARTITIONS);
+    await broker.create(copies, 1);
+    const reading = new GroupReading(broker, topic, PARTITIONS, signal);
+    const [first, second] = [started(client), started(client)];
+    const member = { group: topic, topic, protocol: 'consumer', copy_to: copies };
+    await first.do('join', { ...member, transactional_id: 'first' });
+    await reading.untilShared(first);
+    await second.do('join', { ...member, transactional_id: 'second' });
+    await reading.untilShared(first, second);
+    expect(await protocolsIn(topic)).toEqual(['consumer', 'consumer']);
+    await first.do('leave');
+    await reading.untilShared(second);
+    await reading.untilAllRead(second);
+
+    await broker.send(copies, ['end']);
+    const checker = started(client);
+    await checker.do('join', { group: copies, topic: copies, protocol: 'consumer' });
+    const copied: string[] = [];
+    while (copied.at(-1) !== 'end') copied.push(...(await read(checker, 1, signal)));
+    expect(copied.sort()).toEqual([...reading.sent, 'end'].sort());
+  });
+});
+
 test('members of all clients keep their membership when the broker is killed with -9', async ({ signal }) => {
   const topic = 'killed';
   await broker.create(topic, SUPPORTING_CLIENTS.length);

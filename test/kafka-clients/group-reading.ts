@@ -20,6 +20,10 @@ export class GroupReading {
     this.#signal = signal;
   }
 
+  get sent(): string[] {
+    return this.#sent.flat();
+  }
+
   /** Sends rounds of one record per partition, until one round is split evenly between these members. */
   async untilShared(...members: Program[]): Promise<void> {
     const share = this.#partitions / members.length;
@@ -35,8 +39,8 @@ export class GroupReading {
   }
 
   /** Reads until every record sent has been read by some member. */
-  async untilAllRead(member: Program): Promise<void> {
-    while (this.#readers.size < this.#sent.flat().length) await this.#read(member, 1);
+  async untilAllRead(...members: Program[]): Promise<void> {
+    while (this.#readers.size < this.sent.length) await Promise.all(members.map((one) => this.#read(one, 1)));
   }
 
   async #read(member: Program, count: number): Promise<void> {

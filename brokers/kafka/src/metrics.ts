@@ -27,6 +27,7 @@ export interface KafkaMetrics {
   readonly bytesOut: Counter;
   readonly disconnects: Readonly<Record<CloseReason, Counter>>;
   readonly pauses: Counter;
+  readonly subscriptionOverflows: Counter;
   api(name: string): ApiMetrics;
   /** Counts an error code that goes to a client. */
   error(code: number): void;
@@ -46,6 +47,10 @@ export function createMetrics(
     pauses: metrics.counter(
       'robust_kafka_pauses_total',
       'Times that reading from a Kafka connection paused, for example because memory was used up or the client was not reading its responses',
+    ),
+    subscriptionOverflows: metrics.counter(
+      'robust_kafka_subscription_overflows_total',
+      'Requests of group members that did not get new topics or partitions, because their subscription exceeds a limit',
     ),
     disconnects: disconnects(metrics),
     api(name) {

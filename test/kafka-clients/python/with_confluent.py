@@ -1,6 +1,6 @@
 import time
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -14,6 +14,7 @@ from confluent_kafka.admin import (
 class Confluent:
     def __init__(self, broker, *login):
         self.got = []
+        self.copier = None
         self.to = {"bootstrap.servers": broker}
         if login:
             names = ["sasl.mechanism", "sasl.username", "sasl.password", "ssl.ca.location"]
@@ -50,11 +51,18 @@ class Confluent:
             end = producer.abort_transaction if value == "aborted" else producer.commit_transaction
             end()
 
-    def join(self, group, topic, protocol="classic", regex=False):
+    def join(self, group, topic, protocol="classic", regex=False, strategy=None, copy_to=None, transactional_id=None):
         # it commits by itself, now and then and when it leaves
         settings = {"group.id": group, "auto.offset.reset": "earliest", "group.protocol": protocol}
         if protocol == "classic":
             settings["heartbeat.interval.ms"] = 500
+        if strategy:
+            settings["partition.assignment.strategy"] = strategy
+        if copy_to:
+            settings["enable.auto.commit"] = False
+            self.copy_to = copy_to
+            self.copier = Producer(self.to | {"transactional.id": transactional_id})
+            self.copier.init_transactions()
         self.consumer = Consumer(self.to | settings)
         self.consumer.subscribe([f"^{topic}" if regex else topic])
 
@@ -64,10 +72,27 @@ class Confluent:
             message = self.consumer.poll(left)
             if message and message.error():
                 raise RuntimeError(message.error().str())
-            if message:
+            if message and (self.copier is None or self.copy(message)):
                 self.got.append(message.value().decode())
         values, self.got = self.got, []
         return values
+
+    def copy(self, message):
+        """Copies a record and commits its offset in one transaction. After an abort, the record is read again."""
+        topic, partition, offset = message.topic(), message.partition(), message.offset()
+        self.copier.begin_transaction()
+        try:
+            self.copier.produce(self.copy_to, message.value())
+            position = TopicPartition(topic, partition, offset + 1)
+            self.copier.send_offsets_to_transaction([position], self.consumer.consumer_group_metadata())
+            self.copier.commit_transaction()
+        except KafkaException as error:
+            if not error.args[0].txn_requires_abort():
+                raise
+            self.copier.abort_transaction()
+            self.consumer.seek(TopicPartition(topic, partition, offset))
+            return False
+        return True
 
     def leave(self):
         self.consumer.close()

@@ -36,7 +36,7 @@ export function ownedPartitions(metadata: Uint8Array): readonly AssignedPartitio
   return owned ?? [];
 }
 
-/** Whether an assignment holds anything besides partitions, which only its own assignor could produce. */
+/** Whether an assignment holds anything besides partitions. */
 export function hasUserData(assignment: Uint8Array): boolean {
   if (assignment.length === 0) return false;
   const length = tryParse(assignment, (reader) => {

@@ -79,7 +79,7 @@ function onlyExtendsSession({ consumer }: Group, { type }: GroupCommand, { recor
 /** Rebuilds the members from the stored rows, and restarts their timeouts. This writes and answers nothing. */
 function restore(group: Group, step: StepContext): void {
   const head = group.storedHead;
-  const consumer = head === null ? undefined : groupFromRows(group.id, head, group.storedMembers);
+  const consumer = head === null ? undefined : groupFromRows(group.id, head, group.storedMembers, step.now);
   if (consumer === undefined) {
     group.restore(step.now);
     if (head?.needsRebalance === true && group.size > 0) rebalance(group, step);
@@ -89,10 +89,10 @@ function restore(group: Group, step: StepContext): void {
   for (const member of consumer.members.values()) renewDeadlines(consumer, member, step);
 }
 
-/** Handles a request of the classic protocol to a group that has members and uses the consumer protocol. */
+/** Handles a request of the classic protocol to a group that has members, or may have lost some, and uses the consumer protocol. */
 function serveClassicMember(groups: Groups, command: GroupCommand, step: StepContext): boolean {
   const group = 'group' in command ? groups.get(command.group) : undefined;
-  if (group?.consumer === undefined || group.size === 0) return false;
+  if (group?.consumer === undefined || (group.size === 0 && group.consumer.heldUntil <= step.now)) return false;
   const change = new GroupChange(group.consumer, step);
   if (command.type === 'join' && validateJoin(groups, command, step) === undefined)
     step.answer(command.to, classicJoin(change, command));

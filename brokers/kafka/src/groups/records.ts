@@ -26,7 +26,12 @@ export interface StoredHead {
   /** The generation was taken over from the consumer protocol, and may leave partitions unassigned. */
   readonly needsRebalance?: boolean;
   /** Set if the group uses the consumer protocol (see consumer/rows.ts). `generation` is then the group epoch. */
-  readonly consumer?: { readonly since: number; readonly assignmentEpoch: number };
+  readonly consumer?: {
+    readonly since: number;
+    readonly assignmentEpoch: number;
+    /** Set while a change of protocol is incomplete: how long assignments wait after a replay. */
+    readonly holdMs?: number;
+  };
 }
 
 export interface StoredMember {

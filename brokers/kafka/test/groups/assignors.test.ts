@@ -12,7 +12,7 @@ const runs = { numRuns: cases(200) };
 function assign(assignor: Assignor, topics: string[][], sizes: number[], before: Partitions[] = []): Partitions[] {
   const sets = new Map(topics.map((names) => [names.join(), new Set(names)]));
   const members = topics.map((names, i) => ({ topicIds: sets.get(names.join()), target: before[i] ?? NO_PARTITIONS }));
-  return assignPartitions(assignor, members, (id) => sizes[TOPICS.indexOf(id)]);
+  return assignPartitions(assignor, members, (id) => sizes[TOPICS.indexOf(id)]).targets;
 }
 
 const sizeOf = (some: Partitions): number => [...some.values()].flat().length;

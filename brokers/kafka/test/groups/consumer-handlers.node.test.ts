@@ -76,6 +76,60 @@ describe('ConsumerGroupHeartbeat', () => {
   });
 });
 
+describe('scans for regular expressions', () => {
+  const start = (client: CoreClient, user: string, count: number) =>
+    Array.from({ length: count }, (_, i) => client.services.patterns.matching(`t|${user}${i}`, user));
+
+  it('are limited per user and in total, with a retriable error', async () => {
+    const client = await clientWith(['t']);
+    const { patterns } = client.services;
+    const scans = start(client, 'a', 16);
+    const refused = [patterns.matching('t', 'a')];
+    scans.push(...['b', 'c', 'd'].flatMap((user) => start(client, user, 16)));
+    refused.push(patterns.matching('t', 'e'));
+    const refusal = { reason: { code: 'COORDINATOR_LOADING' } };
+    expect(await Promise.allSettled(refused)).toMatchObject([refusal, refusal]);
+    expect(await Promise.all(scans)).toEqual(Array(64).fill(['t']));
+    expect(await patterns.matching('t', 'a')).toEqual(['t']);
+  });
+
+  it('do not make a known pattern wait behind the others', async () => {
+    const client = await clientWith(['t']);
+    const { patterns } = client.services;
+    await patterns.matching('.*', 'a');
+    await client.storage.createTopic('u');
+    await client.clock.advance(1000);
+    const scans = start(client, 'b', 16);
+    expect(await Promise.race([patterns.matching('.*', 'a'), ...scans.map((scan) => scan.then(() => 'late'))])).toEqual(
+      ['t'],
+    );
+    await Promise.all(scans);
+    await expect.poll(() => patterns.matching('.*', 'a')).toEqual(['t', 'u']);
+  });
+});
+
+describe('ConsumerGroupDescribe', () => {
+  const describeAll = async (client: CoreClient, groupIds: string[]) =>
+    (await client.call(DESCRIBE, 1, { groupIds, includeAuthorizedOperations: false })).groups;
+
+  it('describes a repeated group once', async () => {
+    const client = await clientWith(['t']);
+    await client.call(HEARTBEAT, 1, JOIN);
+    expect(await describeAll(client, ['g', 'g', 'g'])).toMatchObject([{ groupId: 'g', errorCode: 0 }]);
+  });
+
+  it('asks the client to retry the groups that do not fit in the response', async () => {
+    const client = await clientWith([]);
+    await client.storage.createTopic('t', { overrides: { shards: 200 } });
+    const subscribedTopicNames = Array.from({ length: 200 }, (_, i) => `t?k=${i}`);
+    const groupIds = Array.from({ length: 14 }, (_, i) => `g${i}`);
+    for (const groupId of groupIds) await client.call(HEARTBEAT, 1, { ...JOIN, groupId, subscribedTopicNames });
+    const refused = (await describeAll(client, groupIds)).filter(({ errorCode }) => errorCode !== 0);
+    expect(refused).toMatchObject([{ errorCode: ERRORS.COORDINATOR_LOAD_IN_PROGRESS }]);
+    expect(await describeAll(client, [refused[0].groupId])).toMatchObject([{ errorCode: 0 }]);
+  }, 60_000);
+});
+
 describe('a group of the consumer protocol', () => {
   it('accepts commits and offset fetches only with the current member epoch', async () => {
     const client = await clientWith(['t']);

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { ConsumerHeartbeatCommand } from '../../src/groups/consumer/commands.ts';
 import { difference, NO_PARTITIONS, type Partitions } from '../../src/groups/consumer/partitions.ts';
 import { encodeAssignment } from '../../src/groups/consumer-protocol.ts';
@@ -170,11 +170,155 @@ describe('membership', () => {
 
   it('refuses to convert a classic group whose assignments carry user data', () => {
     const group = new Script(2);
-    group.join('a');
+    group.join('a', { protocols: protocolsOf('custom') });
     const withUserData = Buffer.concat([encodeAssignment([]).subarray(0, -4), Buffer.of(0, 0, 0, 1, 7)]);
     group.sync('a', {}, { assignments: new Map([['a', withUserData]]) });
     expect(group.send('b')).toBe('GROUP_ID_NOT_FOUND');
     expect(group.state.get('g')?.phase).toBe('Stable');
+  });
+});
+
+describe('classic members', () => {
+  it.each(['range', 'roundrobin', 'sticky', 'cooperative-sticky'])('are converted despite user data of %s', (name) => {
+    const group = new Script(2);
+    group.join('a', { protocols: protocolsOf(name) });
+    const withUserData = Buffer.concat([encodeAssignment([]).subarray(0, -4), Buffer.of(0, 0, 0, 1, 7)]);
+    group.sync('a', {}, { assignments: new Map([['a', withUserData]]) });
+    expect(group.send('b')).toMatch(/^2 t:\d$/);
+  });
+
+  it('cannot rejoin with the id that they had before they expired', () => {
+    const group = new Script(2);
+    const options = { lookup: group.topics, requiresKnownMemberId: true };
+    group.send('b');
+    group.join('a', options);
+    group.join('a', { ...options, memberId: 'a' });
+    group.pass(10_000);
+    group.join('a', { ...options, memberId: 'a' });
+    expect(group.responses()).toEqual(['a: MEMBER_ID_REQUIRED', 'a: joined 2, range', 'a: UNKNOWN_MEMBER_ID']);
+  });
+});
+
+describe('a crash that keeps only the first rows of a protocol change', () => {
+  /** Classic member `a` reads partition 0, and `b` reads partition 1. */
+  function classicGroup(): Script {
+    const group = new Script(2);
+    group.join('a');
+    group.join('b');
+    group.join('a', { memberId: 'a' });
+    const assignments = new Map(['a', 'b'].map((id, i) => [id, encodeAssignment([{ topic: 't', partitions: [i] }])]));
+    group.sync('a', {}, { assignments });
+    group.sync('b');
+    return group;
+  }
+
+  function crashAfterRowOfA(group: Script, change: () => void): void {
+    const before = new Map(group.log);
+    const handle = vi.spyOn(group.machine, 'handle');
+    change();
+    const { records } = handle.mock.results[0].value;
+    const count = records.findIndex(({ key }) => key === memberRecord('g', 'a', null).key) + 1;
+    expect(count).toBeGreaterThan(0);
+    group.log.clear();
+    for (const [key, value] of before) group.log.set(key, value);
+    for (const { key, value } of records.slice(0, count))
+      if (value === null) group.log.delete(key);
+      else group.log.set(key, value);
+    group.members.clear();
+    group.changeOwner();
+    group.responses();
+  }
+
+  it('holds the assignments of an upgrade until the lost members have timed out', () => {
+    const group = classicGroup();
+    crashAfterRowOfA(group, () => group.send('c'));
+    group.beat('a', { lookup: group.topics });
+    expect(group.send('c')).toBe('2');
+    group.pass(9999);
+    expect(group.send('c')).toBe('2');
+    group.pass(1);
+    expect(group.send('c')).toMatch(/ t:0,1$/);
+  });
+
+  it('does not rebalance after a downgrade until the lost members have timed out', () => {
+    const group = classicGroup();
+    const options = { lookup: group.topics };
+    group.send('c', { topicNames: [] });
+    group.send('c', { epoch: -1 });
+    group.beat('a', options);
+    group.join('a', { ...options, memberId: 'a' });
+    group.join('b', { ...options, memberId: 'b' });
+    crashAfterRowOfA(group, () => group.sync('b', {}, options));
+    for (const ms of [0, 9999, 1]) {
+      group.pass(ms);
+      group.beat('b', options);
+    }
+    expect(group.responses()).toEqual(['b: fine', 'b: fine', 'b: REBALANCE_IN_PROGRESS']);
+  });
+});
+
+describe('limits', () => {
+  const ownedBy = (group: Script, name: string) => group.members.get(name).owned;
+
+  it('keep a running member on its topics when one more matches, also after a failover', () => {
+    const group = new Script(1);
+    const names = Array.from({ length: 2500 }, (_, i) => `t${i}`);
+    for (const name of ['new', ...names]) group.topics.set(name, 1);
+    const send = (id: string, matching: string[]): string => {
+      group.pass(1000);
+      return group.send(id, { topicNames: [], regex: '.*', matches: { regex: '.*', names: matching } });
+    };
+    const before = send('a', names);
+    expect(send('a', ['new', ...names])).toBe(before);
+    group.changeOwner();
+    expect(send('a', ['new', ...names])).toBe(before);
+    expect(group.topics.overflows).toEqual([true, true]);
+    expect(send('b', ['new', ...names])).toBe('INVALID_REQUEST');
+    send('a', ['new', ...names.slice(1)]);
+    send('a', ['new', ...names.slice(1)]);
+    expect([ownedBy(group, 'a').has('new'), ownedBy(group, 'a').has('t0')]).toEqual([true, false]);
+  });
+
+  it('keep running members of both protocols when a topic grows too large', () => {
+    const group = new Script(2);
+    group.send('a');
+    group.join('b', { lookup: group.topics });
+    group.topics.set('t', 40_001);
+    group.beat('b', { lookup: group.topics });
+    expect([group.send('a'), group.responses().at(-1)]).toEqual(['1 t:0', 'b: fine']);
+    expect(group.topics.overflows).toEqual([true, false]);
+  });
+
+  it('refuse a member that brings the group to more than 200,000 partitions', () => {
+    const group = new Script(1);
+    const names = ['a', 'b', 'c', 'd', 'e'];
+    for (const name of names) group.topics.set(name, 40_000);
+    for (const name of names) expect(group.send(name, { topicNames: [name] })).toMatch(/^\d/);
+    expect(group.send('f')).toBe('GROUP_MAX_SIZE_REACHED');
+    expect(group.send('f', { topicNames: ['a'] })).toMatch(/^\d/);
+  });
+
+  it('refuse a member that brings the distinct subscriptions to more than 250,000 topics', () => {
+    const group = new Script(1);
+    const names = Array.from({ length: 2600 }, (_, i) => `t${i}`);
+    for (const name of names) group.topics.set(name, 1);
+    const join = (i: number): string => group.send(`m${i}`, { topicNames: names.slice(i, i + 2500) });
+    for (let i = 0; i < 100; i++) expect(join(i)).toMatch(/^\d/);
+    expect(join(100)).toBe('GROUP_MAX_SIZE_REACHED');
+    // the members and partitions alone would pause the next assignment for 54 ms
+    group.pass(1000);
+    join(0);
+    expect(group.state.get('g').consumer.nextAssignmentAt - group.now).toBeGreaterThan(500);
+  }, 60_000);
+
+  it('renew the session of a member whose regular expression is still being matched', () => {
+    const group = new Script(1);
+    const matches = { regex: 't', names: ['t'] };
+    group.send('a', { regex: 't', matches });
+    group.pass(44_000);
+    group.send('a');
+    group.pass(44_000);
+    expect(group.send('a', { matches })).toBe('1 t:0');
   });
 });
 

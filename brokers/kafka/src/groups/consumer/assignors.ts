@@ -45,12 +45,18 @@ interface Pool {
   readonly units: readonly Unit[];
 }
 
-/** Returns the new target of each member, in the order given. */
+export interface Assignment {
+  /** The new target of each member, in the order given. */
+  readonly targets: Partitions[];
+  /** The work done: how many subscribed topics, members and units were visited. */
+  readonly visits: number;
+}
+
 export function assignPartitions(
   assignor: Assignor,
   members: readonly Subscriber[],
   partitionCount: (topicId: string) => number,
-): Partitions[] {
+): Assignment {
   const candidates = members.map(
     ({ topicIds, target }): Candidate => ({ topicIds, target, result: new Map(), load: 0, held: 0, quota: 0 }),
   );
@@ -58,14 +64,17 @@ export function assignPartitions(
   for (const { units } of pools) for (const { owner } of units) if (owner !== undefined) owner.load++;
   const visits = pools.reduce((sum, pool) => sum + pool.candidates.length + pool.units.length, 0);
   const passes = assignor === 'uniform' && pools.length > 1 ? Math.min(MAX_PASSES, MAX_VISITS / visits) : 1;
+  let total = 0;
+  for (const topicIds of new Set(members.map((member) => member.topicIds))) total += topicIds.size;
   for (let pass = 0, hasMoved = true; pass < passes && hasMoved; pass++) {
     hasMoved = false;
+    total += visits;
     for (const pool of pools) hasMoved = balance(pool, assignor) || hasMoved;
   }
   for (const { units } of pools)
     for (const { topicIds, partition, owner } of units)
       if (owner !== undefined) for (const topicId of topicIds) addPartition(owner.result, topicId, partition);
-  return candidates.map(({ result }) => result);
+  return { targets: candidates.map(({ result }) => result), visits: total };
 }
 
 /** Pools with the fewest subscribers come first, because their partitions have the fewest places to go. */

@@ -2,11 +2,13 @@
  * Serves members of the classic protocol in a group that uses the consumer protocol. Their generation is their member
  * epoch. None of them is the leader: JoinGroup reconciles the member at once, and SyncGroup returns the result.
  */
+import { lruSet } from '@robustmq/broker-common/internal';
 import type { ErrorName } from '../../error-codes.ts';
 import type { HeartbeatCommand, JoinCommand, LeaveCommand, SyncCommand } from '../commands.ts';
 import { CONSUMER, ownedPartitions, subscribedTopics } from '../consumer-protocol.ts';
 import { EMPTY_BYTES, type JoinAnswer, type SyncAnswer } from '../members.ts';
 import { joinError, syncError } from '../rebalance.ts';
+import { admittedTopics } from './admitted-topics.ts';
 import { type ConsumerGroup, type ConsumerMember, JOIN_EPOCH, newMember } from './consumer-group.ts';
 import { type GroupChange, renewDeadlines } from './group-change.ts';
 import { byTopicId, classicAssignment } from './migration.ts';
@@ -22,13 +24,16 @@ export function classicJoin(change: GroupChange, command: JoinCommand): JoinAnsw
   const id = command.memberId === '' ? command.freshId : command.memberId;
   const before = instanceId === null ? group.members.get(id) : group.staticMember(instanceId);
   const refusal = joinRefusal(change, before, command);
+  if (refusal === 'MEMBER_ID_REQUIRED') lruSet(group.pendingIds, id, true, step.settings.groupMaxMembers);
   if (refusal !== undefined) return joinError(refusal, refusal === 'MEMBER_ID_REQUIRED' ? id : command.memberId);
   const metadata = command.protocols[0]?.metadata ?? EMPTY_BYTES;
   const names = subscribedTopics(metadata);
   if (names === undefined) return joinError('INCONSISTENT_GROUP_PROTOCOL', command.memberId);
   const topicNames = [...new Set(names)].sort();
-  const topics = subscriptionProblem(topicNames) ?? lookup.resolve(topicNames);
-  if (typeof topics === 'string') return joinError('INVALID_REQUEST', command.memberId);
+  if (subscriptionProblem(topicNames) !== undefined) return joinError('INVALID_REQUEST', command.memberId);
+  const topics = admittedTopics(group, { before, requested: { topicNames, regex: '' }, lookup }, step);
+  if ('error' in topics) return joinError(topics.error, command.memberId);
+  group.pendingIds.delete(id);
   const protocols = command.protocols.map(({ name }) => name);
   const requested: ConsumerMember = {
     ...(before ?? newMember(id, instanceId)),
@@ -62,8 +67,9 @@ function joinRefusal(
   const isCommon = (name: string): boolean => others.every(({ classic }) => classic?.protocols.includes(name) ?? true);
   if (protocolType !== CONSUMER || !names.some(isCommon)) return 'INCONSISTENT_GROUP_PROTOCOL';
   if (memberId === '') return instanceId === null && requiresKnownMemberId ? 'MEMBER_ID_REQUIRED' : undefined;
-  // the ids given out with MEMBER_ID_REQUIRED are not remembered, so any unused id may join
-  if (instanceId === null && before === undefined) return areValidIds(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
+  // a member that was removed must learn that it has lost its partitions, or it would commit their old offsets
+  if (instanceId === null && before === undefined)
+    return group.pendingIds.has(memberId) && areValidIds(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
   const member = classicMember(group, { memberId, instanceId });
   return typeof member === 'string' ? member : undefined;
 }
@@ -108,8 +114,12 @@ function currentMember(
   const member = classicMember(change.group, command);
   if (typeof member === 'string') return member;
   if (command.generation !== member.epoch || member.epoch === JOIN_EPOCH) return 'ILLEGAL_GENERATION';
-  const topics = command.lookup.resolve(member.topicNames);
-  if (typeof topics === 'string') return 'INVALID_REQUEST';
+  const topics = admittedTopics(
+    change.group,
+    { before: member, requested: member, lookup: command.lookup },
+    change.step,
+  );
+  if ('error' in topics) return topics.error;
   renewDeadlines(change.group, member, change.step);
   return updateMember(change, member, member, topics);
 }

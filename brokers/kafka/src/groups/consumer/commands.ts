@@ -42,7 +42,7 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** Nothing was done. Matching can take longer than a step may, so the caller does it and repeats the command. */
+/** Only the session was renewed. Matching can take longer than a step may, so the caller does it and repeats the command. */
 export interface UnmatchedRegex {
   readonly unmatched: string;
 }

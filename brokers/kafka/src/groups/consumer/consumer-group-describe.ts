@@ -6,10 +6,13 @@ import { consumerGroupDescribeRequest, consumerGroupDescribeResponse } from '../
 import { failure, type KafkaFailure } from '../../storage-errors.ts';
 import { callGroup, groupFor } from '../call-group.ts';
 import type { DescribedGroup } from '../commands.ts';
+import type { ConsumerMember } from './consumer-group.ts';
 import { withNames } from './describe.ts';
 import { mayDescribe } from './topic-lookup.ts';
 
 const MEMBER_TYPES = { classic: 0, consumer: 1 } as const;
+/** Once a response has this many members, topics and partitions, its other groups get a retriable error. */
+const MAX_ITEMS = 1_000_000;
 
 export const consumerGroupDescribe: Api = defineApi({
   key: 69,
@@ -17,22 +20,24 @@ export const consumerGroupDescribe: Api = defineApi({
   request: consumerGroupDescribeRequest,
   response: consumerGroupDescribeResponse,
   async handle({ groupIds, includeAuthorizedOperations }, context) {
+    const budget = { items: MAX_ITEMS };
     const describeOne = async (groupId: string) => {
-      const found = await describe(groupId, context);
+      const found = await describe(groupId, context, budget);
       if (isFailure(found)) return { groupId, ...errorResult(found, context) };
       const operations = includeAuthorizedOperations && {
         authorizedOperations: authorizedOperations(context, { type: 'group', name: groupId }),
       };
       return { groupId, ...found, ...operations };
     };
-    return { groups: await context.pace.map(groupIds, describeOne, MAX_CONCURRENT_CALLS) };
+    return { groups: await context.pace.map([...new Set(groupIds)], describeOne, MAX_CONCURRENT_CALLS) };
   },
 });
 
-async function describe(name: string, context: RequestContext) {
+async function describe(name: string, context: RequestContext, budget: { items: number }) {
   const group = groupFor(context, 'describe', name);
   if (isFailure(group)) return group;
   if (name === '') return failure('INVALID_GROUP_ID', 'the group id is empty');
+  if (budget.items <= 0) return responseFull();
   const answer = await callGroup<DescribedGroup | null>(context, group.id, (to) => ({
     type: 'describe',
     group: group.id,
@@ -43,6 +48,8 @@ async function describe(name: string, context: RequestContext) {
   const { consumer } = answer;
   // admin clients then fall back to DescribeGroups
   if (consumer === undefined) return failure('GROUP_ID_NOT_FOUND', `Group ${name} is not a consumer group.`);
+  if (budget.items <= 0) return responseFull();
+  for (const member of consumer.members) budget.items -= itemsOf(member);
   const { storage } = context.services;
   const members = await context.pace.map(consumer.members, (member) => ({
     memberId: member.id,
@@ -70,6 +77,17 @@ async function describe(name: string, context: RequestContext) {
     assignorName: consumer.assignor,
     members,
   };
+}
+
+function itemsOf({ topicNames, assigned, target }: ConsumerMember): number {
+  return [...assigned.values(), ...target.values()].reduce(
+    (sum, { length }) => sum + 1 + length,
+    1 + topicNames.length,
+  );
+}
+
+function responseFull(): KafkaFailure {
+  return failure('COORDINATOR_LOAD_IN_PROGRESS', 'the response is full: describe this group in another request');
 }
 
 function errorResult({ code, message }: KafkaFailure, { services }: RequestContext) {

@@ -62,7 +62,7 @@ async function heartbeat(request: Request, context: RequestContext): Promise<Acc
   const first = await run({});
   if (!('unmatched' in first)) return first;
   const names = await context.services.patterns
-    .matching(first.unmatched)
+    .matching(first.unmatched, context.principal.name)
     .catch((error: unknown) => coordinatorFailure(error, context));
   if (typeof names === 'string') return failure('INVALID_REGULAR_EXPRESSION', names);
   if (isFailure(names)) return names;

@@ -73,6 +73,11 @@ export class ConsumerGroup {
   /** Whether the targets may be outdated although the group epoch has not changed. */
   needsAssignment = true;
   nextAssignmentAt = 0;
+  /** Until this time, members that were lost in an interrupted change of protocol may still read (see rows.ts). */
+  heldUntil = 0;
+  nextWarningAt = 0;
+  /** The ids given out with MEMBER_ID_REQUIRED and not used yet, oldest first. */
+  readonly pendingIds: Map<string, true> = new Map();
   readonly subscriptions: Subscriptions = new Subscriptions();
   readonly #members = new Map<string, ConsumerMember>();
   readonly #deadlines = new Map<string, Deadlines>();

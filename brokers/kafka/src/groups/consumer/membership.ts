@@ -3,6 +3,7 @@ import type { ErrorName } from '../../error-codes.ts';
 import type { Groups } from '../groups.ts';
 import type { Group } from '../members.ts';
 import { consumerTimeouts, type StepContext } from '../step-context.ts';
+import { admittedTopics } from './admitted-topics.ts';
 import type { ConsumerHeartbeatAnswer, ConsumerHeartbeatCommand, Refusal } from './commands.ts';
 import {
   type ConsumerGroup,
@@ -86,10 +87,16 @@ function joinOrStay(
   step: StepContext,
 ): ConsumerHeartbeatAnswer {
   const { matches, lookup, owned } = command;
-  const { regex, topicNames } = requestedState(found, command);
-  if (regex !== '' && matches?.regex !== regex) return { unmatched: regex };
-  const topics = lookup.resolve(regex === '' ? topicNames : [...topicNames, ...(matches?.names ?? [])]);
-  if (typeof topics === 'string') return refusal('INVALID_REQUEST', topics);
+  const requested = requestedState(found, command);
+  const { regex } = requested;
+  const existing = groups.get(command.group)?.consumer;
+  if (regex !== '' && matches?.regex !== regex) {
+    if (existing !== undefined && found !== undefined) renewDeadlines(existing, found, step);
+    return { unmatched: regex };
+  }
+  const names = regex === '' ? [] : (matches?.names ?? []);
+  const topics = admittedTopics(existing, { before: found, requested, matches: names, lookup }, step);
+  if ('error' in topics) return topics;
   if (found === undefined && !hasRoom(groups, command, step))
     return refusal('GROUP_MAX_SIZE_REACHED', 'the limit of members or groups has been reached');
   const group = groups.add(command.group);

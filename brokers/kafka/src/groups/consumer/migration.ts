@@ -18,14 +18,19 @@ import type { StepContext } from '../step-context.ts';
 import { ConsumerGroup, type ConsumerMember, newMember } from './consumer-group.ts';
 import { GroupChange, renewDeadlines } from './group-change.ts';
 import { type Partitions, partitionsFrom, select } from './partitions.ts';
+import { conversionHeadRow } from './rows.ts';
 import {
   areValidIds,
   areValidProtocols,
+  GROUP_TOO_LARGE,
   MAX_ID_LENGTH,
   subscriptionProblem,
   topicsProblem,
 } from './subscription-limits.ts';
 import type { TopicLookup } from './subscriptions.ts';
+
+/** These need no user data in assignments, although librdkafka copies that of the subscription there. */
+const BUILT_IN_ASSIGNORS: ReadonlySet<string | null> = new Set(['range', 'roundrobin', 'sticky', 'cooperative-sticky']);
 
 /** Converts a classic group, which may be empty. @returns a message if its members cannot be served */
 export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): GroupChange | string {
@@ -34,7 +39,9 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
   if (members.length > 0 && group.protocolType !== CONSUMER)
     return `the group has members of protocol type ${group.protocolType}, which consumers cannot join`;
   const subscriptions = members.map((member) => subscribedTopics(subscriptionOf(member)));
-  if (subscriptions.includes(undefined) || members.some(({ assignment }) => hasUserData(assignment)))
+  const isUsable = ({ assignment }: Member): boolean =>
+    BUILT_IN_ASSIGNORS.has(group.protocol) ? assignedPartitions(assignment) !== undefined : !hasUserData(assignment);
+  if (subscriptions.includes(undefined) || !members.every(isUsable))
     return 'the group uses a custom assignor of the classic protocol: stop its members before changing the protocol';
   for (const member of members) {
     const problem = sizeProblem(member, subscriptionOf(member), lookup);
@@ -50,6 +57,7 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
   for (const [index, member] of members.entries()) {
     const topicNames = [...new Set(subscriptions[index])].sort();
     const topics = lookup.resolveAny(topicNames);
+    if (!consumer.subscriptions.hasRoomFor(topics)) return GROUP_TOO_LARGE;
     const assigned = unowned(assignedPartitions(member.assignment));
     change.put({
       ...newMember(member.id, member.instanceId),
@@ -74,6 +82,7 @@ export function upgrade(group: Group, lookup: TopicLookup, step: StepContext): G
     answerJoin(member, joinError('REBALANCE_IN_PROGRESS', member.id), step);
     answerSync(group, member, 'REBALANCE_IN_PROGRESS', step);
   }
+  if (members.length > 0) step.records.push(conversionHeadRow(consumer, step.now));
   group.useConsumerProtocol(consumer);
   return change;
 }
@@ -96,13 +105,14 @@ function sizeProblem(
  */
 export function downgradeIfReady(group: Group, step: StepContext): void {
   const { consumer } = group;
-  if (consumer === undefined || !consumer.hasOnlyClassicMembers) return;
+  if (consumer === undefined || !consumer.hasOnlyClassicMembers || step.now < consumer.heldUntil) return;
   const members = [...consumer.members.values()];
   const isReady = (member: ConsumerMember): boolean =>
     member.epoch === consumer.assignmentEpoch &&
     member.revoking.size === 0 &&
     consumer.subscriptions.idsOf(member.topicsKey) !== undefined;
   if (!members.every(isReady)) return;
+  step.records.push(conversionHeadRow(consumer, step.now));
   group.useClassicProtocol(consumer.assignmentEpoch);
   for (const member of members) {
     const { id, instanceId, clientId, clientHost, rebalanceTimeoutMs, classic } = member;

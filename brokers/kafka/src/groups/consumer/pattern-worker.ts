@@ -10,7 +10,7 @@ export interface Job {
   readonly names: readonly string[];
 }
 
-/** Whether each name matches, or the reason why the pattern is invalid. */
+/** Whether each name matches, as far as the time allowed, or the reason why the pattern is invalid. */
 export type JobResult = readonly boolean[] | string;
 
 interface Compiled {
@@ -20,14 +20,32 @@ interface Compiled {
 
 const { RE2JS }: { RE2JS: { compile(pattern: string): Compiled } } = createRequire(import.meta.url)('re2js');
 
+/** A job ends with the first name that finishes after this time, so that a slow pattern takes turns with the others. */
+const JOB_MS = 10;
+const MAX_COMPILED = 64;
+const cache = new Map<string, Compiled>();
+
 parentPort?.on('message', (job: Job) => parentPort?.postMessage(run(job)));
 
 function run({ pattern, names }: Job): JobResult {
-  let compiled: Compiled;
+  const compiled = cache.get(pattern) ?? compile(pattern);
+  if (typeof compiled === 'string') return compiled;
+  const until = performance.now() + JOB_MS;
+  const results: boolean[] = [];
+  for (const name of names) {
+    results.push(compiled.matches(name));
+    if (performance.now() > until) break;
+  }
+  return results;
+}
+
+function compile(pattern: string): Compiled | string {
   try {
-    compiled = RE2JS.compile(pattern);
+    const compiled = RE2JS.compile(pattern);
+    if (cache.size === MAX_COMPILED) cache.clear();
+    cache.set(pattern, compiled);
+    return compiled;
   } catch (error) {
     return `the regular expression is not valid RE2 syntax: ${error instanceof Error ? error.message : error}`;
   }
-  return names.map((name) => compiled.matches(name));
 }

@@ -12,15 +12,26 @@ export const NOT_EMPTY: number = 2 ** 52;
 /** Matches no head, so the row is never restored as a member of a classic group. */
 const NO_GENERATION = -1;
 
-export function headRow({ id, epoch, since, assignmentEpoch, members }: ConsumerGroup, now: number): StateRecord {
+export function headRow(group: ConsumerGroup, now: number, holdMs: number = group.heldUntil - now): StateRecord {
+  const { id, epoch, since, assignmentEpoch, members } = group;
   return headRecord(id, {
     generation: epoch,
     protocolType: CONSUMER,
     protocol: null,
     leader: null,
     emptySince: members.size === 0 ? now : NOT_EMPTY,
-    consumer: { since, assignmentEpoch },
+    consumer: { since, assignmentEpoch, ...(holdMs > 0 && { holdMs }) },
   });
+}
+
+/**
+ * Precedes the rows of a change of protocol, whose last row replaces it. If a crash keeps only some of these rows, the
+ * members with a classic row are lost although they still read. Assignments then wait for their session timeouts.
+ */
+export function conversionHeadRow(group: ConsumerGroup, now: number): StateRecord {
+  let holdMs = 0;
+  for (const { classic } of group.members.values()) holdMs = Math.max(holdMs, classic?.sessionTimeoutMs ?? 0);
+  return headRow(group, now, holdMs);
 }
 
 export function memberRow({ id: group, since }: ConsumerGroup, member: ConsumerMember): StateRecord {
@@ -43,10 +54,13 @@ export function groupFromRows(
   id: string,
   head: StoredHead,
   rows: ReadonlyMap<string, StoredMember>,
+  now: number,
 ): ConsumerGroup | undefined {
   if (head.consumer === undefined) return undefined;
   const group = new ConsumerGroup(id, head.consumer.since);
   group.assignmentEpoch = head.consumer.assignmentEpoch;
+  if (head.consumer.holdMs !== undefined) group.heldUntil = now + head.consumer.holdMs;
+  group.nextAssignmentAt = group.heldUntil;
   for (const [memberId, { instanceId, clientId, clientHost, rebalanceTimeoutMs, consumer }] of rows) {
     if (consumer?.since !== group.since) continue;
     const { since: _, target, assigned, revoking, ...rest } = consumer;

@@ -1,12 +1,16 @@
-/** Together, these limits keep a member's row within one batch of `__groups`. */
+/** The limits per member keep its row within one batch of `__groups`. Those per group bound the work of an assignment. */
 import { SEPARATOR } from '@robustmq/broker-common/internal';
 import type { SubscribedTopic } from './subscriptions.ts';
 
-const MAX_TOPICS = 2500;
-const MAX_PARTITIONS = 40_000;
+export const MAX_TOPICS = 2500;
+export const MAX_PARTITIONS = 40_000;
 const MAX_NAMES_BYTES = 128 * 1024;
 const MAX_PROTOCOLS = 16;
 export const MAX_ID_LENGTH = 300;
+export const MAX_GROUP_PARTITIONS = 200_000;
+/** A topic counts once for each distinct subscription that covers it. */
+export const MAX_GROUP_TOPICS = 250_000;
+export const GROUP_TOO_LARGE: string = `a group can read ${MAX_GROUP_PARTITIONS} partitions, and its distinct subscriptions can total ${MAX_GROUP_TOPICS} topics: split the group`;
 
 /** For member, instance and rack ids. */
 export function areValidIds(...ids: readonly (string | null)[]): boolean {

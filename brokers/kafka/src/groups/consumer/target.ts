@@ -11,6 +11,8 @@ import type { ResolvedTopics } from './subscriptions.ts';
  * joins then share one assignment.
  */
 const ITEMS_PER_PAUSE_MS = 50;
+/** The assignor's work counts too. It is far larger than the result if many subscriptions overlap. */
+const VISITS_PER_ITEM = 10;
 const NO_TOPICS: ReadonlySet<string> = new Set();
 
 /** Stores what a request says about its member. `before` is undefined for a new member. */
@@ -22,8 +24,7 @@ export function updateMember(
 ): ConsumerMember {
   const { group, step } = change;
   const member = { ...requested, topicsKey: topics.key };
-  if (before === undefined || before.regex !== member.regex || !areSame(before.topicNames, member.topicNames))
-    change.raiseEpoch();
+  if (before === undefined || !haveSameSubscription(before, member)) change.raiseEpoch();
   else if (before.topicsKey !== member.topicsKey) {
     const until = step.now + consumerTimeouts(step.settings).heartbeatMs;
     group.subscriptions.markOutdated(before.topicsKey, until, step.now);
@@ -34,6 +35,13 @@ export function updateMember(
   if (group.subscriptions.learn(topics)) group.needsAssignment = true;
   updateTargets(change);
   return group.members.get(member.id) ?? member;
+}
+
+export function haveSameSubscription(
+  member: ConsumerMember,
+  other: Pick<ConsumerMember, 'regex' | 'topicNames'>,
+): boolean {
+  return member.regex === other.regex && areSame(member.topicNames, other.topicNames);
 }
 
 function hasSameDetails(before: ConsumerMember, after: ConsumerMember): boolean {
@@ -52,12 +60,12 @@ function updateTargets(change: GroupChange): void {
   if (!group.needsAssignment && group.epoch === group.assignmentEpoch) return;
   if (step.now < group.nextAssignmentAt || !subscriptions.areCurrent(step.now)) return;
   const members = [...group.members.values()];
-  const targets = assignPartitions(
+  const { targets, visits } = assignPartitions(
     group.assignor,
     members.map(({ topicsKey, target }) => ({ topicIds: subscriptions.idsOf(topicsKey) ?? NO_TOPICS, target })),
     (topicId) => subscriptions.topic(topicId)?.partitions ?? 0,
   );
-  let items = members.length;
+  let items = members.length + visits / VISITS_PER_ITEM;
   for (const [index, member] of members.entries()) {
     const target = targets[index] ?? NO_PARTITIONS;
     for (const partitions of target.values()) items += partitions.length;

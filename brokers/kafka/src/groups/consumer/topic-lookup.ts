@@ -7,7 +7,6 @@ import { isView } from '../../filtered/topic-view.ts';
 import { findOffsetsTopic } from '../../offsets-topic/offsets-topic.ts';
 import { findTopic } from '../../tenant.ts';
 import { ZERO_UUID } from '../../wire/uuid.ts';
-import { topicsProblem } from './subscription-limits.ts';
 import type { ResolvedTopics, SubscribedTopic, TopicLookup } from './subscriptions.ts';
 
 const KEY_LENGTH = 22;
@@ -15,14 +14,16 @@ const KEY_LENGTH = 22;
 /** Resolves subscriptions for the client of this request. */
 export function topicLookup(context: RequestContext): TopicLookup {
   return {
-    resolve(names) {
-      const resolved = resolveNames(
+    resolve: (names) =>
+      resolveNames(
         names.filter((name) => mayDescribe(context, name)),
         context,
-      );
-      return topicsProblem(resolved.topics) ?? resolved;
-    },
+      ),
     resolveAny: (names) => resolveNames(names, context),
+    reportOverflow(group, problem, shouldLog) {
+      context.services.metrics.subscriptionOverflows.value++;
+      if (shouldLog) context.logger.warn({ group, problem }, 'a consumer group does not get new topics or partitions');
+    },
   };
 }
 

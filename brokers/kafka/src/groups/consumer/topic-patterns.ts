@@ -1,15 +1,17 @@
 /** Matches regular-expression subscriptions against topic names, on a thread that starts with the first of them. */
 import { Worker } from 'node:worker_threads';
 import { lruSet } from '@robustmq/broker-common/internal';
-import { type Clock, type StorageAdapter, StorageError } from '@robustmq/core';
+import { type Clock, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
 import type { Job, JobResult } from './pattern-worker.ts';
 
 const MAX_PATTERN_LENGTH = 2000;
 /** The limit on a pattern's size with its counted repetitions written out. */
 const MAX_EXPANDED_SIZE = 10_000;
 const MAX_CACHED_PATTERNS = 256;
-/** A scan sends its names in parts, so that a slow pattern takes turns with the others. */
-const NAMES_PER_JOB = 32;
+const NAMES_PER_JOB = 1024;
+/** The limits on scans that use the thread at the same time. */
+const MAX_SCANS = 64;
+const MAX_SCANS_PER_USER = 16;
 /** The members of a group share one scan of the topics for this long. */
 const SCAN_LIFETIME_MS = 500;
 
@@ -18,6 +20,8 @@ type Matches = readonly string[] | string;
 interface Entry {
   /** The result for each topic of the last scan. Undefined until the pattern is known to be valid. */
   results: ReadonlyMap<string, boolean> | undefined;
+  /** The outcome of the last scan that finished. */
+  last: Matches | undefined;
   scan: Promise<Matches> | undefined;
   expiresAt: number;
 }
@@ -28,6 +32,8 @@ export class TopicPatterns {
   readonly #entries = new Map<string, Entry>();
   /** In the order of their results. */
   readonly #jobs: { resolve(result: JobResult): void; reject(error: Error): void }[] = [];
+  /** The user of each scan in progress. */
+  readonly #scanUsers: string[] = [];
   #worker: Worker | undefined;
   #isClosed = false;
 
@@ -38,25 +44,50 @@ export class TopicPatterns {
 
   /**
    * Returns the names of all matching topics except internal ones, or the reason why the pattern is invalid.
+   * While the thread is busy, a known pattern gets its previous result at once.
+   * @throws COORDINATOR_LOADING if the pattern is new and too many scans are in progress
    * @throws IO_ERROR if the thread stops. The next call starts a new one.
    */
-  async matching(pattern: string): Promise<Matches> {
+  async matching(pattern: string, user: string): Promise<Matches> {
     if (pattern.length > MAX_PATTERN_LENGTH || expandedSize(pattern) > MAX_EXPANDED_SIZE)
       return `the regular expression is too large: it may have ${MAX_PATTERN_LENGTH} characters, and ${MAX_EXPANDED_SIZE} with its repetitions written out`;
-    const entry = this.#entries.get(pattern) ?? { results: undefined, scan: undefined, expiresAt: 0 };
-    lruSet(this.#entries, pattern, entry, MAX_CACHED_PATTERNS);
-    if (entry.scan === undefined || entry.expiresAt <= this.#clock.monotonic()) {
-      entry.expiresAt = Number.POSITIVE_INFINITY;
-      entry.scan = this.#scan(pattern, entry).finally(() => {
-        entry.expiresAt = this.#clock.monotonic() + SCAN_LIFETIME_MS;
+    const entry = this.#entries.get(pattern) ?? { results: undefined, last: undefined, scan: undefined, expiresAt: 0 };
+    const isBusy = this.#jobs.length > 0;
+    const isDue = entry.scan === undefined && entry.expiresAt <= this.#clock.monotonic();
+    if (isDue && this.#hasRoom(user)) this.#startScan(pattern, entry, user);
+    const matches = isBusy ? (entry.last ?? entry.scan) : (entry.scan ?? entry.last);
+    if (matches === undefined)
+      throw new RobustError('COORDINATOR_LOADING', 'too many regular expressions are being matched: try again', {
+        retryable: true,
       });
-    }
-    return entry.scan;
+    lruSet(this.#entries, pattern, entry, MAX_CACHED_PATTERNS);
+    return matches;
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#stop(undefined);
+  }
+
+  #hasRoom(user: string): boolean {
+    const users = this.#scanUsers;
+    return users.length < MAX_SCANS && users.filter((other) => other === user).length < MAX_SCANS_PER_USER;
+  }
+
+  #startScan(pattern: string, entry: Entry, user: string): void {
+    this.#scanUsers.push(user);
+    entry.scan = this.#scan(pattern, entry)
+      .then((matches) => {
+        entry.last = matches;
+        entry.expiresAt = this.#clock.monotonic() + SCAN_LIFETIME_MS;
+        return matches;
+      })
+      .finally(() => {
+        entry.scan = undefined;
+        this.#scanUsers.splice(this.#scanUsers.indexOf(user), 1);
+      });
+    // nobody may be waiting, and the next call repeats a scan that failed
+    entry.scan.catch(() => {});
   }
 
   async #scan(pattern: string, entry: Entry): Promise<Matches> {
@@ -65,11 +96,12 @@ export class TopicPatterns {
     const unknown = names.filter((name) => known?.has(name) !== true);
     const results = new Map(names.map((name) => [name, known?.get(name) ?? false]));
     // a new pattern is compiled even if there are no topics, to validate it
-    for (let at = 0; at < unknown.length || (at === 0 && known === undefined); at += NAMES_PER_JOB) {
+    for (let at = 0, isValid = known !== undefined; at < unknown.length || !isValid; isValid = true) {
       const some = unknown.slice(at, at + NAMES_PER_JOB);
       const result = await this.#run({ pattern, names: some });
       if (typeof result === 'string') return result;
-      for (const [index, name] of some.entries()) results.set(name, result[index] === true);
+      for (const [index, name] of some.slice(0, result.length).entries()) results.set(name, result[index] === true);
+      at += result.length;
     }
     entry.results = results;
     return names.filter((name) => results.get(name));
