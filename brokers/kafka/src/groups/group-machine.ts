@@ -89,7 +89,7 @@ function restore(group: Group, step: StepContext): void {
   for (const member of consumer.members.values()) renewDeadlines(consumer, member, step);
 }
 
-/** Handles a request of the classic protocol to a group that has members, or may have lost some, and uses the consumer protocol. */
+/** Handles a classic request to a group of the consumer protocol that has members, or may have lost some. */
 function serveClassicMember(groups: Groups, command: GroupCommand, step: StepContext): boolean {
   const group = 'group' in command ? groups.get(command.group) : undefined;
   if (group?.consumer === undefined || (group.size === 0 && group.consumer.heldUntil <= step.now)) return false;

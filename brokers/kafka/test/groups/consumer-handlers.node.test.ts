@@ -93,6 +93,12 @@ describe('scans for regular expressions', () => {
     expect(await patterns.matching('t', 'a')).toEqual(['t']);
   });
 
+  it('cover all topics when a large pattern needs several turns', async () => {
+    const names = Array.from({ length: 20 }, (_, i) => `${'a'.repeat(100)}${i}`);
+    const client = await clientWith([...names, 'other']);
+    expect((await client.services.patterns.matching('a{1,500}\\d+', 'a')).toSorted()).toEqual(names.toSorted());
+  });
+
   it('do not make a known pattern wait behind the others', async () => {
     const client = await clientWith(['t']);
     const { patterns } = client.services;

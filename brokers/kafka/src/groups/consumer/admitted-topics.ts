@@ -39,7 +39,7 @@ export function admittedTopics(
   return { key: lookup.resolveAny(topics.map(({ name }) => name)).key, topics };
 }
 
-/** A replay forgets the previous topics and their sizes. They are then taken from the assignment, as far as they fit. */
+/** A replay forgets the previous topics. They are then taken from the assignment, as far as they fit. */
 function previousTopics(
   group: ConsumerGroup,
   { topicsKey, target }: ConsumerMember,

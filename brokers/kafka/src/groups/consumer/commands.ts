@@ -42,7 +42,7 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** Only the session was renewed. Matching can take longer than a step may, so the caller does it and repeats the command. */
+/** Only the session was renewed. Matching is too slow for a step, so the caller does it and repeats the command. */
 export interface UnmatchedRegex {
   readonly unmatched: string;
 }

@@ -10,7 +10,7 @@ export interface Job {
   readonly names: readonly string[];
 }
 
-/** Whether each name matches, as far as the time allowed, or the reason why the pattern is invalid. */
+/** Whether each name matches, or the reason why the pattern is invalid. */
 export type JobResult = readonly boolean[] | string;
 
 interface Compiled {
@@ -20,8 +20,6 @@ interface Compiled {
 
 const { RE2JS }: { RE2JS: { compile(pattern: string): Compiled } } = createRequire(import.meta.url)('re2js');
 
-/** A job ends with the first name that finishes after this time, so that a slow pattern takes turns with the others. */
-const JOB_MS = 10;
 const MAX_COMPILED = 64;
 const cache = new Map<string, Compiled>();
 
@@ -29,14 +27,7 @@ parentPort?.on('message', (job: Job) => parentPort?.postMessage(run(job)));
 
 function run({ pattern, names }: Job): JobResult {
   const compiled = cache.get(pattern) ?? compile(pattern);
-  if (typeof compiled === 'string') return compiled;
-  const until = performance.now() + JOB_MS;
-  const results: boolean[] = [];
-  for (const name of names) {
-    results.push(compiled.matches(name));
-    if (performance.now() > until) break;
-  }
-  return results;
+  return typeof compiled === 'string' ? compiled : names.map((name) => compiled.matches(name));
 }
 
 function compile(pattern: string): Compiled | string {

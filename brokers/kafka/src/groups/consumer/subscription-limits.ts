@@ -1,6 +1,5 @@
-/** The limits per member keep its row within one batch of `__groups`. Those per group bound the work of an assignment. */
+/** A member's limits keep its row within one batch of `__groups`. A group's limits bound the work of an assignment. */
 import { SEPARATOR } from '@robustmq/broker-common/internal';
-import type { SubscribedTopic } from './subscriptions.ts';
 
 export const MAX_TOPICS = 2500;
 export const MAX_PARTITIONS = 40_000;
@@ -29,7 +28,7 @@ export function subscriptionProblem(names: readonly string[]): string | undefine
   return `a member can subscribe to at most ${MAX_TOPICS} topics, whose names total at most ${MAX_NAMES_BYTES} bytes`;
 }
 
-export function topicsProblem(topics: readonly SubscribedTopic[]): string | undefined {
+export function topicsProblem(topics: readonly { readonly partitions: number }[]): string | undefined {
   const partitions = topics.reduce((sum, topic) => sum + topic.partitions, 0);
   if (topics.length <= MAX_TOPICS && partitions <= MAX_PARTITIONS) return undefined;
   return `the subscription covers ${topics.length} topics with ${partitions} partitions, and the limits are ${MAX_TOPICS} and ${MAX_PARTITIONS}: narrow it, or use group.protocol=classic`;

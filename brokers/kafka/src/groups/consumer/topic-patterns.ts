@@ -8,7 +8,12 @@ const MAX_PATTERN_LENGTH = 2000;
 /** The limit on a pattern's size with its counted repetitions written out. */
 const MAX_EXPANDED_SIZE = 10_000;
 const MAX_CACHED_PATTERNS = 256;
-const NAMES_PER_JOB = 1024;
+/**
+ * A scan sends its names in parts, so that a slow pattern takes turns with the others. Matching costs at most the
+ * pattern's size times the name's length, and this much takes roughly 10 ms.
+ */
+const COST_PER_JOB = 250_000;
+const MAX_NAMES_PER_JOB = 1024;
 /** The limits on scans that use the thread at the same time. */
 const MAX_SCANS = 64;
 const MAX_SCANS_PER_USER = 16;
@@ -95,13 +100,14 @@ export class TopicPatterns {
     const names = [...this.#storage.topics()].filter(({ internal }) => !internal).map(({ name }) => name);
     const unknown = names.filter((name) => known?.has(name) !== true);
     const results = new Map(names.map((name) => [name, known?.get(name) ?? false]));
+    const longest = unknown.reduce((max, { length }) => Math.max(max, length), 1);
+    const perJob = Math.min(Math.ceil(COST_PER_JOB / (expandedSize(pattern) * longest)), MAX_NAMES_PER_JOB);
     // a new pattern is compiled even if there are no topics, to validate it
-    for (let at = 0, isValid = known !== undefined; at < unknown.length || !isValid; isValid = true) {
-      const some = unknown.slice(at, at + NAMES_PER_JOB);
+    for (let at = 0; at < unknown.length || (at === 0 && known === undefined); at += perJob) {
+      const some = unknown.slice(at, at + perJob);
       const result = await this.#run({ pattern, names: some });
       if (typeof result === 'string') return result;
-      for (const [index, name] of some.slice(0, result.length).entries()) results.set(name, result[index] === true);
-      at += result.length;
+      for (const [index, name] of some.entries()) results.set(name, result[index] === true);
     }
     entry.results = results;
     return names.filter((name) => results.get(name));
