@@ -108,7 +108,7 @@ test('a session is described and deleted; its client is disconnected, and a pend
     });
     expect((await run('session', 'describe', 'dev/online')).out).toMatch(/connected +10m +1 +0 +will\n\nFILTER/);
     expect((await run('session', 'describe', 'reader')).error).toContain('has no persistent session');
-    expect((await run('session', 'delete', 'reader')).out).toBe('Deleted 0 sessions.\n');
+    expect((await run('session', 'delete', 'reader')).error).toContain('has no persistent session');
     expect((await run('session', 'delete', 'dev/online')).out).toBe('Deleted 1 session.\n');
     expect(await online.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x98 });
     expect(await reader.take(1)).toEqual(['dev/online']);

@@ -43,7 +43,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     ctx.storage,
     ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, service: `${ctx.instance}.filtered` },
   );
-  const patterns = new TopicPatterns(ctx.storage, ctx.clock);
+  const patterns = new TopicPatterns(ctx.storage, ctx.clock, ctx.logger);
   const open = new ConnectionSet<Client>();
   const coordinators = Coordinators.acquire({ ...ctx, settings: config });
   const { groups, transactions, queues } = coordinators;

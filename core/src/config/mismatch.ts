@@ -14,6 +14,7 @@ export function mismatchHint(
   const types: readonly unknown[] = Array.isArray(type) ? type : [type];
   if (data === null) return 'Write a value or remove the line; in YAML ~ means null';
   if (types.includes('string') && (typeof data === 'number' || typeof data === 'boolean')) return 'Put it in quotes';
+  if (data === true && types.includes('object')) return 'Write {} to turn it on with its defaults';
   if (typeof data !== 'string') return undefined;
   if (types.includes('integer') || types.includes('number')) return ambiguityHint(data, unit);
   if (!types.includes('object')) return undefined;

@@ -179,6 +179,9 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
         message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
         hint:
           neverHint(printable, schema) ??
+          (Array.isArray(schema.enum)
+            ? `Write one of ${schema.enum.filter((one) => one !== null).join(', ')}`
+            : undefined) ??
           mismatchHint(printable, { type: params.type, unit, properties: schema.properties }),
       };
     case 'enum': {

@@ -91,7 +91,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
-      patterns: new TopicPatterns(this.storage, this.clock),
+      patterns: new TopicPatterns(this.storage, this.clock, logger),
       settings,
       clock: this.clock,
       random: systemRandom,

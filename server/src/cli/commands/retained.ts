@@ -58,7 +58,7 @@ const retainedDelete: Command = {
   flags: {
     ...ADMIN_FLAG,
     yes: { help: 'Confirm a filter with a wildcard' },
-    'dry-run': { help: 'Only count the messages' },
+    'dry-run': { help: 'Only count the messages; `retained ls` lists them' },
     json: JSON_FLAG,
   },
   notes: ['Subscribers receive an empty message for each name, as when a client clears a retained message.'],
@@ -80,10 +80,8 @@ const retainedDelete: Command = {
       after = page.next;
     } while (after !== undefined);
     const what = `${deleted} retained ${deleted === 1 ? 'message' : 'messages'}`;
-    return printResult(
-      call,
-      { deleted, dryRun: validateOnly },
-      () => `${validateOnly ? 'Would delete' : 'Deleted'} ${what}.\n`,
+    return printResult(call, { deleted, dryRun: validateOnly }, () =>
+      deleted === 0 ? noMatch(filter) : `${validateOnly ? 'Would delete' : 'Deleted'} ${what}.\n`,
     );
   },
 };
@@ -92,7 +90,7 @@ export const retainedCommands: readonly Command[] = [retainedLs, retainedTree, r
 
 function noMatch(filter: string): string {
   if (filter === '#') return NONE;
-  const hint = filter.endsWith('/') ? ' To list the levels below it, add # to the filter.' : '';
+  const hint = filter.endsWith('/') ? ' To include the levels below it, add # to the filter.' : '';
   return `No retained messages match ${printable(filter)}.${hint}\n`;
 }
 

@@ -80,13 +80,17 @@ const sessionDelete: Command = {
     const results: readonly SessionDeletionJson[] = dryRun ? [{ deleted: ids }] : await deleteSessions(call, ids);
     const deleted = results.flatMap((result) => result.deleted);
     const what = `${deleted.length} ${deleted.length === 1 ? 'session' : 'sessions'}`;
+    const failed = results.flatMap((result) => result.failed ?? []);
+    const silent = silentIn([...found, ...results]);
+    if (!isSearch && deleted.length + failed.length === 0 && silent === undefined) {
+      io.error(`error: ${printable(ids.join())} has no persistent session. \`session ls\` lists the sessions\n`);
+      return EXIT.failed;
+    }
     printResult(call, { deleted, dryRun }, () =>
       dryRun ? `${deleted.map((id) => `${printable(id)}\n`).join('')}Would delete ${what}.\n` : `Deleted ${what}.\n`,
     );
-    const failed = results.flatMap((result) => result.failed ?? []);
     for (const { clientId, message } of failed)
       io.error(`error: cannot delete the session of ${printable(clientId)}: ${printable(message)}\n`);
-    const silent = silentIn([...found, ...results]);
     if (silent === undefined || (!isSearch && deleted.length > 0)) return failed.length > 0 ? EXIT.failed : EXIT.ok;
     io.error(`error: no response from node ${silent.join(', ')}, so sessions may remain. Run the command again\n`);
     return EXIT.failed;

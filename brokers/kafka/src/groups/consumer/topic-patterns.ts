@@ -1,7 +1,7 @@
 /** Matches regular-expression subscriptions against topic names, on a thread that starts with the first of them. */
 import { Worker } from 'node:worker_threads';
 import { lruSet } from '@robustmq/broker-common/internal';
-import { type Clock, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
+import { type Clock, type Logger, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
 import type { Job, JobResult } from './pattern-worker.ts';
 
 const MAX_PATTERN_LENGTH = 2000;
@@ -34,6 +34,7 @@ interface Entry {
 export class TopicPatterns {
   readonly #storage: StorageAdapter;
   readonly #clock: Clock;
+  readonly #logger: Logger;
   readonly #entries = new Map<string, Entry>();
   /** In the order of their results. */
   readonly #jobs: { resolve(result: JobResult): void; reject(error: Error): void }[] = [];
@@ -42,7 +43,8 @@ export class TopicPatterns {
   #worker: Worker | undefined;
   #isClosed = false;
 
-  constructor(storage: StorageAdapter, clock: Clock) {
+  constructor(storage: StorageAdapter, clock: Clock, logger: Logger) {
+    this.#logger = logger;
     this.#storage = storage;
     this.#clock = clock;
   }
@@ -126,7 +128,11 @@ export class TopicPatterns {
     const worker = new Worker(new URL(file, import.meta.url), { name: 'robustmq-patterns', execArgv: [] });
     return worker
       .on('message', (result: JobResult) => this.#worker === worker && this.#jobs.shift()?.resolve(result))
-      .on('error', (error) => void this.#stop(error));
+      .on('error', (err) => {
+        // clients retry without showing an error
+        this.#logger.error({ err }, 'the thread that matches regular expressions has failed');
+        void this.#stop(err);
+      });
   }
 
   async #stop(cause: unknown): Promise<void> {
