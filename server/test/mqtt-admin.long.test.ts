@@ -143,6 +143,13 @@ test('a session that cannot be deleted is reported, and does not hide the deleti
     expect((await json('session', 'delete', 'b')).deleted).toEqual(['b']);
   }));
 
+test('the rule that protects the presence topic after a rollback can be added', () =>
+  withNode({}, async (node) => {
+    const { json } = cliOf(urlOf(node));
+    await json('acl', 'add', 'deny', '*', 'read', 'topic', PRESENCE_TOPIC);
+    expect(JSON.stringify(await json('acl', 'ls'))).toContain(PRESENCE_TOPIC);
+  }));
+
 test('a node refuses to start with presence on two MQTT brokers', async () => {
   const sets = ['brokers.mqtt.presence=true', 'brokers.second={use: mqtt, port: 0, presence: true}'];
   await expect(withNode({ sets }, async () => {})).rejects.toThrow('only one MQTT broker of a node can have presence');

@@ -303,6 +303,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   leave(awayMs = 0): void {
     const { feed, shared, sys } = this.#services;
     feed.leave(this.inbox);
+    this.#retained?.close();
     for (const filter of this.#sys.keys()) sys.unsubscribe(this, filter);
     for (const { name, subscription, group } of this.#shared.values())
       shared.leave(name, subscription.filter, this, this.#session.unacknowledgedAtDisconnect(group), awayMs);
@@ -412,7 +413,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     const isNew = await feed.subscribe(this.inbox, subscription, from);
     if (this.#session.client.expiry > 0 && (isNew || from !== undefined))
       this.#starts = withEntry(this.#starts, filter, feed.starts(this.inbox, subscription));
-    if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#retainedSender().add(subscription);
+    if (wantsRetained(isNew) && this.#services.retained.isUsed && !this.inbox.closed)
+      await this.#retainedSender().add(subscription);
   }
 
   async #joinGroup(

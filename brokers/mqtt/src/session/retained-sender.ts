@@ -1,6 +1,7 @@
 import { type Filterable, Match, type RetainedMessage, type Subscription } from '@robustmq/broker-common';
 import { subscriptionWants } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
 import type { Positions } from './records.ts';
@@ -12,6 +13,10 @@ import type { Session } from './session.ts';
  */
 const MAX_UNFINISHED_LENGTH = 65_536;
 const TIME_SLICE_MS = 2;
+/** How long a SUBACK waits for the lookup of retained messages, which stalls during a failover. */
+const LOOKUP_TIMEOUT_MS = 500;
+
+type Pieces = AsyncGenerator<readonly RetainedMessage[]>;
 
 export interface RetainedSink {
   /** Resolves to true when the queue has capacity, or to false when the connection has ended. */
@@ -34,6 +39,8 @@ interface Job {
   queued: number;
   /** All its messages have been read. */
   isRead: boolean;
+  /** Set if the lookup began before the SUBACK. */
+  lookup?: { readonly first: Promise<IteratorResult<readonly RetainedMessage[]>>; readonly rest: Pieces };
 }
 
 /**
@@ -60,9 +67,28 @@ export class RetainedSender {
     return this.#isSending || this.#waiting.length > 0;
   }
 
-  add(subscription: Subscription): void {
+  /**
+   * The SUBACK must wait for the promise. A later lookup would also find a message that was published after the SUBACK,
+   * and the client would get it twice. To bound memory, only the first piece of one subscription is read this early.
+   * Never rejects.
+   */
+  async add(subscription: Subscription): Promise<void> {
     const isPersistent = subscription.qos > 0 && this.#session.client.expiry > 0;
-    this.#add({ subscription, inFlight: undefined, sent: isPersistent ? '' : undefined, queued: 0, isRead: false });
+    const sent = isPersistent ? '' : undefined;
+    const job: Job = { subscription, inFlight: undefined, sent, queued: 0, isRead: false };
+    const isFirst = !this.isBusy;
+    this.#add(job);
+    if (!isFirst) return;
+    const rest = this.#find(job);
+    job.lookup = { first: rest.next(), rest };
+    // a failure is reported when the job runs
+    const settled = job.lookup.first.catch(() => {});
+    await settlesWithin(this.#services.clock, LOOKUP_TIMEOUT_MS, settled);
+  }
+
+  /** Ends a lookup whose messages will not be sent. */
+  close(): void {
+    for (const { lookup } of this.#waiting) lookup?.rest.return(undefined).catch(() => {});
   }
 
   /** Continues where an earlier connection stopped. */
@@ -128,10 +154,8 @@ export class RetainedSender {
 
   /** @returns false when the connection has ended */
   async #send(job: Job): Promise<boolean> {
-    const { subscription, inFlight } = job;
-    const { filter, where } = subscription;
-    const keeps = where === undefined ? undefined : (record: Filterable) => subscriptionWants(subscription, record);
-    for await (const messages of this.#services.retained.find(filter, keeps, job.sent))
+    const { inFlight } = job;
+    for await (const messages of this.#piecesOf(job))
       for (const message of messages) {
         if (inFlight !== undefined && (message.qos === 0 || inFlight.has(message.topic))) continue;
         if (!(await this.#sink.room())) return false;
@@ -140,6 +164,23 @@ export class RetainedSender {
     job.isRead = true;
     this.#settle(job);
     return !this.#session.closed;
+  }
+
+  async *#piecesOf(job: Job): Pieces {
+    const rest = job.lookup?.rest ?? this.#find(job);
+    try {
+      const first = await job.lookup?.first;
+      if (first !== undefined && first.done !== true) yield first.value;
+      yield* rest;
+    } finally {
+      await rest.return(undefined);
+    }
+  }
+
+  #find({ subscription, sent }: Job): Pieces {
+    const { filter, where } = subscription;
+    const keeps = where === undefined ? undefined : (record: Filterable) => subscriptionWants(subscription, record);
+    return this.#services.retained.find(filter, keeps, sent);
   }
 
   #queue(job: Job, message: RetainedMessage): void {
