@@ -245,6 +245,8 @@ export interface SessionInfo {
   /** How long the session is kept after a disconnect. */
   readonly expiryMs: number;
   readonly subscriptions: Subscriptions;
+  /** Set if a configured bridge uses the session, which then cannot be deleted. */
+  readonly isBridge?: boolean;
 }
 
 export interface SessionDetails extends SessionInfo {

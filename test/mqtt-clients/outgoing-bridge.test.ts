@@ -70,7 +70,8 @@ describe.each(['mqttv50', 'mqttv311'])('a bridge to mosquitto with %s', (protoco
   test('skips a message that is too large for mosquitto', async () => {
     const port = await mosquittoWith('max_packet_size 1000');
     const there = closing(await Watcher.open(port, '#'));
-    const bridge = { name: 'hub', address: `127.0.0.1:${port}`, protocolVersion, topics: [{ pattern: '#' }] };
+    const topics = [{ pattern: '#' }];
+    const bridge = { name: 'hub', address: `127.0.0.1:${port}`, protocolVersion, topics, dropRefusedAfterMs: 1000 };
     const site = await closing(new BridgeSite()).start([bridgesSetting([bridge])]);
     const here = closing(await Watcher.open(site.port));
     await here.publish('a', ['first', 'x'.repeat(2000), 'last']);

@@ -32,11 +32,11 @@ interface BridgeOptions {
 }
 
 /** Wraps `publishing` in the bridge. Returns `publishing` itself if `amqpVirtualHost` is not set. */
-export function withBridge(options: BridgeOptions): PublishPath {
+export function withAmqTopic(options: BridgeOptions): PublishPath {
   const { ctx, publishing } = options;
   const { amqpVirtualHost } = ctx.config;
   if (amqpVirtualHost === undefined) return publishing;
-  return new BridgedPublishing(ctx, publishing, Bridge.create(ctx.storage, amqpVirtualHost, mqttEnd(options)));
+  return new AmqTopicPublishing(ctx, publishing, Bridge.create(ctx.storage, amqpVirtualHost, mqttEnd(options)));
 }
 
 /** @throws INVALID_ARGUMENT */
@@ -56,7 +56,7 @@ export function checkAmqpFilters(filters: readonly string[] = []): void {
  */
 function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttEnd {
   const { amqpFilters = ['#'] } = ctx.config;
-  const counts = new BridgeCounters(ctx, 'mqtt');
+  const counts = new CrossingCounters(ctx, 'mqtt');
   return {
     accepts: (name) =>
       !name.startsWith('$') &&
@@ -86,11 +86,11 @@ function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttE
  * Stores a message in its topic and in the AMQP queues that it is routed to. Both sides check it before either stores
  * it.
  */
-class BridgedPublishing implements PublishPath {
-  readonly isBridged = true;
+class AmqTopicPublishing implements PublishPath {
+  readonly reachesAmqp = true;
   readonly #publishing: Publishing;
   readonly #bridge: Bridge;
-  readonly #counts: BridgeCounters;
+  readonly #counts: CrossingCounters;
   readonly #senders = new WeakMap<PublishSink, AmqpSender>();
   /** One promise for each message crossing the bridge, until both sides have answered. */
   readonly #crossing = new Set<Promise<unknown>>();
@@ -98,7 +98,7 @@ class BridgedPublishing implements PublishPath {
   constructor(ctx: BrokerContext, publishing: Publishing, bridge: Bridge) {
     this.#publishing = publishing;
     this.#bridge = bridge;
-    this.#counts = new BridgeCounters(ctx, 'amqp');
+    this.#counts = new CrossingCounters(ctx, 'amqp');
   }
 
   publish(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
@@ -183,6 +183,12 @@ class BridgedPublishing implements PublishPath {
     sender.shards?.add(checked.shard);
     const answers = new CombinedSink(from, token === 0 ? 1 : 2); // the topic does not answer for QoS 0
     void this.#track(answers.complete);
+    if (sender.retries === true && copy !== undefined && token !== 0)
+      return copy.store((error) => {
+        answers.published(token, error, name);
+        if (error === undefined) void this.#publishing.store(checked, answers, token, name);
+        else answers.published(token, error, name);
+      });
     await this.#publishing.store(checked, answers, token, name);
     if (copy === undefined) answers.published(token, undefined, name);
     else await copy.store((error) => answers.published(token, error, name));
@@ -222,7 +228,7 @@ class CombinedSink implements PublishSink {
 }
 
 /** Counts the messages of one direction, and logs a refusal once a minute for each reason. */
-class BridgeCounters {
+class CrossingCounters {
   readonly #to: string;
   readonly #logger: Logger;
   readonly #limit: LogLimit;

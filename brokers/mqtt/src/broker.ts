@@ -29,9 +29,8 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
-import { withBridge } from './amq-topic.ts';
+import { withAmqTopic } from './amq-topic.ts';
 import { Bridges } from './bridges/bridges.ts';
-import { BRIDGE_CLIENT_PREFIX } from './bridges/local-client.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
 import { targetName } from './delayed.ts';
@@ -129,7 +128,7 @@ export class MqttBroker implements Broker {
     direct.schemas = ctx.schemas;
     const mayPublish = (principal: Principal, name: string): boolean =>
       this.#services.authorize(principal, 'write', name);
-    const publishing = withBridge({ ctx, publishing: direct, mapping, mayPublish });
+    const publishing = withAmqTopic({ ctx, publishing: direct, mapping, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
     const events = new ClientEvents(ctx, sys);
@@ -200,7 +199,6 @@ export class MqttBroker implements Broker {
       },
       identify: (login) => {
         const { authenticator, authorizer } = ctx;
-        if (login.clientId?.startsWith(BRIDGE_CLIENT_PREFIX) === true) return undefined;
         // in MQTT 5 a password, such as a token, may come without a name
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login(login);
@@ -266,11 +264,11 @@ export class MqttBroker implements Broker {
   readonly clients: ConnectedClients = {
     list: () => this.#connections.list(),
     bridges: () => this.#bridges.list(),
-    sessions: (query) => this.#services.sessions.list(query),
+    sessions: async (query) => this.#bridges.marked(await this.#services.sessions.list(query)),
     session: (clientId) => this.#services.sessions.describe(clientId),
     // a bridge would lose the messages that it has yet to send
     deleteSession: async (clientId) =>
-      !clientId.startsWith(BRIDGE_CLIENT_PREFIX) &&
+      !(await this.#bridges.usesSession(clientId)) &&
       this.#services.sessions.delete(clientId, () => this.#clients.get(clientId)?.takenOver(true, 'kicked')),
     disconnect: (clientId) => {
       const connection = this.#clients.get(clientId);

@@ -17,6 +17,7 @@ import {
   type StorageError,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
+import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
 import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
@@ -113,6 +114,10 @@ export class Connection implements SessionPort, TransportOwner {
   open(request: SessionRequest): void {
     const { clientId, user, password } = request;
     this.#log.clientId = clientId;
+    if (clientId.startsWith(BRIDGE_CLIENT_PREFIX) && !this.isBridge) {
+      const why = `client ids that begin with ${BRIDGE_CLIENT_PREFIX} are reserved for bridges`;
+      throw new ConnectRefused(this.session.version ?? 4, REASON.clientIdInvalid, 2, why);
+    }
     const found = this.#services.identify({
       protocol: 'mqtt',
       clientId,
@@ -205,7 +210,12 @@ export class Connection implements SessionPort, TransportOwner {
 
   get #sender(): Sender {
     this.#shards ??= new Set();
-    return { principal: this.#principal, note: this.session.publisherNote, shards: this.#shards };
+    return {
+      principal: this.#principal,
+      note: this.session.publisherNote,
+      shards: this.#shards,
+      retries: this.isBridge,
+    };
   }
 
   /** Whether client events report this connection. */
@@ -301,15 +311,23 @@ export class Connection implements SessionPort, TransportOwner {
     return this.#subscriber;
   }
 
-  protected opened(_resumed: ResumedSession | undefined): void {}
+  protected get isBridge(): boolean {
+    return false;
+  }
+
+  /** @returns the session to resume */
+  protected opened(found: ResumedSession | undefined): ResumedSession | undefined {
+    return found;
+  }
 
   protected holdFeed(awayMs: number): void {
     this.#services.feed.hold(this.#subscriber.inbox, awayMs);
   }
 
-  /** A refusal is logged, since not every client can be told the reason. */
-  protected messageRefused(refusal: RobustError, topic: string): void {
+  /** A refusal is logged, since not every client can be told the reason. @returns the reason code */
+  protected messageRefused(refusal: RobustError, topic: string, _token: number): number {
     this.#log.warn({ peer: this.#address, topic: topic.slice(0, 200), why: refusal.message }, 'a message was refused');
+    return publishReason(refusal);
   }
 
   /** @throws ConnectRefused */
@@ -396,10 +414,10 @@ export class Connection implements SessionPort, TransportOwner {
       this.#clean = new CleanSession(own);
       if (this.#ended) this.#clean.leave();
     }
-    this.opened(left);
+    const resumed = this.opened(left);
     this.#accept(found && foundSession(found, storage), principal);
-    if (left === undefined) this.#subscriber.resumeFrom = undefined;
-    else if (!this.#ended) await this.#subscriber.resume(left);
+    if (resumed === undefined) this.#subscriber.resumeFrom = undefined;
+    else if (!this.#ended) await this.#subscriber.resume(resumed);
     await confirmed;
     this.#announce();
   }
@@ -420,9 +438,8 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Called when a message is stored or refused. */
   #onPublishResult(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
-    const reason = refusal === undefined ? success : publishReason(refusal);
+    const reason = refusal === undefined ? success : this.messageRefused(refusal, topic, token);
     if (reason === REASON.notAuthorized) this.#services.traffic.denied.value++;
-    if (refusal !== undefined) this.messageRefused(refusal, topic);
     if (token === 0) return;
     try {
       onStored(this.session, token, reason);
@@ -459,7 +476,7 @@ export class Connection implements SessionPort, TransportOwner {
   #successReasonFor(topic: string): number {
     const { feed, sessions, publishing } = this.#services;
     // there may be subscribers on other nodes or in AMQP
-    if (this.session.version !== 5 || sessions.isCluster || publishing.isBridged || feed.hasSubscriber(topic))
+    if (this.session.version !== 5 || sessions.isCluster || publishing.reachesAmqp || feed.hasSubscriber(topic))
       return REASON.success;
     return isDelayedName(topic) ? REASON.success : REASON.noMatchingSubscribers;
   }

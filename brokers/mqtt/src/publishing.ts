@@ -24,11 +24,13 @@ export interface Sender {
   readonly note?: string | undefined;
   /** Collects the shards that the sender's messages go to, for {@link Publishing.settled}. */
   readonly shards?: Set<Shard>;
+  /** The sender repeats a refused message until it is stored, so a refusal by AMQP must leave no copy in the topic. */
+  readonly retries?: boolean;
 }
 
 /** The interface that connections publish through: {@link Publishing}, or the AMQP bridge that wraps it. */
 export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' | 'prepare' | 'settled' | 'drain'> {
-  readonly isBridged?: boolean;
+  readonly reachesAmqp?: boolean;
 }
 
 /** Carries messages from a session into a shard. */

@@ -21,7 +21,7 @@ export interface MqttServices {
   readonly wills: Wills;
   readonly shared: SharedGroups | ClusterGroups;
   readonly queues: Queues;
-  readonly retained: Pick<Retained, 'find' | 'at' | 'isUsed'>;
+  readonly retained: Pick<Retained, 'find' | 'at' | 'isUsed' | 'hasRoomFor'>;
   readonly sys: SysTopics;
   readonly events: ClientEvents;
   readonly sessions: SessionHost;

@@ -2,7 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import amqp from 'amqplib';
+import { Kafka, logLevel, Partitioners } from 'kafkajs';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { BridgeSite, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
 import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
 import { command, inFolder } from '../node-fixture.ts';
@@ -18,7 +20,7 @@ const brokers = {
   login: await scriptedBroker({ connack: () => ({ reasonCode: 0x86 }) }),
   picky: await scriptedBroker({
     connack: () => ({ properties: { maximumPacketSize: 500, maximumQoS: 1, retainAvailable: false } }),
-    onPublish: (text) => (text === 'forbidden' ? 0x87 : 0),
+    onPublish: (text) => (text === 'malformed' ? 0x99 : 0),
   }),
   closing: await scriptedBroker({ onPublish: (text) => (text === 'poison' ? 'close' : 0) }),
   full: await scriptedBroker({ onPublish: () => (isFull ? 0x97 : 0) }),
@@ -26,19 +28,26 @@ const brokers = {
   denied: await scriptedBroker(),
   sending: await scriptedBroker(),
   forgetful: await scriptedBroker(),
+  impatient: await scriptedBroker({ onPublish: () => 0x87 }),
+  odd: await scriptedBroker(),
+  queued: await scriptedBroker(),
+  plain: await scriptedBroker(),
+  events: await scriptedBroker(),
 };
 const login = { remoteUsername: 'site', remotePassword: PASSWORD };
 const OWN_SETTINGS = {
   secure: { ...login, tls: { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') } },
   stranger: { tls: { authorities: pem('stranger-authority') } },
   login,
-  closing: { protocolVersion: 'mqttv311' },
+  closing: { protocolVersion: 'mqttv311', dropRefusedAfterMs: 1000 },
+  impatient: { dropRefusedAfterMs: 1000 },
+  events: { topics: [{ pattern: '$SYS/brokers/+/clients/seen/#', remotePrefix: 'site/' }] },
 };
 const bridges = Object.entries(brokers).map(([name, { address }]) => {
   return { name, address, topics: [{ pattern: `${name}/#`, direction: 'both', qos: 2 }], ...OWN_SETTINGS[name] };
 });
 const limits = ['brokers.mqtt.maxPacketBytes=200000', 'defaults.maxMessageBytes=100000'];
-const site = await new BridgeSite().start([bridgesSetting(bridges), ...limits]);
+const site = await new BridgeSite().start([bridgesSetting(bridges), ...limits, 'brokers.mqtt.amqpVirtualHost=/']);
 const here = await Watcher.open(site.port, '#');
 const dropped = (...labels) => site.metric('robust_mqtt_bridge_dropped_total', ...labels.map((label) => `"${label}"`));
 
@@ -76,7 +85,7 @@ test('a refused login is explained, and the password is printed nowhere', async 
 });
 
 test("messages keep to the other broker's limits, and those that it refuses are counted", async () => {
-  await here.publish('picky/a', ['forbidden', 'x'.repeat(600), 'fine'], 2);
+  await here.publish('picky/a', ['malformed', 'x'.repeat(600), 'fine'], 2);
   await here.client.publishAsync('picky/a', 'retained', { qos: 1, retain: true });
   await expect.poll(() => brokers.picky.accepted).toEqual(['fine', 'retained']);
   expect(brokers.picky.received('publish').map(({ qos, retain }) => `${qos} ${retain}`)).toEqual(
@@ -85,15 +94,17 @@ test("messages keep to the other broker's limits, and those that it refuses are 
   expect([await dropped('picky', 'out', 'refused'), await dropped('picky', 'out', 'too_large')]).toEqual([1, 1]);
 });
 
-test('a message on which the other broker closes the connection does not block the bridge', async () => {
+test('with dropRefusedAfterMs, a message that the other broker keeps refusing or closing on is dropped', async () => {
+  await here.publish('impatient/a', 'x');
   await here.publish('closing/a', ['1', 'poison', '2', '3']);
   await site.until('closing', { state: 'connected', dropped: 1, lag: 0 });
   expect([...new Set(brokers.closing.accepted)]).toEqual(['1', '2', '3']);
+  await site.until('impatient', { state: 'connected', dropped: 1, lag: 0 });
 });
 
 test('nothing is dropped while the other broker can store nothing', async () => {
   await here.publish('full/a', numbered(3));
-  await expect.poll(() => site.metric('robust_mqtt_bridge_failures_total', '"full"')).toBeGreaterThan(5);
+  await expect.poll(() => brokers.full.received('publish').length).toBeGreaterThan(9);
   isFull = false;
   await expect.poll(() => [...new Set(brokers.full.accepted)].sort()).toEqual(numbered(3));
   await site.until('full', { dropped: 0, lag: 0 });
@@ -147,5 +158,61 @@ test('a refused subscription is reported, and outgoing messages still flow', asy
 
 test("a client cannot take over a bridge's session", async () => {
   const options = { clientId: '$bridge/mqtt/slow', reconnectPeriod: 0 };
-  await expect(Watcher.open(site.port, undefined, options)).rejects.toThrow(/Not authorized/);
+  await expect(Watcher.open(site.port, undefined, options)).rejects.toMatchObject({ code: 0x85 });
+  const admin = `http://127.0.0.1:${site.server.ports.admin}`;
+  expect((await command(['session', 'delete', options.clientId, '--admin', admin])).error).toContain('to a bridge');
+});
+
+test('an incoming message with an invalid name is acknowledged and counted', async () => {
+  await site.until('odd', { state: 'connected' });
+  const send = (messageId, topic, payload) => brokers.odd.send({ cmd: 'publish', topic, payload, qos: 1, messageId });
+  send(1, 'odd/a\tb', 'x');
+  send(2, 'odd/a\tb', 'x'.repeat(300_000));
+  send(3, 'odd/a', 'x');
+  await expect.poll(() => brokers.odd.received('puback').map(({ messageId }) => messageId)).toEqual([1, 2, 3]);
+  expect(await dropped('odd', 'in', 'invalid')).toBe(1);
+  expect(await site.bridge('odd')).toMatchObject({ received: 1, dropped: 2 });
+});
+
+test('an incoming message that waits for a full AMQP queue is stored once', async () => {
+  const connection = await amqp.connect(`amqp://127.0.0.1:${site.server.ports.amqp}`);
+  onTestFinished(() => connection.close());
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue('one', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+  await channel.bindQueue('one', 'amq.topic', 'queued.#');
+  channel.sendToQueue('one', Buffer.from('first'));
+  await channel.waitForConfirms();
+  await site.until('queued', { state: 'connected' });
+  brokers.queued.send({ cmd: 'publish', topic: 'queued/a', payload: 'x', qos: 1, messageId: 1 });
+  await expect.poll(() => site.metric('robust_bridge_refused_total', '"amqp"')).toBeGreaterThan(2);
+  await channel.purgeQueue('one');
+  await expect.poll(() => brokers.queued.received('puback')).toHaveLength(1);
+  await expect.poll(() => here.got.filter((one) => one.startsWith('queued'))).toEqual(['queued/a x']);
+});
+
+test('a record from a Kafka producer is sent to the other broker', async () => {
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${site.server.ports.kafka}`], logLevel: logLevel.NOTHING });
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  onTestFinished(() => producer.disconnect());
+  await producer.send({ topic: 'mqtt', messages: [{ key: 'plain/kafka', value: 'record' }] });
+  await expect.poll(() => brokers.plain.accepted).toContain('record');
+  expect(brokers.plain.received('publish').at(-1)).toMatchObject({ topic: 'plain/kafka', qos: 1 });
+});
+
+test('retained delete reaches the other broker', async () => {
+  await here.client.publishAsync('plain/kept', 'x', { qos: 1, retain: true });
+  const admin = `http://127.0.0.1:${site.server.ports.admin}`;
+  await expect.poll(async () => (await command(['retained', 'ls', '--admin', admin])).out).toContain('plain/kept');
+  await command(['retained', 'delete', 'plain/kept', '--admin', admin]);
+  const cleared = { topic: 'plain/kept', retain: true, payload: Buffer.alloc(0) };
+  await expect.poll(() => brokers.plain.received('publish').at(-1)).toMatchObject(cleared);
+});
+
+test('a rule for $SYS sends client events, with their addresses', async () => {
+  await site.until('events', { state: 'connected' });
+  await (await Watcher.open(site.port, undefined, { clientId: 'seen' })).close();
+  const connected = () => brokers.events.received('publish').find(({ topic }) => topic.endsWith('/seen/connected'));
+  await expect.poll(() => connected()?.topic).toMatch(/^site\/\$SYS\//);
+  expect(JSON.parse(connected().payload)).toMatchObject({ clientid: 'seen', ipaddress: '127.0.0.1' });
 });

@@ -8,16 +8,19 @@ import {
   isStorageError,
   type Logger,
   RobustError,
+  type SessionInfo,
+  type StorageAdapter,
 } from '@robustmq/core';
 import { Condition, JSON_CODEC, Loop, Service, settlesWithin } from '@robustmq/core/internal';
 import type { ConnectionServices } from '../connection.ts';
 import type { MqttSettings } from '../settings.ts';
 import { BridgeCounters } from './counters.ts';
 import { secureContextOf } from './dial.ts';
-import { BRIDGE_CLIENT_PREFIX, LocalClient } from './local-client.ts';
+import { LocalClient } from './local-client.ts';
 import { LoopMarks } from './loop-marks.ts';
 import { BridgeRows, type StoredRow } from './rows.ts';
 import { RunningBridge } from './running-bridge.ts';
+import { bridgeSessionId, parseBridgeSessionId } from './session-id.ts';
 import type { BridgeSettings } from './settings.ts';
 
 const ROUND_INTERVAL_MS = 1000;
@@ -28,6 +31,9 @@ const KEEP_REMOVED_MS = 7 * 86_400_000;
 /** How long a starting node waits for its bridges to subscribe, before it accepts clients. */
 const START_TIMEOUT_MS = 5000;
 const CALL_TIMEOUT_MS = 2000;
+
+/** The open MQTT brokers of each node, by name. They share one session store. */
+const instances = new WeakMap<StorageAdapter, Map<string, Bridges>>();
 
 interface Configured {
   readonly settings: BridgeSettings;
@@ -59,7 +65,8 @@ export class Bridges {
     const { bridges = [] } = ctx.config;
     this.#ctx = ctx;
     this.#marks = new LoopMarks(ctx.node.clusterId);
-    this.#service = new Service(ctx.nodes, `${ctx.instance}.bridges`, { request: JSON_CODEC, response: JSON_CODEC });
+    this.#service = this.#serviceOf(ctx.instance);
+    instances.set(ctx.storage, (instances.get(ctx.storage) ?? new Map()).set(ctx.instance, this));
     for (const settings of bridges) this.#configure(settings);
     if (bridges.some(({ loopDetection }) => loopDetection)) {
       const returned = ctx.metrics.counter(
@@ -117,6 +124,25 @@ export class Bridges {
     return [...configured, ...removed];
   }
 
+  /** Whether the session belongs to a bridge that is still configured. @throws META_UNAVAILABLE */
+  async usesSession(clientId: string): Promise<boolean> {
+    const id = parseBridgeSessionId(clientId);
+    if (id === undefined) return false;
+    const { storage } = this.#ctx;
+    const owner = instances.get(storage)?.get(id.instance);
+    if (owner !== undefined) return owner.#hasBridge(id.name);
+    // this node has no broker of that name, and cannot read its rows
+    const service = this.#serviceOf(id.instance);
+    const answers = await Promise.all(reachableNodes(storage).map((node) => this.#isRunBy(node.id, id.name, service)));
+    return answers.includes(true);
+  }
+
+  /** Sets `isBridge` on the sessions that bridges use, or may use. */
+  async marked(sessions: readonly SessionInfo[]): Promise<SessionInfo[]> {
+    const isUsed = await Promise.all(sessions.map(({ clientId }) => this.usesSession(clientId).catch(() => true)));
+    return sessions.map((session, at) => (isUsed[at] ? { ...session, isBridge: true } : session));
+  }
+
   /** Stops all bridges. Other nodes take them over, because this one no longer answers for them. */
   close(): void {
     if (this.#isClosed) return;
@@ -124,6 +150,17 @@ export class Bridges {
     void this.#loop?.stop();
     for (const bridge of this.#configured.values()) this.#stop(bridge);
     this.#stopServing?.();
+  }
+
+  async #hasBridge(name: string): Promise<boolean> {
+    const { meta, random } = this.#ctx;
+    if (this.#configured.has(name)) return true;
+    const row = meta && (await new BridgeRows(meta, random).get(name));
+    return row !== undefined && row.removedAt === undefined;
+  }
+
+  #serviceOf(instance: string): Service<string, boolean> {
+    return new Service(this.#ctx.nodes, `${instance}.bridges`, { request: JSON_CODEC, response: JSON_CODEC });
   }
 
   #configure(settings: BridgeSettings): void {
@@ -187,17 +224,17 @@ export class Bridges {
       if (await rows.replace(name, row, { ...row, removedAt: clock.wall() })) this.#loop?.run();
     } else if (deletionTime(clock) - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
       const local = this.#newLocalClient(logger);
-      await local.connect(this.#localClientId(name), 'delete').finally(() => local.session.end('deleted', true));
+      await local.delete(bridgeSessionId(this.#ctx.instance, name)).finally(() => local.session.end('deleted', true));
       if (await rows.replace(name, row, undefined)) this.#loop?.run();
       logger.info({ bridge: name }, 'deleted the position of a bridge that was removed from the configuration');
     }
   }
 
   /** While the cluster counts a node as up, it keeps its bridges even if it does not answer. */
-  async #isRunBy(node: number, name: string): Promise<boolean> {
+  async #isRunBy(node: number, name: string, service = this.#service): Promise<boolean> {
     const { storage } = this.#ctx;
     if (node === this.#ctx.node.id || !reachableNodes(storage).some(({ id }) => id === node)) return false;
-    return this.#service
+    return service
       .call(node, name, { timeoutMs: CALL_TIMEOUT_MS })
       .catch((error: unknown) => !isStorageError(error, 'NOT_SUPPORTED'));
   }
@@ -209,7 +246,7 @@ export class Bridges {
       ctx: this.#ctx,
       marks: this.#marks,
       rows,
-      localClientId: this.#localClientId(bridge.settings.name),
+      localClientId: bridgeSessionId(this.#ctx.instance, bridge.settings.name),
       newLocalClient: () => this.#newLocalClient(bridge.logger),
     });
   }
@@ -217,11 +254,6 @@ export class Bridges {
   #stop(bridge: Configured): void {
     bridge.running?.stop();
     bridge.running = undefined;
-  }
-
-  /** All MQTT brokers of a node share one session store, so the id includes the broker's name. */
-  #localClientId(name: string): string {
-    return `${BRIDGE_CLIENT_PREFIX}${this.#ctx.instance}/${name}`;
   }
 
   #newLocalClient(logger: Logger): LocalClient {

@@ -90,6 +90,17 @@ export function decodeServerPacket(firstByte: number, body: Uint8Array, version:
   }
 }
 
+/** Reads what is needed to acknowledge a PUBLISH, without checking its name. @throws MqttError */
+export function decodePublishHead(firstByte: number, body: Uint8Array): Publish {
+  const qos = ([0, 1, 2] as const)[(firstByte >> 1) & 0x03];
+  const reader = new ByteReader(body);
+  const topic = Buffer.from(reader.binary()).toString();
+  const packetId = qos === 0 ? 0 : reader.u16();
+  if (qos === undefined || (qos > 0 && packetId === 0)) throw protocolError('a PUBLISH with QoS 3 or packet id 0');
+  const payload = new Uint8Array(0);
+  return { type: 'publish', qos, dup: false, retain: false, topic, packetId, properties: {}, payload };
+}
+
 /** More than a bridge has filters. */
 const MAX_CODES = 1000;
 

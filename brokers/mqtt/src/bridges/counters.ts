@@ -2,7 +2,7 @@ import { LogLimit } from '@robustmq/broker-common';
 import type { Clock, Counter, Logger, Metrics } from '@robustmq/core';
 
 export type Direction = 'in' | 'out';
-const DROP_REASONS = ['refused', 'too_large', 'loop', 'no_rule'] as const;
+const DROP_REASONS = ['refused', 'too_large', 'loop', 'no_rule', 'invalid'] as const;
 export type DropReason = (typeof DROP_REASONS)[number];
 
 /** Counts one bridge's messages, and logs dropped ones once a minute for each reason. */

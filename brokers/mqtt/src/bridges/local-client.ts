@@ -11,12 +11,13 @@ import type { SessionEnd } from '../session/port.ts';
 import type { Positions, StoredShardOffset } from '../session/records.ts';
 import { FAILURE } from '../session/session.ts';
 import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
+import { keptFilters } from './edited-filters.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
 
-/** Client ids with this prefix are refused on the listeners, so that no client can take a bridge's session. */
-export const BRIDGE_CLIENT_PREFIX = '$bridge/';
+/** The reason code with which the local session answers a message that may be stored later. */
+export const TRY_AGAIN: number = REASON.quotaExceeded;
 
 /** Whoever may edit the configuration decides what a bridge reads and writes, so access rules do not apply. */
 const PRINCIPAL: Principal = { ...ANONYMOUS, name: '$bridge', role: 'admin' };
@@ -31,7 +32,6 @@ const PERMANENT = [
   'SCHEMA_MISMATCH',
   'KEY_MISSING',
   'TOPIC_INVALID',
-  'TOPIC_UNKNOWN',
   'INVALID_ARGUMENT',
   'PRIORITY_MISMATCH',
 ] as const;
@@ -40,6 +40,8 @@ export interface LocalEvents {
   packet(packet: MessagePacket): void;
   /** An incoming message was refused for good. It is still acknowledged. */
   refused(name: string, why: string): void;
+  /** A problem with an incoming message that is not dropped. */
+  problem(text: string): void;
   /** The session reads again after {@link LocalClient.isBehind}. */
   drained(): void;
 }
@@ -58,8 +60,10 @@ export class LocalClient extends Connection {
   resumedAt: readonly StoredShardOffset[] = [];
   readonly #stream: Duplex;
   readonly #feed: LiveFeed;
-  /** The filters that the session had when it was resumed. */
+  readonly #retained: ConnectionServices['retained'];
+  /** The filters that the session had when it was resumed, and those that it is to have. */
   #storedFilters: readonly string[] = [];
+  #filters: Filters = new Map();
   #onEnded: ((why: string) => void) | undefined;
   #events: LocalEvents | undefined;
   /** Packets that the session sent before {@link forwardTo}. */
@@ -79,21 +83,27 @@ export class LocalClient extends Connection {
     super(stream, servicesOfBridge(services), log, { ...address, endpoint: address, listener: 'bridge' });
     this.#stream = stream;
     this.#feed = services.feed;
+    this.#retained = services.retained;
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
   }
 
-  /** Opens the session, or deletes it. @throws if it cannot be opened now */
-  async connect(clientId: string, action: 'resume' | 'delete'): Promise<void> {
-    const cleanStart = action === 'delete';
-    const sessionExpiry = cleanStart ? 0 : NEVER_EXPIRES;
-    await this.#request(encodeConnect({ version: 5, clientId, cleanStart, sessionExpiry, keepAlive: 0 }));
+  /** Opens the session with the part of its backlog that these filters match. @throws if it cannot be opened now */
+  async resume(clientId: string, filters: Filters): Promise<void> {
+    this.#filters = filters;
+    const sessionExpiry = NEVER_EXPIRES;
+    await this.#request(encodeConnect({ version: 5, clientId, cleanStart: false, sessionExpiry, keepAlive: 0 }));
   }
 
-  /** Makes these the session's only subscriptions. Those that it already has keep their backlog. */
-  async setFilters(filters: Filters): Promise<void> {
-    const obsolete = this.#storedFilters.filter((filter) => !filters.has(filter));
+  /** @throws if the session cannot be deleted now */
+  async delete(clientId: string): Promise<void> {
+    await this.#request(encodeConnect({ version: 5, clientId, cleanStart: true, sessionExpiry: 0, keepAlive: 0 }));
+  }
+
+  /** Stores the new subscriptions before it removes the old ones, so that a crash in between loses no position. */
+  async storeFilters(): Promise<void> {
+    if (this.#filters.size > 0) await this.#request(encodeSubscribe(1, this.#filters, 5));
+    const obsolete = this.#storedFilters.filter((filter) => !this.#filters.has(filter));
     if (obsolete.length > 0) await this.#request(encodeUnsubscribe(1, obsolete, 5));
-    if (filters.size > 0) await this.#request(encodeSubscribe(1, filters, 5));
   }
 
   forwardTo(events: LocalEvents): void {
@@ -117,11 +127,6 @@ export class LocalClient extends Connection {
 
   receive(packet: MessagePacket): void {
     this.#push(encodePacket(packet, 5));
-  }
-
-  /** Acknowledges an incoming message without storing it, in order with the others. */
-  discard(packet: Publish): void {
-    if (packet.qos > 0) this.receive({ ...packet, topic: DISCARDED, properties: {}, payload: new Uint8Array(0) });
   }
 
   /** The first unsent message of each shard, and the unacknowledged ones. */
@@ -159,15 +164,28 @@ export class LocalClient extends Connection {
     return false;
   }
 
-  protected override opened(resumed: ResumedSession | undefined): void {
-    this.isResumed = resumed !== undefined;
-    this.resumedAt = resumed === undefined ? [] : placesIn(resumed);
-    this.#storedFilters = resumed?.filters.map(({ filter }) => filter) ?? [];
+  protected override get isBridge(): boolean {
+    return true;
+  }
+
+  protected override opened(resumed: ResumedSession | undefined): ResumedSession | undefined {
+    if (resumed === undefined) return undefined;
+    this.isResumed = true;
+    this.resumedAt = placesIn(resumed);
+    this.#storedFilters = resumed.filters.map(({ filter }) => filter);
+    const filters = keptFilters(resumed.filters, this.#filters);
+    this.#filters = new Map([...filters.map(({ filter, qos }) => [filter, qos] as const), ...this.#filters]);
+    return { ...resumed, filters };
   }
 
   override publish(message: Message, token: number, packetId: number): void {
-    if (message.topic !== DISCARDED) super.publish(message, token, packetId);
-    else if (token !== 0) onStored(this.session, token, REASON.success);
+    if (message.topic === DISCARDED) {
+      if (token !== 0) onStored(this.session, token, REASON.success);
+    } else if (message.retain && !this.#retained.hasRoomFor(message)) {
+      // waiting for room could take for ever, and would hold back every later message
+      this.#events?.problem('an incoming message was stored without its retain flag: too many names have one');
+      super.publish({ ...message, retain: false }, token, packetId);
+    } else super.publish(message, token, packetId);
   }
 
   override publishDenied(topic: string): void {
@@ -180,10 +198,13 @@ export class LocalClient extends Connection {
     this.#onEnded?.(end.why);
   }
 
-  /** After a temporary failure the connection ends without an acknowledgement, so the other broker sends it again. */
-  protected override messageRefused(error: RobustError, topic: string): void {
-    if (isStorageError(error, ...PERMANENT)) this.#events?.refused(topic, error.message);
-    else this.session.lost(`an incoming message cannot be stored now: ${error.message}`);
+  protected override messageRefused(error: RobustError, topic: string, token: number): number {
+    if (token === 0 || isStorageError(error, ...PERMANENT)) {
+      this.#events?.refused(topic, error.message);
+      return REASON.unspecifiedError;
+    }
+    this.#events?.problem(`an incoming message for ${topic.slice(0, 200)} cannot be stored now: ${error.message}`);
+    return TRY_AGAIN;
   }
 
   /** A bridge that ends has moved to another node or reconnects at once, so nothing is indexed for it. */
@@ -216,6 +237,11 @@ export class LocalClient extends Connection {
     this.#stream.push(bytes);
     this.#events?.drained();
   }
+}
+
+/** A substitute for an incoming message, which the session acknowledges without storing it. */
+export function discarded(packet: Publish): Publish {
+  return { ...packet, topic: DISCARDED, properties: {}, payload: new Uint8Array(0) };
 }
 
 function placesIn({ next, sent }: Positions): StoredShardOffset[] {

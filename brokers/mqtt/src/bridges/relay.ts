@@ -9,7 +9,8 @@ import { REASON } from '../codec/reason-codes.ts';
 import { FAILURE } from '../session/session.ts';
 import { type MessagePacket, reasonText } from './client-codec.ts';
 import type { BridgeCounters, DropReason } from './counters.ts';
-import type { LocalClient } from './local-client.ts';
+import { IncomingQueue } from './incoming-queue.ts';
+import { discarded, type LocalClient, TRY_AGAIN } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
 import type { RemoteLink } from './remote-link.ts';
 import { SendWindow, type Suspects } from './send-window.ts';
@@ -18,24 +19,22 @@ import type { TopicRules } from './topic-rules.ts';
 
 /** Mosquitto's receive maximum, which MQTT 3.1.1 cannot announce. It loses QoS 2 messages beyond it. */
 const MQTT_3_WINDOW = 20;
-/** How long messages stay set aside if no later message arrives. */
-const SET_ASIDE_MS = 5000;
-/** Refusals that concern the message itself. Any other may pass, like a full disk. */
-const FINAL_REFUSALS: ReadonlySet<number> = new Set([
-  REASON.notAuthorized,
-  REASON.topicNameInvalid,
-  REASON.payloadFormatInvalid,
-]);
+/** The first delay before a message is tried again. */
+const RETRY_MS = 1000;
 
 /** The parts of a bridge that outlive a connection. */
 export interface RelayOptions {
   readonly clock: Clock;
   readonly version: Version;
   readonly maxInflight: number | undefined;
+  readonly maxRetryMs: number;
+  readonly dropRefusedAfterMs: number | undefined;
   readonly rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly marks: LoopMarks | undefined;
   readonly suspects: Suspects;
   readonly counters: BridgeCounters;
+  /** Shows a problem that does not end the connection. */
+  report(problem: string): void;
 }
 
 /**
@@ -49,7 +48,7 @@ export class Relay {
   readonly #local: LocalClient;
   readonly #remote: RemoteLink;
   readonly #connack: Connack;
-  readonly #fail: (why: string) => void;
+  readonly #queue: IncomingQueue;
   readonly #window: SendWindow;
   /** Packet ids of incoming messages that were dropped, until they are acknowledged. */
   readonly #discarded = new Set<number>();
@@ -67,7 +66,14 @@ export class Relay {
     this.#local = local;
     this.#remote = ends.remote;
     this.#connack = connack;
-    this.#fail = ends.fail;
+    this.#queue = new IncomingQueue({
+      clock: options.clock,
+      retryMs: Math.min(RETRY_MS, options.maxRetryMs),
+      store: (packet) => local.receive(packet),
+      // a refusal here is final, and some brokers close the connection when they are told of one
+      acknowledge: (ack) => this.#remote.send({ ...ack, reason: REASON.success }),
+      fail: ends.fail,
+    });
     const { maxInflight = options.version === 5 ? MAX_WINDOW : MQTT_3_WINDOW } = options;
     this.#window = new SendWindow(
       Math.min(maxInflight, connack.properties.receiveMaximum ?? Infinity),
@@ -82,6 +88,7 @@ export class Relay {
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
       refused: (name, why) => options.counters.drop('in', 'refused', name, why),
+      problem: options.report,
       drained: () => this.#remote.setPaused(local.isBehind),
     });
   }
@@ -103,12 +110,15 @@ export class Relay {
       if (packet.qos === 0) this.#options.counters.forwarded.out.value++;
     }
     this.#local.setWritable(window.hasRoom && this.#remote.isWritable);
-    if (window.hasSetAside)
-      this.#timer ??= this.#options.clock.timer(SET_ASIDE_MS, () => {
-        this.#timer = undefined;
-        window.retrySetAside(false);
-        this.send();
-      });
+    if (window.setAside.length === 0 || this.#timer !== undefined) return;
+    // waiting as long as the refusal has lasted doubles the delay each time
+    const { clock, suspects, maxRetryMs } = this.#options;
+    const refusedForMs = Math.min(...window.setAside.map(({ packetId }) => suspects.refusedForMs(packetId)));
+    this.#timer = clock.timer(Math.min(Math.max(RETRY_MS, refusedForMs), maxRetryMs), () => {
+      this.#timer = undefined;
+      window.retrySetAside();
+      this.send();
+    });
   }
 
   fromRemote(packet: MessagePacket): void {
@@ -116,21 +126,23 @@ export class Relay {
     else if (packet.type === 'puback' || packet.type === 'pubrec') this.#acknowledged(packet);
     else {
       this.#local.receive(packet);
-      if (packet.type === 'pubcomp') this.#settled(packet.packetId, true);
+      if (packet.type === 'pubcomp') this.#settled(packet.packetId);
     }
   }
 
-  dropIncoming(packet: Publish, reason: DropReason): void {
-    this.#options.counters.drop('in', reason, packet.topic);
-    if (packet.qos > 0) this.#discarded.add(packet.packetId);
-    this.#local.discard(packet);
+  dropIncoming(packet: Publish, reason: DropReason, why?: string): void {
+    this.#options.counters.drop('in', reason, packet.topic, why);
+    if (packet.qos === 0) return;
+    this.#discarded.add(packet.packetId);
+    this.#queue.add(discarded(packet));
   }
 
   /** `isByPeer`: the other broker ended the connection, possibly because of a message. */
   close(isByPeer: boolean): void {
     this.#isSending = false;
     this.#timer?.cancel();
-    if (isByPeer) this.#window.failed();
+    this.#queue.close();
+    if (isByPeer) this.#window.failed(this.#options.clock.monotonic());
   }
 
   #incoming(packet: Publish): void {
@@ -140,28 +152,36 @@ export class Relay {
     if (topic === undefined) this.dropIncoming(packet, 'no_rule');
     else if (marks !== undefined && user === undefined) this.dropIncoming(packet, 'loop');
     else {
-      this.#local.receive({ ...packet, topic, properties: { ...packet.properties, ...(user && { user }) } });
-      if (packet.qos === 0) counters.forwarded.in.value++;
+      const renamed = { ...packet, topic, properties: { ...packet.properties, ...(user && { user }) } };
+      if (packet.qos > 0) this.#queue.add(renamed);
+      else {
+        this.#local.receive(renamed);
+        counters.forwarded.in.value++;
+      }
     }
   }
 
   #fromLocal(packet: MessagePacket): void {
-    const { type, packetId } = packet;
-    if (type === 'publish') this.#outgoing(packet);
-    else if (type !== 'pubcomp' || !this.#released.delete(packetId)) {
-      const isReceipt = type === 'puback' || type === 'pubrec';
-      if (isReceipt && !this.#discarded.delete(packetId) && packet.reason < FAILURE)
-        this.#options.counters.forwarded.in.value++;
-      // a refusal here is final, and some brokers close the connection when they are told of one
+    if (packet.type === 'publish') this.#outgoing(packet);
+    else if (packet.type === 'puback' || packet.type === 'pubrec') this.#answeredLocally(packet);
+    else if (packet.type !== 'pubcomp' || !this.#released.delete(packet.packetId))
       this.#remote.send({ ...packet, reason: REASON.success });
+  }
+
+  #answeredLocally(ack: Puback | Pubrec): void {
+    if (ack.reason === TRY_AGAIN) {
+      this.#queue.postponed(ack.packetId);
+      return;
     }
+    if (!this.#discarded.delete(ack.packetId) && ack.reason < FAILURE) this.#options.counters.forwarded.in.value++;
+    this.#queue.settled(ack);
   }
 
   #outgoing(packet: Publish): void {
     const prepared = this.#forRemote(packet);
     if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
-    else if (packet.dup && this.#options.suspects.convicted.has(packet.packetId))
-      this.#dropOutgoing(packet, 'refused', 'the other broker fails on this message, and accepts others');
+    else if (packet.dup && this.#isGivenUp(packet))
+      this.#dropOutgoing(packet, 'refused', 'the other broker has failed on it for longer than dropRefusedAfterMs');
     else this.#window.add(prepared);
     this.send();
   }
@@ -192,10 +212,7 @@ export class Relay {
     const { packetId, reason } = ack;
     const sent = this.#window.get(packetId);
     if (sent === undefined) return;
-    if (reason >= FAILURE && !FINAL_REFUSALS.has(reason)) {
-      this.#fail(`the other broker did not accept a message for ${sent.topic.slice(0, 200)}: ${reasonText(reason)}`);
-      return;
-    }
+    if (reason >= FAILURE && this.#keepsRefused(sent, reason)) return;
     if (reason >= FAILURE) this.#dropOutgoing(sent, 'refused', reasonText(reason));
     else {
       this.#options.counters.forwarded.out.value++;
@@ -205,12 +222,29 @@ export class Relay {
       }
       this.#finishLocally(packetId);
     }
-    this.#settled(packetId, reason < FAILURE);
+    this.#settled(packetId);
   }
 
-  #settled(packetId: number, isAccepted: boolean): void {
+  /** Sets a refused message aside. @returns false if it is to be dropped instead */
+  #keepsRefused(sent: Publish, reason: number): boolean {
+    const { clock, suspects, report } = this.#options;
+    suspects.refused(sent.packetId, clock.monotonic());
+    // the only refusal that concerns nothing but the message itself
+    if (reason === REASON.payloadFormatInvalid || this.#isGivenUp(sent)) return false;
+    report(`the other broker did not accept a message for ${sent.topic.slice(0, 200)}: ${reasonText(reason)}`);
+    this.#window.setAsideRefused(sent);
+    this.send();
+    return true;
+  }
+
+  #isGivenUp({ packetId }: Publish): boolean {
+    const { suspects, dropRefusedAfterMs = Number.POSITIVE_INFINITY } = this.#options;
+    return suspects.refusedForMs(packetId) >= dropRefusedAfterMs;
+  }
+
+  #settled(packetId: number): void {
     this.hasProgressed = true;
-    this.#window.settled(packetId, isAccepted);
+    this.#window.settled(packetId);
     this.send();
   }
 

@@ -2,12 +2,18 @@ import type { Duplex } from 'node:stream';
 import { ClientSocket } from '@robustmq/broker-common/internal';
 import type { Clock, Timer } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
-import { ByteReader } from '../codec/byte-reader.ts';
 import { Framer } from '../codec/framer.ts';
 import type { Version } from '../codec/packet/connect.ts';
 import { writePacket } from '../codec/packet/packet.ts';
-import { decodePublish, type Publish } from '../codec/packet/publish.ts';
-import { DISCONNECT, decodeServerPacket, type MessagePacket, PINGREQ, type ServerPacket } from './client-codec.ts';
+import type { Publish } from '../codec/packet/publish.ts';
+import {
+  DISCONNECT,
+  decodePublishHead,
+  decodeServerPacket,
+  type MessagePacket,
+  PINGREQ,
+  type ServerPacket,
+} from './client-codec.ts';
 
 /** The largest packet that MQTT can encode. */
 export const MAX_MQTT_PACKET_BYTES = 268_435_460;
@@ -20,8 +26,8 @@ const MIN_BYTES_PER_MS = 8;
 
 export interface LinkEvents {
   packet(packet: ServerPacket): void;
-  /** A PUBLISH above the size limit. It has neither properties nor a payload. */
-  oversized(head: Publish): void;
+  /** A PUBLISH that is above the size limit or cannot be decoded. It has neither properties nor a payload. */
+  unreadable(head: Publish, reason: 'too_large' | 'invalid', why?: string): void;
   drained(): void;
   /** Called at most once, and not after `close`. `isByPeer`: the other side ended the connection. */
   lost(why: string, isByPeer: boolean): void;
@@ -107,7 +113,7 @@ export class RemoteLink {
   }
 
   #onData(chunk: Buffer): void {
-    const { clock, version, maxPacketBytes } = this.#options;
+    const { clock, maxPacketBytes } = this.#options;
     const framer = this.#framer;
     this.#receivedAt = clock.monotonic();
     const skipped = Math.min(this.#bytesToSkip, chunk.length);
@@ -116,7 +122,7 @@ export class RemoteLink {
     try {
       for (let body = framer.next(); body !== undefined && !this.#isClosed; body = framer.next())
         if (body.length > maxPacketBytes) this.#onOversized(body);
-        else this.#events.packet(decodeServerPacket(framer.firstByte, body, version));
+        else this.#onPacket(framer.firstByte, body);
       if (this.#isClosed || framer.expected <= maxPacketBytes || framer.pending < MAX_HEAD_BYTES) return;
       this.#bytesToSkip = framer.expected - framer.pending;
       this.#onOversized(framer.abandon());
@@ -125,12 +131,24 @@ export class RemoteLink {
     }
   }
 
+  /** A PUBLISH that cannot be decoded would return on each connection, so it is acknowledged too. */
+  #onPacket(firstByte: number, body: Uint8Array): void {
+    let packet: ServerPacket;
+    try {
+      packet = decodeServerPacket(firstByte, body, this.#options.version);
+    } catch (error) {
+      if (firstByte >> 4 !== 3) throw error;
+      this.#events.unreadable(decodePublishHead(firstByte, body), 'invalid', errorMessage(error));
+      return;
+    }
+    this.#events.packet(packet);
+  }
+
   /** The broker would send the message again on each connection, so it is acknowledged without being read. */
   #onOversized(head: Uint8Array): void {
     const { firstByte } = this.#framer;
     if (firstByte >> 4 !== 3) throw new Error('a packet above maxPacketBytes');
-    const length = 2 + new ByteReader(head).u16() + ((firstByte & 0x06) === 0 ? 0 : 2);
-    this.#events.oversized(decodePublish(firstByte, head.subarray(0, length), 4));
+    this.#events.unreadable(decodePublishHead(firstByte, head), 'too_large');
   }
 }
 

@@ -45,7 +45,7 @@ export class RemoteSession {
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
     this.#link = new RemoteLink(stream, options, {
       packet: (packet) => this.#onPacket(packet),
-      oversized: (head) => this.#relay?.dropIncoming(head, 'too_large'),
+      unreadable: (head, reason, why) => this.#relay?.dropIncoming(head, reason, why),
       drained: () => this.#relay?.send(),
       lost: (why, isByPeer) => this.close(why, isByPeer),
     });
@@ -100,7 +100,7 @@ export class RemoteSession {
     }
     const { serverKeepAlive = 0 } = connack.properties;
     this.#link.keepAlive(serverKeepAlive * 1000 || settings.keepAliveMs);
-    const fail = (why: string): void => this.close(why, true);
+    const fail = (why: string): void => this.close(why);
     this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, fail });
     const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
     if (obsolete.length === 0 || !connack.sessionPresent) this.#subscribe(connack);

@@ -1,3 +1,4 @@
+import { LogLimit } from '@robustmq/broker-common';
 import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
 import { Backoff, errorMessage } from '@robustmq/core/internal';
 import { Backlog } from './backlog.ts';
@@ -42,6 +43,7 @@ export class RunningBridge {
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly #suspects = new Suspects();
   readonly #backlog: Backlog;
+  readonly #logLimit: LogLimit;
   readonly #stop = new AbortController();
   #local: LocalClient | undefined;
   /** Whether the local session has its subscriptions, so that its positions can be measured. */
@@ -55,6 +57,7 @@ export class RunningBridge {
     this.#options = options;
     this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
     this.#backlog = new Backlog({ storage: ctx.storage, logger, skipped: counters.skipped });
+    this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
     void this.#run();
@@ -110,6 +113,9 @@ export class RunningBridge {
       clientId: settings.remoteClientId ?? `robustmq.${shortId(ctx.node.clusterId)}.${settings.name}`,
       maxPacketBytes: ctx.config.maxPacketBytes,
       maxInflight: settings.maxInflight,
+      maxRetryMs: settings.maxRestartDelayMs,
+      dropRefusedAfterMs: settings.dropRefusedAfterMs,
+      report: (problem) => this.#reportAboutMessage(problem),
       rules: this.#rules,
       marks: settings.loopDetection ? marks : undefined,
       suspects: this.#suspects,
@@ -139,9 +145,9 @@ export class RunningBridge {
     const local = this.#options.newLocalClient();
     this.#local = local;
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
-    await local.connect(this.#options.localClientId, 'resume');
+    await local.resume(this.#options.localClientId, this.#rules.out.filters);
     if (!local.isResumed) this.#suspects.clear();
-    await local.setFilters(this.#rules.out.filters);
+    await local.storeFilters();
     if (local.hasEnded) throw new Error(await local.ended);
     this.#isOpen = true;
     return local;
@@ -179,6 +185,12 @@ export class RunningBridge {
     if (isNews || message !== this.lastError?.message)
       logger.warn({ address: settings.address, why: message }, 'a bridge has a problem');
     this.lastError = { message, at: ctx.clock.wall() };
+  }
+
+  /** Many messages may have the same problem, so it is logged once a minute. */
+  #reportAboutMessage(message: string): void {
+    if (this.#logLimit.admit('message', '') !== undefined) this.#report(message, true);
+    else this.lastError = { message, at: this.#options.ctx.clock.wall() };
   }
 
   async #measure(): Promise<void> {

@@ -1,37 +1,47 @@
 import type { Publish } from '../codec/packet/publish.ts';
 
-/** After this many failures with only one message in flight, later messages are tried first. */
+/** After this many lost connections with only one message in flight, that message is set aside. */
 const MAX_STRIKES = 2;
 
 /**
- * What a bridge remembers between connections about outgoing messages that may be the reason why the other broker
- * fails. They are identified by their packet ids, which the local session keeps until they are acknowledged.
+ * What a bridge remembers between connections about outgoing messages that the other broker does not accept. They are
+ * identified by their packet ids, which the local session keeps until they are acknowledged.
  */
 export class Suspects {
   /** The last connection failed with messages in flight, so repeated messages are sent one at a time. */
   isProbing = false;
   readonly strikes: Map<number, number> = new Map();
-  /** Messages that failed again directly after the other broker had accepted a later one. */
-  readonly convicted: Set<number> = new Set();
+  /** The monotonic times of the first and the latest refusal of each message that was set aside. */
+  readonly #refusals = new Map<number, { readonly first: number; readonly last: number }>();
+
+  refused(packetId: number, now: number): void {
+    this.#refusals.set(packetId, { first: this.#refusals.get(packetId)?.first ?? now, last: now });
+  }
+
+  /** The time from a message's first refusal to its latest. */
+  refusedForMs(packetId: number): number {
+    const { first = 0, last = 0 } = this.#refusals.get(packetId) ?? {};
+    return last - first;
+  }
 
   forget(packetId: number): void {
     this.strikes.delete(packetId);
-    this.convicted.delete(packetId);
+    this.#refusals.delete(packetId);
   }
 
   clear(): void {
     this.isProbing = false;
     this.strikes.clear();
-    this.convicted.clear();
+    this.#refusals.clear();
   }
 }
 
 /**
  * Decides which outgoing message is sent next on one connection. It does no I/O.
  *
- * A broker that closes the connection, or answers "quota exceeded", may be rejecting this one message or may be unable
- * to store any. Dropping the message in the second case would lose it. So a message that keeps failing is set aside and
- * is given up only if the broker accepts a later one and then fails on it again.
+ * A refusal or a closed connection does not tell whether the message will ever be accepted: a full queue, a rate limit
+ * or a revoked permission affects only some messages, and passes. So the message is set aside and tried again later,
+ * and the messages after it continue.
  */
 export class SendWindow {
   readonly #size: number;
@@ -39,8 +49,6 @@ export class SendWindow {
   #waiting: Publish[] = [];
   readonly #setAside: Publish[] = [];
   readonly #inFlight = new Map<number, Publish>();
-  /** Suspects that are being tried again, and whether the broker had just accepted another message. */
-  readonly #onTrial = new Map<number, boolean>();
 
   constructor(size: number, suspects: Suspects) {
     this.#size = size;
@@ -52,8 +60,8 @@ export class SendWindow {
     return this.#waiting.length === 0 && this.#inFlight.size < this.#size;
   }
 
-  get hasSetAside(): boolean {
-    return this.#setAside.length > 0;
+  get setAside(): readonly Publish[] {
+    return this.#setAside;
   }
 
   get(packetId: number): Publish | undefined {
@@ -62,8 +70,7 @@ export class SendWindow {
 
   add(packet: Publish): void {
     if (!packet.dup) this.#suspects.forget(packet.packetId);
-    const isSuspect = (this.#suspects.strikes.get(packet.packetId) ?? 0) >= MAX_STRIKES;
-    (isSuspect ? this.#setAside : this.#waiting).push(packet);
+    (this.#strikesOf(packet) >= MAX_STRIKES ? this.#setAside : this.#waiting).push(packet);
   }
 
   /** Takes the next message to send, if one may be sent now. */
@@ -79,32 +86,37 @@ export class SendWindow {
   }
 
   /** The exchange of a message has ended. */
-  settled(packetId: number, isAccepted: boolean): void {
-    if (!this.#inFlight.delete(packetId)) return;
-    this.#suspects.forget(packetId);
-    this.#onTrial.delete(packetId);
-    if (isAccepted) this.retrySetAside(true);
+  settled(packetId: number): void {
+    if (this.#inFlight.delete(packetId)) this.#suspects.forget(packetId);
   }
 
-  /** `isHealthy`: the other broker has just accepted a message. */
-  retrySetAside(isHealthy: boolean): void {
-    if (this.#setAside.length === 0) return;
-    for (const { packetId } of this.#setAside) this.#onTrial.set(packetId, isHealthy);
-    this.#waiting = [...this.#setAside.splice(0), ...this.#waiting];
+  /** The other broker answered with an error that may pass. */
+  setAsideRefused(packet: Publish): void {
+    this.#inFlight.delete(packet.packetId);
+    this.#setAside.push(packet);
   }
 
-  /** The other broker closed the connection, or refused a message for a reason that may pass. */
-  failed(): void {
-    const [packetId, second] = this.#inFlight.keys();
-    if (packetId === undefined) return;
-    const { strikes, convicted } = this.#suspects;
+  /** Those that ended the fewest connections go first, so that one that always does cannot keep the others back. */
+  retrySetAside(): void {
+    const retried = this.#setAside.splice(0).sort((a, b) => this.#strikesOf(a) - this.#strikesOf(b));
+    this.#waiting = [...retried, ...this.#waiting];
+  }
+
+  /** The other side ended the connection. */
+  failed(now: number): void {
+    const [packet, second] = this.#inFlight.values();
+    if (packet === undefined) return;
     this.#suspects.isProbing = true;
     if (second !== undefined) return;
-    strikes.set(packetId, (strikes.get(packetId) ?? 0) + 1);
-    if (this.#onTrial.get(packetId) === true) convicted.add(packetId);
+    this.#suspects.strikes.set(packet.packetId, this.#strikesOf(packet) + 1);
+    if (this.#strikesOf(packet) >= MAX_STRIKES) this.#suspects.refused(packet.packetId, now);
+  }
+
+  #strikesOf({ packetId }: Publish): number {
+    return this.#suspects.strikes.get(packetId) ?? 0;
   }
 
   #goesAlone({ dup, qos }: Publish): boolean {
-    return qos > 0 && ((dup && this.#suspects.isProbing) || this.#setAside.length > 0);
+    return qos > 0 && dup && this.#suspects.isProbing;
   }
 }

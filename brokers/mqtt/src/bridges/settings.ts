@@ -16,6 +16,7 @@ export interface BridgeSettings {
   readonly keepAliveMs: number;
   readonly maxRestartDelayMs: number;
   readonly maxInflight?: number;
+  readonly dropRefusedAfterMs?: number;
   readonly tryPrivate: boolean;
   readonly loopDetection: boolean;
 }
@@ -154,6 +155,12 @@ export const bridgesSchema: JsonSchema = {
         maximum: MAX_WINDOW,
         description:
           "Maximum unacknowledged outgoing messages. If unset, 20 with MQTT 3.1.1, and the other broker's receive maximum up to 256 with MQTT 5.",
+      },
+      dropRefusedAfterMs: {
+        type: 'integer',
+        minimum: 1000,
+        description:
+          'Drop an outgoing message that the other broker has refused for this long. If unset, it is kept and tried again.',
       },
       tryPrivate: {
         type: 'boolean',

@@ -1,10 +1,12 @@
 import { StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Watcher } from '../../../../test/support/bridge-site.ts';
 import { freePort } from '../../../../test/support/free-port.ts';
 import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { bridgesSchema } from '../../src/bridges/settings.ts';
+import { Retained } from '../../src/retained.ts';
 import { startOn } from '../start-broker.ts';
 
 afterEach(closeWorlds);
@@ -12,30 +14,129 @@ afterEach(closeWorlds);
 const defaultsOf = ({ properties }) =>
   Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name, schema.default]));
 
-function bridgeTo(address, direction) {
-  const topics = [{ ...defaultsOf(bridgesSchema.items.properties.topics.items), pattern: '#', direction }];
+function bridgeTo(address, direction, patterns = ['#']) {
+  const rule = defaultsOf(bridgesSchema.items.properties.topics.items);
+  const topics = patterns.map((pattern) => ({ ...rule, pattern, direction }));
   return { ...defaultsOf(bridgesSchema.items), name: 'hub', address, topics, maxRestartDelayMs: 100 };
 }
 
-test('an incoming message is not acknowledged while the disk is full', async () => {
-  const { storage } = (await new World().host()).node;
-  const hub = await scriptedBroker();
+async function openHub(options = {}) {
+  const hub = await scriptedBroker(options);
   onTestFinished(() => hub.close());
-  const shards = storage.shards(await storage.ensureTopic('mqtt'));
+  return hub;
+}
+
+async function openClient(port, filter = undefined) {
+  const client = await Watcher.open(port, filter, { reconnectPeriod: 0 });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+test.each([
+  ['a wider rule is added', ['s/+', '#'], ['a', 'b']],
+  ['the rule is widened', ['s/#'], ['a', 'b']],
+  ['the rule is narrowed', ['s/b'], ['b']],
+  ['the rule is replaced by one that overlaps it', ['+/b'], ['b']],
+])('the backlog is kept when %s', async (_, patterns, expected) => {
+  const { storage } = (await new World().host()).node;
+  const meta = new MemoryMeta();
+  const start = (address, rules) => startOn(storage, { bridges: [bridgeTo(address, 'out', rules)] }, { meta });
+  const down = `127.0.0.1:${await freePort()}`;
+  const first = await start(down, ['s/+']);
+  const client = await openClient(first.port);
+  for (const name of ['s/a', 't/b', 's/b']) await client.publish(name, name);
+  await first.broker.close();
+  await (await start(down, patterns)).broker.close();
+  const hub = await openHub();
+  const { broker, port } = await start(hub.address, patterns);
+  await (await openClient(port)).publish('s/b', 'last');
+  await expect.poll(() => [...hub.accepted].sort()).toEqual(['last', ...expected.map((level) => `s/${level}`)]);
+  expect(broker.clients.bridges()).toMatchObject([{ dropped: 0 }]);
+});
+
+test.each([0x80, 0x83, 0x87, 0x90, 0x97, 'close'])(
+  'a message refused with %s is kept while others pass',
+  async (code) => {
+    const { storage } = (await new World().host()).node;
+    let refusals = 0;
+    let isRefusing = true;
+    const hub = await openHub({ onPublish: (text) => (isRefusing && text === 'kept' && ++refusals ? code : 0) });
+    const { broker, port } = await startOn(
+      storage,
+      { bridges: [bridgeTo(hub.address, 'out')] },
+      { meta: new MemoryMeta() },
+    );
+    const client = await openClient(port);
+    await client.publish('a', 'kept');
+    for (const round of [1, 2, 3, 4]) {
+      await expect.poll(() => refusals).toBeGreaterThanOrEqual(round);
+      await client.publish('a', `${round}`);
+      await expect.poll(() => hub.accepted).toContain(`${round}`);
+    }
+    expect(broker.clients.bridges()[0].lastError.message).toMatch(
+      code === 'close' ? /closed|ECONN|EPIPE/ : /did not accept/,
+    );
+    if (code === 0x87) await expect.poll(() => broker.clients.bridges()[0].lag).toBeGreaterThan(0);
+    isRefusing = false;
+    await expect.poll(() => hub.accepted).toContain('kept');
+    expect(broker.clients.bridges()).toMatchObject([{ dropped: 0 }]);
+  },
+);
+
+test('incoming messages wait unacknowledged for a full shard, while outgoing ones flow', async () => {
+  const { storage } = (await new World().host()).node;
+  const hub = await openHub();
+  const shards = storage.shards(await storage.ensureTopic('full'));
   const full = new StorageError('DISK_FULL', 'the disk is full');
   const spies = shards.map((shard) => vi.spyOn(shard, 'append').mockRejectedValue(full));
-  const settings = { bridges: [bridgeTo(hub.address, 'in')], publishRetryMs: 0 };
-  const { broker } = await startOn(storage, settings, { meta: new MemoryMeta() });
-  const message = { cmd: 'publish', topic: 'a/b', payload: 'x', qos: 1, messageId: 1 };
+  const mappings = [{ match: 'full/#', topic: 'full' }];
+  const settings = { bridges: [bridgeTo(hub.address, 'both')], publishRetryMs: 0, mappings };
+  const { broker, port } = await startOn(storage, settings, { meta: new MemoryMeta() });
+  const client = await openClient(port, 'full/#');
   await expect.poll(() => hub.received('subscribe')).toHaveLength(1);
-  hub.send(message);
-  await expect.poll(() => hub.received('subscribe')).toHaveLength(2);
+  const send = (messageId) => hub.send({ cmd: 'publish', topic: 'full/a', payload: `${messageId}`, qos: 1, messageId });
+  send(1);
+  await expect.poll(() => broker.clients.bridges()[0].lastError?.message).toContain('the disk is full');
+  send(2);
+  await client.publish('out', 'x');
+  await expect.poll(() => broker.clients.bridges()).toMatchObject([{ state: 'connected', sent: 1 }]);
   expect(hub.received('puback')).toEqual([]);
-  expect(broker.clients.bridges()[0].lastError.message).toContain('the disk is full');
   for (const spy of spies) spy.mockRestore();
-  hub.send({ ...message, dup: true });
-  await expect.poll(() => hub.received('puback')).toHaveLength(1);
-  expect(broker.clients.bridges()).toMatchObject([{ received: 1, dropped: 0 }]);
+  await expect.poll(() => hub.received('puback').map(({ messageId }) => messageId)).toEqual([1, 2]);
+  await expect.poll(() => client.got).toEqual(['full/a 1', 'full/a 2']);
+  expect(hub.received('connect')).toHaveLength(1);
+  expect(broker.clients.bridges()).toMatchObject([{ received: 2, dropped: 0 }]);
+});
+
+test('at the limit on retained names, an incoming message is stored without the flag', async () => {
+  const { storage } = (await new World().host()).node;
+  const hub = await openHub();
+  const count = vi.spyOn(Retained.prototype, 'count', 'get').mockReturnValue(Number.POSITIVE_INFINITY);
+  onTestFinished(() => count.mockRestore());
+  const { broker, port } = await startOn(
+    storage,
+    { bridges: [bridgeTo(hub.address, 'in')] },
+    { meta: new MemoryMeta() },
+  );
+  const client = await openClient(port, '#');
+  await expect.poll(() => hub.received('subscribe')).toHaveLength(1);
+  hub.send({ cmd: 'publish', topic: 'a', payload: 'x', qos: 1, messageId: 1, retain: true });
+  await expect.poll(() => client.packets).toMatchObject([{ topic: 'a', retain: false }]);
+  expect(broker.clients.bridges()[0].lastError.message).toContain('without its retain flag');
+});
+
+test('a $bridge/ session can be deleted unless a configured bridge uses it', async () => {
+  const { storage } = (await new World().host()).node;
+  const meta = new MemoryMeta();
+  const bridges = [bridgeTo(`127.0.0.1:${await freePort()}`, 'out')];
+  const { broker: running } = await startOn(storage, { bridges }, { meta });
+  expect(await running.clients.deleteSession('$bridge/mqtt/hub')).toBe(false);
+  expect(await running.clients.sessions({ most: 9, search: '' })).toMatchObject([{ isBridge: true }]);
+  await running.close();
+  const { broker } = await startOn(storage, {}, { meta });
+  await expect.poll(() => broker.clients.bridges()).toMatchObject([{ state: 'removed' }]);
+  expect(await broker.clients.deleteSession('$bridge/mqtt/hub')).toBe(true);
+  expect(await broker.clients.sessions({ most: 9, search: '' })).toEqual([]);
 });
 
 test('a removed bridge keeps its session for seven days, and then leaves nothing', async () => {

@@ -1,7 +1,9 @@
+import { filterMatches } from '@robustmq/broker-common';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { checkBridges } from '../../src/bridges/check-settings.ts';
 import { decodeServerPacket } from '../../src/bridges/client-codec.ts';
+import { keptFilters } from '../../src/bridges/edited-filters.ts';
 import { LoopMarks } from '../../src/bridges/loop-marks.ts';
 import { SendWindow, Suspects } from '../../src/bridges/send-window.ts';
 import { TopicRules } from '../../src/bridges/topic-rules.ts';
@@ -73,53 +75,58 @@ describe('loop marks', () => {
 });
 
 describe('the send window', () => {
-  /** Plays connections to a broker that closes the connection when `fails` says so. */
+  /** Plays connections to a broker that closes the connection when `fails` says so. @returns what is not delivered */
   function play(count, fails, connections) {
     const suspects = new Suspects();
     const pending = new Set(Array.from({ length: count }, (_, at) => at + 1));
-    const dropped = [];
     for (let connection = 0; connection < connections && pending.size > 0; connection++) {
       const window = new SendWindow(4, suspects);
-      for (const packetId of pending)
-        if (suspects.convicted.has(packetId)) pending.delete(packetId) && dropped.push(packetId);
-        else window.add({ packetId, qos: 1, dup: connection > 0 });
+      for (const packetId of pending) window.add({ packetId, qos: 1, dup: connection > 0 });
       const sent = [];
       for (let isRetried = false; ; ) {
         for (let packet = window.next(); packet !== undefined; packet = window.next()) sent.push(packet.packetId);
         const packetId = sent.shift();
         if (packetId === undefined && isRetried) break;
         if (packetId === undefined) {
-          window.retrySetAside(false);
+          window.retrySetAside();
           isRetried = true;
         } else if (fails(packetId, connection)) {
-          window.failed();
+          window.failed(connection);
           break;
         } else {
           pending.delete(packetId);
-          window.settled(packetId, true);
+          window.settled(packetId);
         }
       }
     }
-    return { pending: [...pending], dropped };
+    return [...pending];
   }
 
-  test('gives up exactly the messages that the broker always fails on', () => {
+  test('delivers all but the messages that the broker always fails on, also after it has failed on all', () => {
+    const someIds = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 5 });
     fc.assert(
-      fc.property(fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 5 }), (bad) => {
-        const { pending, dropped } = play(30, (packetId) => bad.includes(packetId), 100);
-        expect(pending).toEqual([]);
-        expect(dropped.sort()).toEqual([...bad].sort());
+      fc.property(someIds, fc.nat(80), (bad, until) => {
+        const fails = (packetId, connection) => connection < until || bad.includes(packetId);
+        expect(play(30, fails, 200)).toEqual([...bad].sort());
       }),
     );
   });
+});
 
-  test('gives up nothing while the broker fails on everything', () => {
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 80 }), (until) => {
-        expect(play(10, (_, connection) => connection < until, 100)).toEqual({ pending: [], dropped: [] });
-      }),
-    );
-  });
+test('after an edit, the kept filters match exactly the names that an old and a new filter match', () => {
+  const path = (...levels) => fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 });
+  const name = path('a', 'b', '$c').map((levels) => levels.join('/'));
+  const filter = path('a', 'b', '$c', '+', '#').map((levels) => levels.join('/').replace(/#.*/, '#'));
+  const filters = fc.uniqueArray(filter, { maxLength: 3 });
+  fc.assert(
+    fc.property(filters, filters, name, (before, after, topic) => {
+      const matches = (list) => list.some((one) => filterMatches(one, topic));
+      const stored = before.map((one) => ({ filter: one, qos: 1 }));
+      const kept = keptFilters(stored, new Map(after.map((one) => [one, 1])));
+      expect(matches(kept.map((one) => one.filter))).toBe(matches(before) && matches(after));
+    }),
+    { numRuns: 3000 },
+  );
 });
 
 test('arbitrary bytes from the other broker are decoded or refused', () => {

@@ -61,7 +61,10 @@ const retainedDelete: Command = {
     'dry-run': { help: 'Only count the messages; `retained ls` lists them' },
     json: JSON_FLAG,
   },
-  notes: ['Subscribers receive an empty message for each name, as when a client clears a retained message.'],
+  notes: [
+    'Subscribers receive an empty message for each name, as when a client clears a retained message.',
+    'A bridge with a matching outgoing rule passes it on, which deletes the message at the other broker too.',
+  ],
   async run(call) {
     const [filter = ''] = call.operands;
     const [confirm, validateOnly] = [call.flags.has('yes'), call.flags.has('dry-run')];

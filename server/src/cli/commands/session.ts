@@ -8,8 +8,6 @@ import { LIMIT_FLAG, limitOf, moreNote, pages } from '../pages.ts';
 import { usage } from '../parse.ts';
 import { printable, table } from '../table.ts';
 
-/** The node does not delete the sessions of its own bridges. */
-const BRIDGE_PREFIX = '$bridge/';
 /** MQTT's largest session expiry interval means that the session does not expire. */
 const NEVER_EXPIRES_MS = 0xffff_ffff * 1000;
 const HEADS = ['CLIENT', 'USER', 'STATE', 'EXPIRY', 'SUBSCRIPTIONS'];
@@ -73,12 +71,12 @@ const sessionDelete: Command = {
     if (isSearch && !dryRun && !flags.has('yes'))
       throw usage(sessionDelete, 'list the sessions that --search matches with --dry-run, or confirm with --yes');
     const found = isSearch ? await listSessions(call) : [];
-    if (operands[0]?.startsWith(BRIDGE_PREFIX))
-      throw usage(sessionDelete, 'this session belongs to a bridge: remove the bridge from the configuration instead');
-    const matching = found.flatMap(({ sessions }) => sessions.map(({ clientId }) => clientId));
-    const ids = [...operands, ...matching.filter((id) => !id.startsWith(BRIDGE_PREFIX))];
+    const matching = found.flatMap(({ sessions }) => sessions.filter(({ isBridge }) => isBridge !== true));
+    const ids = [...operands, ...matching.map(({ clientId }) => clientId)];
     const results: readonly SessionDeletionJson[] = dryRun ? [{ deleted: ids }] : await deleteSessions(call, ids);
     const deleted = results.flatMap((result) => result.deleted);
+    if (!isSearch && deleted.length === 0 && (await isBridgeSession(call, ids[0] ?? '')))
+      throw usage(sessionDelete, 'this session belongs to a bridge: remove the bridge from the configuration first');
     const what = `${deleted.length} ${deleted.length === 1 ? 'session' : 'sessions'}`;
     const failed = results.flatMap((result) => result.failed ?? []);
     const silent = silentIn([...found, ...results]);
@@ -104,6 +102,12 @@ async function listSessions(call: Call, limit?: number): Promise<SessionsJson[]>
   const all = await pages<SessionsJson>(new AdminClient(call), SESSIONS, { search }, limit);
   warnIfIncomplete(call, silentIn(all));
   return all;
+}
+
+/** Only explains a refusal, so a user who may not list sessions gets no error from it. */
+async function isBridgeSession(call: Call, search: string): Promise<boolean> {
+  const found = await pages<SessionsJson>(new AdminClient(call), SESSIONS, { search }, 100).catch(() => []);
+  return found.some(({ sessions }) => sessions.some(({ clientId, isBridge }) => clientId === search && isBridge));
 }
 
 async function deleteSessions(call: Call, ids: readonly string[]): Promise<SessionDeletionJson[]> {

@@ -153,13 +153,7 @@ export class RetainedMessages {
    * allowed
    */
   enroll(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
-    if (
-      this.count >= this.#maxNames &&
-      message !== undefined &&
-      message.payload.length > 0 &&
-      !this.#has(message.topic)
-    )
-      return Promise.reject(tooManyNamesError(this.#maxNames));
+    if (message !== undefined && !this.hasRoomFor(message)) return Promise.reject(tooManyNamesError(this.#maxNames));
     if (this.#topics.has(topic.id)) return undefined;
     let joining = this.#enrolling.get(topic.id);
     if (joining === undefined) {
@@ -362,6 +356,11 @@ export class RetainedMessages {
         if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;
         await sleep({ clock }, RETRY_MS);
       }
+  }
+
+  /** Whether the limit on names allows this message to be retained. */
+  hasRoomFor({ topic, payload }: Pick<Message, 'topic' | 'payload'>): boolean {
+    return this.count < this.#maxNames || payload.length === 0 || this.#has(topic);
   }
 
   /** Called when a topic may have been enrolled or gained shards. */
