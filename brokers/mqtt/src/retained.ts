@@ -24,6 +24,11 @@ export class Retained {
     return this.#messages.value?.count ?? 0;
   }
 
+  /** See {@link RetainedMessages.hasRoomFor}. */
+  hasRoomFor(message: Message): boolean {
+    return this.#messages.value?.hasRoomFor(message) ?? true;
+  }
+
   /** See {@link RetainedMessages.enroll}. */
   enroll(topic: Topic, message: Message): Promise<void> | undefined {
     const { value } = this.#messages;

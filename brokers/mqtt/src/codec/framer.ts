@@ -1,7 +1,6 @@
 import { otherProtocolHint } from '@robustmq/broker-common';
-import { MqttError, malformed, protocolError } from '../errors.ts';
-import { MAX_CONNECT_BYTES } from './limits.ts';
-import { REASON } from './reason-codes.ts';
+import { malformed, protocolError } from '../errors.ts';
+import { CONNECT_TYPE, MAX_LENGTH_BYTES, remainingLengthError } from './fixed-header.ts';
 
 /**
  * Splits a byte stream into packets.
@@ -94,7 +93,7 @@ export class Framer {
       if (this.#first < 0) {
         if (this.onlyConnect) {
           const hint = otherProtocolHint(byte);
-          if (byte >> 4 !== 1 || hint !== undefined)
+          if (byte >> 4 !== CONNECT_TYPE || hint !== undefined)
             throw protocolError(`the first packet is not a CONNECT [MQTT-3.1.0-1]${hint ? `. ${hint}` : ''}`);
         }
         if (byte < 0x10) throw protocolError('packet type 0 is reserved (section 2.1.2)');
@@ -106,19 +105,12 @@ export class Framer {
       this.#length |= (byte & 0x7f) << this.#lengthShift;
       this.#lengthShift += 7;
       if (byte >= 0x80) {
-        if (this.#lengthShift === 28) throw malformed('a remaining length of more than 4 bytes (section 2.1.4)');
+        if (this.#lengthShift === 7 * MAX_LENGTH_BYTES)
+          throw malformed('a remaining length of more than 4 bytes (section 2.1.4)');
         continue;
       }
-      if (byte === 0 && this.#lengthShift > 7)
-        throw malformed('a remaining length longer than necessary [MQTT-1.5.5-1]');
-      const bytes = 1 + this.#lengthShift / 7 + this.#length;
-      const limit = this.#first >> 4 === 1 ? Math.min(MAX_CONNECT_BYTES, this.#maxPacketBytes) : this.#maxPacketBytes;
-      if (bytes > limit)
-        throw new MqttError(
-          'MQTT_PROTOCOL',
-          REASON.packetTooLarge,
-          `a packet of ${bytes} bytes, the limit is ${limit}`,
-        );
+      const error = remainingLengthError(this.#first >> 4, this.#length, this.#lengthShift / 7, this.#maxPacketBytes);
+      if (error !== undefined) throw error;
       this.#headerDone = true;
       return true;
     }

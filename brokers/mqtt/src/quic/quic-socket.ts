@@ -1,8 +1,6 @@
 import { ClientSocket, type QuicConnection } from '@robustmq/broker-common/internal';
-import { MAX_CONNECT_BYTES } from '../codec/limits.ts';
+import { CONNECT_TYPE, MAX_LENGTH_BYTES, remainingLengthError } from '../codec/fixed-header.ts';
 import { StreamRoutes } from './stream-routes.ts';
-
-const CONNECT = 1;
 
 /** A client's QUIC connection, in place of its socket. */
 export class QuicSocket extends ClientSocket {
@@ -38,17 +36,15 @@ export class QuicSocket extends ClientSocket {
   #sizeOf(bytes: Buffer, at: number): number {
     const available = bytes.length - at;
     const type = (bytes[at] ?? 0) >> 4;
-    if (type === 0 || (this.#isFirstPacket && type !== CONNECT)) return available;
+    if (type === 0 || (this.#isFirstPacket && type !== CONNECT_TYPE)) return available;
     this.#isFirstPacket = false;
-    const limit = type === CONNECT ? Math.min(MAX_CONNECT_BYTES, this.#maxPacketBytes) : this.#maxPacketBytes;
     let length = 0;
-    for (let index = 1; index <= 4; index++) {
+    for (let index = 1; index <= MAX_LENGTH_BYTES; index++) {
       const byte = bytes[at + index];
       if (byte === undefined) return available + 1;
       length |= (byte & 0x7f) << (7 * (index - 1));
       if (byte >= 0x80) continue;
-      const size = 1 + index + length;
-      return size > limit || (byte === 0 && index > 1) ? available : size;
+      return remainingLengthError(type, length, index, this.#maxPacketBytes) ? available : 1 + index + length;
     }
     return available;
   }

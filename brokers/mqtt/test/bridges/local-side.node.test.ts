@@ -1,3 +1,4 @@
+import { RetainedMessages } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -6,7 +7,6 @@ import { freePort } from '../../../../test/support/free-port.ts';
 import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { bridgesSchema } from '../../src/bridges/settings.ts';
-import { Retained } from '../../src/retained.ts';
 import { startOn } from '../start-broker.ts';
 
 afterEach(closeWorlds);
@@ -111,14 +111,15 @@ test('incoming messages wait unacknowledged for a full shard, while outgoing one
 test('at the limit on retained names, an incoming message is stored without the flag', async () => {
   const { storage } = (await new World().host()).node;
   const hub = await openHub();
-  const count = vi.spyOn(Retained.prototype, 'count', 'get').mockReturnValue(Number.POSITIVE_INFINITY);
-  onTestFinished(() => count.mockRestore());
   const { broker, port } = await startOn(
     storage,
     { bridges: [bridgeTo(hub.address, 'in')] },
     { meta: new MemoryMeta() },
   );
-  const client = await openClient(port, '#');
+  await (await openClient(port)).client.publishAsync('old', 'x', { qos: 1, retain: true });
+  const count = vi.spyOn(RetainedMessages.prototype, 'count', 'get').mockReturnValue(Number.POSITIVE_INFINITY);
+  onTestFinished(() => count.mockRestore());
+  const client = await openClient(port, 'a');
   await expect.poll(() => hub.received('subscribe')).toHaveLength(1);
   hub.send({ cmd: 'publish', topic: 'a', payload: 'x', qos: 1, messageId: 1, retain: true });
   await expect.poll(() => client.packets).toMatchObject([{ topic: 'a', retain: false }]);
