@@ -47,7 +47,8 @@ const bridges = Object.entries(brokers).map(([name, { address }]) => {
   return { name, address, topics: [{ pattern: `${name}/#`, direction: 'both', qos: 2 }], ...OWN_SETTINGS[name] };
 });
 const limits = ['brokers.mqtt.maxPacketBytes=200000', 'defaults.maxMessageBytes=100000'];
-const site = await new BridgeSite().start([bridgesSetting(bridges), ...limits, 'brokers.mqtt.amqpVirtualHost=/']);
+const withAmqp = ['brokers.amqp.port=0', 'brokers.mqtt.amqpVirtualHost=/'];
+const site = await new BridgeSite().start([bridgesSetting(bridges), ...limits, ...withAmqp]);
 const here = await Watcher.open(site.port, '#');
 const dropped = (...labels) => site.metric('robust_mqtt_bridge_dropped_total', ...labels.map((label) => `"${label}"`));
 
