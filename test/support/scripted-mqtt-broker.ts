@@ -31,7 +31,7 @@ export async function scriptedBroker({ tls = undefined, connack = () => ({}), on
       const reasonCode = onPublish(`${packet.payload}`);
       if (reasonCode === 0) broker.accepted.push(`${packet.payload}`);
       if (reasonCode === 'close') socket.end();
-      else if (reasonCode !== 'ignore') send({ cmd: 'puback', messageId, reasonCode });
+      else if (reasonCode !== 'ignore' && packet.qos > 0) send({ cmd: 'puback', messageId, reasonCode });
     });
     socket.on('error', () => {}).on('data', (chunk) => reader.parse(chunk));
   };
