@@ -265,7 +265,10 @@ export class MqttBroker implements Broker {
     list: () => this.#connections.list(),
     bridges: () => this.#bridges.list(),
     sessions: async (query) => this.#bridges.marked(await this.#services.sessions.list(query)),
-    session: (clientId) => this.#services.sessions.describe(clientId),
+    session: async (clientId) => {
+      const found = await this.#services.sessions.describe(clientId);
+      return found && (await this.#bridges.marked([found]))[0];
+    },
     // a bridge would lose the messages that it has yet to send
     deleteSession: async (clientId) =>
       !(await this.#bridges.usesSession(clientId)) &&

@@ -138,7 +138,7 @@ export class Bridges {
   }
 
   /** Sets `isBridge` on the sessions that bridges use, or may use. */
-  async marked(sessions: readonly SessionInfo[]): Promise<SessionInfo[]> {
+  async marked<Info extends SessionInfo>(sessions: readonly Info[]): Promise<Info[]> {
     const isUsed = await Promise.all(sessions.map(({ clientId }) => this.usesSession(clientId).catch(() => true)));
     return sessions.map((session, at) => (isUsed[at] ? { ...session, isBridge: true } : session));
   }

@@ -125,9 +125,9 @@ function silentIn(responses: readonly { readonly silent?: readonly number[] }[])
   return nodes.size === 0 ? undefined : [...nodes];
 }
 
-function rowOf({ clientId, user = '-', awaySince, expiryMs, subscriptions }: SessionInfo): unknown[] {
+function rowOf({ clientId, isBridge, user = '-', awaySince, expiryMs, subscriptions }: SessionInfo): unknown[] {
   const state = awaySince === undefined ? 'connected' : `away since ${new Date(awaySince).toISOString()}`;
   const expiry = expiryMs >= NEVER_EXPIRES_MS ? 'never' : formatUnit('ms', expiryMs);
   // a bridge's session is connected even while its link is down
-  return [clientId, user, clientId.startsWith(BRIDGE_PREFIX) ? 'see bridge ls' : state, expiry, subscriptions.count];
+  return [clientId, user, isBridge === true ? 'see bridge ls' : state, expiry, subscriptions.count];
 }
