@@ -33,7 +33,8 @@ export async function request(address: string, init: RequestInit = {}): Promise<
 
 export async function call<T>(method: string, address: string, body?: object): Promise<T> {
   const sent = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  return await (await request(address, { method, ...sent })).json();
+  const answer = await request(address, { method, ...sent });
+  return answer.status === 204 ? (undefined as T) : await answer.json(); // callers of such routes ignore the result
 }
 
 export interface Loaded<T> {

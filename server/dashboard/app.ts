@@ -1,16 +1,11 @@
 import { h, render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Clients } from './clients.ts';
-import { Engines } from './engines.ts';
-import { Group, Groups } from './groups.ts';
 import { failure, tabs, type View } from './layout.ts';
 import { LiveContext, useEvents } from './live.ts';
-import { Overview, statusBadge } from './overview.ts';
-import { Topic } from './topic.ts';
-import { NewTopic } from './topic-settings.ts';
-import { Topics } from './topics.ts';
+import { statusBadge } from './overview.ts';
+import { PAGES } from './pages.ts';
 
-const PAGES = { '': 'Overview', topics: 'Topics', groups: 'Groups', clients: 'Clients', engines: 'Engines' };
+const TITLES = Object.fromEntries([...PAGES].flatMap(([name, { title }]) => (title ? [[name, title]] : [])));
 const CONNECTION_LOST = new Error(
   'The node is not responding or refuses live updates, so this data may be stale. Retrying…',
 );
@@ -40,20 +35,15 @@ function App(): View {
       'header',
       null,
       h('strong', null, 'RobustMQ'),
-      tabs('Main', PAGES, path[0] ?? ''),
+      tabs('Main', TITLES, path[0] ?? ''),
       h('a', { href: '#/', class: kind }, verdict),
     ),
     h('main', { ref: main, tabIndex: -1 }, live.isLost && failure(CONNECTION_LOST), h(Page, { key: hash, path })),
   );
 }
 
-function Page({ path: [page, name, tab = ''] }: { readonly path: readonly string[] }): View {
-  if (page === 'topics') return name ? h(Topic, { name, tab }) : h(Topics, null);
-  if (page === 'new-topic') return h(NewTopic, null);
-  if (page === 'groups') return name ? h(Group, { name }) : h(Groups, null);
-  if (page === 'clients') return h(Clients, null);
-  if (page === 'engines') return h(Engines, null);
-  return h(Overview, null);
+function Page({ path: [name = '', ...rest] }: { readonly path: readonly string[] }): View {
+  return (PAGES.get(name) ?? PAGES.get(''))?.show(rest);
 }
 
 function pathOf(hash: string): string[] {

@@ -41,11 +41,13 @@ export function Field({ label, help, options, initial, changed, ...attributes }:
 interface FormProps {
   readonly action: string;
   readonly children?: View;
+  /** Shown next to the submit button. */
+  readonly beside?: View;
   /** @returns the message to show to the user */
   submit(values: Values): Promise<string>;
 }
 
-export function Form({ action, submit, children }: FormProps): View {
+export function Form({ action, submit, children, beside }: FormProps): View {
   const [state, setState] = useState<{ isBusy?: boolean; told?: string; error?: Error }>({});
   const onSubmit = (event: Event & { currentTarget: HTMLFormElement }): void => {
     event.preventDefault();
@@ -59,5 +61,5 @@ export function Form({ action, submit, children }: FormProps): View {
   };
   const button = h('button', { type: 'submit', 'aria-busy': state.isBusy }, action);
   const message = h('p', { class: 'good', role: 'status' }, state.told);
-  return h('form', { onSubmit }, children, row(button, message), failure(state.error));
+  return h('form', { onSubmit }, children, row(button, beside, message), failure(state.error));
 }

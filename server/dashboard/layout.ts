@@ -46,9 +46,13 @@ export function whenLoaded<T extends object>({ data, error }: Loaded<T>, show: (
   return [failure(error), silent, data ? show(data) : !error && note('Loading…')];
 }
 
-/** A column whose title begins with `#` holds numbers. */
-export function table<T>(rows: readonly T[], columns: Readonly<Record<string, (row: T) => View>>): View {
-  if (rows.length === 0) return note('None.');
+/** A column whose title begins with `#` holds numbers. `empty` is shown if there are no rows. */
+export function table<T>(
+  rows: readonly T[],
+  columns: Readonly<Record<string, (row: T) => View>>,
+  empty: View = 'None.',
+): View {
+  if (rows.length === 0) return note(empty);
   const all = Object.entries(columns);
   const style = (title: string): { class: string } => ({ class: title.startsWith('#') ? 'number' : '' });
   const head = all.map(([title]) => h('th', style(title), title.replace('#', '')));

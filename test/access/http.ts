@@ -17,7 +17,9 @@ const [DESCRIBE, ALTER] = [['describe cluster'], ['alter cluster']];
 const CONSUME = ['read topic', 'read group'];
 
 const node = [
-  ...['/', '/status.json', '/metrics', '/api/v1/bridges'].map((path) => route(`GET ${path}`, DESCRIBE)),
+  ...['/', '/status.json', '/metrics', '/api/v1/bridges', '/api/v1/permissions'].map((path) =>
+    route(`GET ${path}`, DESCRIBE),
+  ),
   ...['clients', 'sessions', 'clock', 'cluster', 'cluster/rules', 'topic-settings', 'usage', 'engines', 'archive'].map(
     (path) => route(`GET /api/v1/${path}`, DESCRIBE),
   ),

@@ -1,57 +1,21 @@
-/**
- * Performs each dashboard task in a real browser, and verifies the result on the node. `ROBUST_PICTURES=docs/dashboard`
- * takes the screenshots for the manual.
- */
+/** Performs each dashboard task in a real browser, and verifies the result on the node. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import avro from 'avsc';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { command, inFolder, urlOf, withNode } from '../../server/test/node-fixture.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
+import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 import { startBusyNode } from './busy-node.ts';
-import { startChromium } from './chromium.ts';
-
-const MARKUP = '<img src=x onerror=alert(1)></td><script>alert(2)</script>';
-const POLL_OPTIONS = { timeout: 30_000, interval: 100 };
 
 const node = await startBusyNode([
   'engines.second.use=local-file',
   'storage.maintenanceIntervalMs=300',
   `brokers.mqtt.bridges=[{name: hub, address: "127.0.0.1:${await freePort()}", topics: [{pattern: "hub/#"}]}]`,
 ]);
-const browser = await startChromium();
-const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
-const browserErrors = [];
-
-beforeAll(() => {
-  page.on('pageerror', (error) => browserErrors.push(error.stack));
-  page.on(
-    'console',
-    (line) => line.type() === 'error' && !/Failed to load/.test(line.text()) && browserErrors.push(line.text()),
-  );
-  page.on('request', (one) => one.url().startsWith('http://127.0.0.1:') || browserErrors.push(one.url()));
-});
-afterEach(async () => {
-  expect(browserErrors.splice(0)).toEqual([]);
-  expect(await page.locator('body :is(img, script)').count()).toBe(0);
-});
-afterAll(() => Promise.all([browser.close(), node.stop()]));
-
-/** Reloads the page, so that nothing from the previous view is mistaken for this one. */
-async function open(path) {
-  await page.goto('about:blank');
-  await page.goto(`${node.url}#/${path}`);
-}
-const field = (label) => page.getByLabel(label, { exact: true });
-const press = (name) => page.getByRole('button', { name, exact: true }).click();
-const expectText = (text, where = page.locator('main')) =>
-  expect.poll(() => where.innerText(), POLL_OPTIONS).toMatch(text);
-const card = (name) => page.getByRole('region', { name, exact: true });
-async function takeScreenshot(name) {
-  const folder = process.env.ROBUST_PICTURES;
-  if (folder) await page.screenshot({ path: join(folder, `${name}.png`) });
-}
+const { browser, page, open, field, press, expectText, card, takeScreenshot } = await startPage(node.url);
+afterAll(() => node.stop());
 
 test('topics are listed with their storage and live rates, and can be searched by name', async () => {
   await open('topics');

@@ -29,6 +29,7 @@ import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
 import { collectPaths, openApi } from './openapi.ts';
+import { permissionRoutes } from './permission-routes.ts';
 import { keepLastParameters } from './query.ts';
 import { queueRoutes } from './queue-routes.ts';
 import { recordRoutes } from './record-routes.ts';
@@ -140,6 +141,7 @@ export class AdminServer {
     schemaRoutes(this.#app, context);
     brokerRoutes(this.#app, context);
     dashboardRoutes(this.#app);
+    permissionRoutes(this.#app);
     this.#app.get('/openapi.json', { config: { isPublic: true } }, async () =>
       openApi(parts.status().version, { ...paths, ...brokerPaths(parts.brokerRoutes?.() ?? []) }),
     );
