@@ -56,7 +56,7 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
         const began = performance.now();
         await call<T>('GET', address).then(
           (data) => isWanted && setLoaded({ data }),
-          (error: Error) => isWanted && setLoaded((before) => ({ ...before, error })),
+          (error: Error) => isWanted && setLoaded((before) => (isRefusal(error) ? { error } : { ...before, error })),
         );
         const restMs = Math.min(MAX_BACKOFF_MS, BACKOFF_FACTOR * (performance.now() - began));
         await new Promise((resolve) => setTimeout(resolve, Math.max(REFRESH_MS, restMs)));
@@ -68,6 +68,11 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
     };
   }, [address, version, isVisible]);
   return loaded;
+}
+
+/** A user who has lost a permission must not keep seeing the last response. */
+function isRefusal({ name }: Error): boolean {
+  return name.startsWith('NOT_AUTH');
 }
 
 export function useIsVisible(): boolean {

@@ -7,6 +7,8 @@ import { LiveContext } from './live.ts';
 
 export type View = ComponentChildren;
 
+export type Tone = 'muted' | 'good' | 'warn' | 'bad';
+
 export const COLORS: readonly string[] = ['#3b7be8', '#d9822b', '#2a9d78', '#a565d6', '#d4527c', '#8a8f3c'];
 
 export function hrefOf(...path: string[]): string {
@@ -33,8 +35,21 @@ export function row(...content: View[]): View {
   return h('div', { class: 'row' }, ...content);
 }
 
-export function note(text: View, kind: 'muted' | 'good' | 'warn' | 'bad' = 'muted'): View {
+export function note(text: View, kind: Tone = 'muted'): View {
   return h('p', { class: kind }, text);
+}
+
+/** A state, or another short label. */
+export function badge(text: string, kind: Tone = 'muted'): View {
+  return h('span', { class: `badge ${kind}` }, text);
+}
+
+/** A row of key figures, by their labels. */
+export function figures(values: Readonly<Record<string, View>>): View {
+  const all = Object.entries(values).map(([label, value]) =>
+    h('div', null, h('dt', null, label), h('dd', null, value)),
+  );
+  return h('dl', { class: 'figures' }, all);
 }
 
 export function failure(error: Error | undefined): View {
@@ -46,19 +61,23 @@ export function whenLoaded<T extends object>({ data, error }: Loaded<T>, show: (
   return [failure(error), silent, data ? show(data) : !error && note('Loading…')];
 }
 
-/** A column whose title begins with `#` holds numbers. `empty` is shown if there are no rows. */
+/**
+ * A column whose title begins with `#` holds numbers. `empty` is shown if there are no rows. With `keyOf`, an open
+ * dialog and the focus stay with their row when a poll moves it.
+ */
 export function table<T>(
   rows: readonly T[],
   columns: Readonly<Record<string, (row: T) => View>>,
   empty: View = 'None.',
+  keyOf?: (row: T) => string | number,
 ): View {
-  if (rows.length === 0) return note(empty);
+  if (rows.length === 0) return h('p', { class: 'empty' }, empty);
   const all = Object.entries(columns);
   const style = (title: string): { class: string } => ({ class: title.startsWith('#') ? 'number' : '' });
   const head = all.map(([title]) => h('th', style(title), title.replace('#', '')));
   const cells = (one: T): View =>
     all.map(([title, cell]) => h('td', { ...style(title), 'data-title': title.replace('#', '') }, cell(one)));
-  const body = rows.map((one) => h('tr', null, cells(one)));
+  const body = rows.map((one) => h('tr', { key: keyOf?.(one) }, cells(one)));
   const whole = h('table', { class: 'rows' }, h('thead', null, h('tr', null, head)), h('tbody', null, body));
   return h('div', { class: 'scroll' }, whole);
 }

@@ -5,7 +5,7 @@ import type { Events } from '../src/admin/event-routes.ts';
 import { url, useJson } from './api.ts';
 import { Chart, type ChartProps } from './chart.ts';
 import { count, duration, size } from './format.ts';
-import { card, note, table, type View, whenLoaded } from './layout.ts';
+import { card, note, type Tone, table, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
 
 const CHARTS: readonly ChartProps[] = [
@@ -32,7 +32,7 @@ export function Overview(): View {
 }
 
 /** A short status text and its color. */
-export function statusBadge({ status, isLost }: Live): readonly [text: string, kind: string] {
+export function statusBadge({ status, isLost }: Live): readonly [text: string, kind: Tone] {
   if (isLost) return ['Not responding', 'bad'];
   if (status === undefined) return ['Connecting', 'muted'];
   if (!status.ready) return ['Not ready', 'bad'];

@@ -1,4 +1,6 @@
+import type { Operation } from '@robustmq/core';
 import { type FunctionComponent, h } from 'preact';
+import type { PermissionsJson } from '../src/admin/permission-routes.ts';
 import { Clients } from './clients.ts';
 import { Engines } from './engines.ts';
 import { Group, Groups } from './groups.ts';
@@ -11,6 +13,10 @@ import { Topics } from './topics.ts';
 export interface Page {
   /** The text of its link in the main navigation. A page without one is reached from other pages. */
   readonly title?: string;
+  /** The heading in the navigation above this page and those that follow it. */
+  readonly section?: string;
+  /** An operation on the cluster that the page needs besides `describe`. Other users do not get its link. */
+  readonly needs?: Operation;
   /** @param rest the segments of the path after the page's own */
   show(rest: readonly string[]): View;
 }
@@ -18,12 +24,23 @@ export interface Page {
 /** By the first segment of the path, in the order of the navigation. */
 export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['', { title: 'Overview', show: only(Overview) }],
-  ['topics', { title: 'Topics', show: ([name, tab = '']) => (name ? h(Topic, { name, tab }) : h(Topics, null)) }],
+  [
+    'topics',
+    {
+      title: 'Topics',
+      section: 'Streaming',
+      show: ([name, tab = '']) => (name ? h(Topic, { name, tab }) : h(Topics, null)),
+    },
+  ],
   ['new-topic', { show: only(NewTopic) }],
   ['groups', { title: 'Groups', show: ([name]) => (name ? h(Group, { name }) : h(Groups, null)) }],
-  ['clients', { title: 'Clients', show: only(Clients) }],
+  ['clients', { title: 'Clients', section: 'Operations', show: only(Clients) }],
   ['engines', { title: 'Engines', show: only(Engines) }],
 ]);
+
+export function mayOpen({ needs }: Page, permissions: PermissionsJson | undefined): boolean {
+  return needs === undefined || permissions?.operations.includes(needs) === true;
+}
 
 function only(component: FunctionComponent): () => View {
   return () => h(component, null);

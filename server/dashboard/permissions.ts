@@ -7,6 +7,11 @@ import { url, useJson } from './api.ts';
  * check again. Every operation counts as forbidden until the node has answered.
  */
 export function useMay(resource: Resource['type'] = 'cluster', name = ''): (operation: Operation) => boolean {
-  const { data } = useJson<PermissionsJson>(url(['permissions'], { resource, name }));
+  const data = usePermissions(resource, name);
   return (operation) => data?.operations.includes(operation) === true;
+}
+
+/** Undefined until the node has answered. */
+export function usePermissions(resource: Resource['type'] = 'cluster', name = ''): PermissionsJson | undefined {
+  return useJson<PermissionsJson>(url(['permissions'], { resource, name })).data;
 }

@@ -33,6 +33,12 @@ for (const name of readdirSync(FOLDER).filter((file) => extname(file) in TYPES))
 for (const [name, specifier] of Object.entries(LIBRARIES))
   texts.set(name, readFileSync(new URL(import.meta.resolve(specifier)), 'utf8'));
 
+// otherwise the browser discovers the modules one level of imports at a time, with a round trip for each level
+const preloads = [...texts.keys()]
+  .filter((name) => TYPES[extname(name)] === 'text/javascript')
+  .map((name) => `<link rel="modulepreload" href="dashboard/${name}">`);
+texts.set('index.html', texts.get('index.html')?.replace('</head>', `${preloads.join('')}</head>`) ?? '');
+
 const [, importMap = ''] = /<script type="importmap">([^<]*)</.exec(texts.get('index.html') ?? '') ?? [];
 // no external resources, no scripts but ours, and no conversion of strings to markup
 const policy = `default-src 'self'; script-src 'self' 'sha256-${hashOf(importMap)}'; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'`;

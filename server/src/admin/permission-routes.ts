@@ -1,10 +1,12 @@
-import type { Operation, Resource } from '@robustmq/core';
+import type { Operation, Resource, Role } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 
 export interface PermissionsJson {
+  readonly user: string;
+  readonly role: Role;
   readonly operations: readonly Operation[];
 }
 
@@ -26,7 +28,7 @@ export function permissionRoutes(app: FastifyInstance): void {
     documented({
       summary: 'The operations that the caller may do on a resource',
       query: ['resource', 'name'],
-      responses: { 200: 'the operations', 400: 'error' },
+      responses: { 200: "the caller's name and role, and the operations", 400: 'error' },
     }),
     async (request): Promise<PermissionsJson> => {
       allow(request, 'describe');
@@ -35,7 +37,12 @@ export function permissionRoutes(app: FastifyInstance): void {
       if (type === undefined || typeof name !== 'string')
         throw invalidRequest('specify one resource', `The types are ${RESOURCE_TYPES.join(', ')}`);
       const about: Resource = type === 'cluster' ? { type } : { type, name };
-      return { operations: OPERATIONS.filter((operation) => mayDo(request, operation, about)) };
+      const { client } = request;
+      return {
+        user: client?.name ?? '',
+        role: client === undefined ? 'none' : app.access.roleOf(client),
+        operations: OPERATIONS.filter((operation) => mayDo(request, operation, about)),
+      };
     },
   );
 }
