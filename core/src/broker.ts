@@ -8,6 +8,7 @@ import type { DelayedDelivery } from './delayed-delivery.ts';
 import type { MemoryShare } from './memory.ts';
 import type { Meta } from './meta/port.ts';
 import type { JsonSchema } from './plugin/schema.ts';
+import type { QueueSource } from './queue-source.ts';
 import type { SchemaCheck } from './schema-check.ts';
 import type { Clock, Logger, Metrics, Random } from './world.ts';
 
@@ -144,6 +145,8 @@ export interface Broker {
   readonly clients?: ConnectedClients;
   /** For a protocol with consumer groups. Used by the Admin API and the command line. */
   readonly groups?: ConsumerGroups;
+  /** For a protocol with queues of its own. Used by the metrics, the Admin API and the command line. */
+  readonly queues?: QueueSource;
   /** For a protocol with retained messages. Used by the Admin API and the command line. */
   readonly retained?: RetainedStore;
   /**

@@ -18,6 +18,7 @@ import {
   MemoryShare,
   Pace,
   type Principal,
+  type QueueSource,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { VirtualHosts } from './model/port.ts';
@@ -43,11 +44,12 @@ const MAX_FULL_TRANSACTIONS = 4;
 /** The default user name and password of AMQP clients. */
 const GUEST = 'guest';
 
-type OpenHosts = VirtualHosts & { close(): Promise<void> };
+type OpenHosts = VirtualHosts & { readonly source?: QueueSource | undefined; close(): Promise<void> };
 
 /** All AMQP connections of a node. */
 export class AmqpBroker implements Broker {
   routes: readonly HttpRoute[] = [];
+  readonly queues?: QueueSource;
   readonly #ctx: BrokerContext<AmqpSettings>;
   readonly #hosts: OpenHosts;
   readonly #services: AmqpServices;
@@ -61,6 +63,7 @@ export class AmqpBroker implements Broker {
     const { config: settings, clock, random, logger, metrics, memory, authenticator } = ctx;
     this.#ctx = ctx;
     this.#hosts = hosts;
+    if (hosts.source !== undefined) this.queues = hosts.source;
     const refused = metrics.counter(
       'robust_amqp_connections_refused_total',
       'Connections closed at once because there were too many',

@@ -33,6 +33,8 @@ export { reachableNodes } from './net/reachable-nodes.ts';
 export { TickBudget } from './net/tick-budget.ts';
 export { type Steps, TimeBudget } from './net/time-budget.ts';
 export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
+export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
+export { newQueueCounters, type QueueCounters } from './queue/totals.ts';
 export { capMessageBytes, requestedMessageBytes } from './requested-message-limit.ts';
 export { SCHEMA_MODES } from './schemas/schema.ts';
 export { CoordinatorHost } from './state/coordinator-host.ts';

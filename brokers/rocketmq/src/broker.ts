@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
 import { ConnectionGate, watchIsolation } from '@robustmq/broker-common/internal';
-import type { Broker, BrokerContext, ConnectedClients, Listener } from '@robustmq/core';
+import type { Broker, BrokerContext, ConnectedClients, Listener, QueueSource } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
@@ -59,6 +59,10 @@ export class RocketBroker implements Broker {
 
   listeners(): readonly Listener[] {
     return this.#listeners;
+  }
+
+  get queues(): QueueSource {
+    return this.#model.source;
   }
 
   readonly clients: ConnectedClients = {

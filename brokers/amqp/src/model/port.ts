@@ -2,7 +2,7 @@
  * The broker interface used by connections of both AMQP versions. It is independent of framing. Each call checks
  * permissions itself, and fails with an `AmqpError` that has RabbitMQ's reply code and text.
  */
-import type { Principal } from '@robustmq/core';
+import type { Principal, QueueTotals } from '@robustmq/core';
 import type { AmqpError } from '../errors.ts';
 import type { FieldTable, Message } from './message.ts';
 
@@ -86,6 +86,8 @@ export interface QueueCounts {
   readonly bytes?: number;
   readonly unacknowledged: number;
   readonly consumers: number;
+  /** Only if asked for. Absent if the serving node runs an earlier release. */
+  readonly totals?: QueueTotals;
 }
 
 /** A queue, whichever node serves it. Each call observes everything that this node published and settled earlier. */
@@ -96,7 +98,11 @@ export interface Queue {
    * Returns the queue's counts and, unless `isUse` is false, restarts its `x-expires` timer.
    * With `flush` it also waits, for a limited time, until earlier acknowledgements and dead letters are stored.
    */
-  counts(options?: { readonly isUse?: boolean; readonly flush?: boolean }): Promise<QueueCounts>;
+  counts(options?: {
+    readonly isUse?: boolean;
+    readonly flush?: boolean;
+    readonly withTotals?: boolean;
+  }): Promise<QueueCounts>;
   /** @returns the number of ready messages removed */
   purge(): Promise<number>;
   get(options: {

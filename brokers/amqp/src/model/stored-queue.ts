@@ -3,7 +3,7 @@
  * are checked here.
  */
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
-import type { RecordToWrite } from '@robustmq/core';
+import type { QueueSource, RecordToWrite } from '@robustmq/core';
 import type { Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
 
@@ -21,6 +21,7 @@ export interface QueueIdentity extends QueueDeclaration {
 }
 
 export interface QueueStore {
+  readonly source?: QueueSource;
   /** Validates a declaration before the queue is created. @throws PRECONDITION_FAILED for invalid arguments */
   check(queue: QueueDeclaration): void;
   /** The name of the topic that holds, or would hold, a queue's messages. Access rules refer to this name. */

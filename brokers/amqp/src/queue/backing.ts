@@ -1,6 +1,6 @@
 /** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
 import type { Publisher, Queues } from '@robustmq/broker-common';
-import type { TimeBudget } from '@robustmq/broker-common/internal';
+import type { QueueCounters, TimeBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
@@ -32,6 +32,10 @@ export interface QueueServices
 }
 
 export interface Backing {
+  /** The backing counts dead letters and drops, and the dispatcher counts the rest. */
+  readonly counters: QueueCounters;
+  /** The number of messages that were ever added. */
+  readonly published: number;
   /** The ready lists, one per priority if the queue has priorities. */
   readonly readyLists: readonly ReadyList[];
   /** Dead letters that were sent to their target queues but are not stored there yet. */

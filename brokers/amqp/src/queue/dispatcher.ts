@@ -2,7 +2,7 @@
  * A queue on its serving node. The dispatcher decides which consumer gets which message, and which messages expire or
  * are dropped on overflow. Its backing stores the messages.
  */
-import type { Timer } from '@robustmq/core';
+import type { QueueTotals, Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -79,6 +79,22 @@ export class QueueDispatcher {
     return this.#isStopped;
   }
 
+  get hasPriorities(): boolean {
+    return this.#spec.rules.maxPriority > 0;
+  }
+
+  get unacknowledged(): number {
+    return this.#unacked;
+  }
+
+  get consumers(): number {
+    return this.#consumers.size;
+  }
+
+  get totals(): QueueTotals {
+    return { ...this.backing.counters, published: this.backing.published };
+  }
+
   /** The ready messages known so far. */
   get ready(): { readonly count: number; readonly bytes: number } {
     const sum = { count: 0, bytes: 0 };
@@ -106,7 +122,12 @@ export class QueueDispatcher {
   async counts(): Promise<QueueCounts> {
     await this.settled();
     const { count, bytes } = this.ready;
-    const counts = { messages: count, unacknowledged: this.#unacked, consumers: this.#consumers.size };
+    const counts = {
+      messages: count,
+      unacknowledged: this.#unacked,
+      consumers: this.#consumers.size,
+      totals: this.totals,
+    };
     return this.#spec.rules.maxBytes < NEVER ? { ...counts, bytes } : counts;
   }
 
@@ -250,7 +271,7 @@ export class QueueDispatcher {
    */
   #nextReadyList(): ReadyList | undefined {
     const { readyLists: lists } = this.backing;
-    const hasPriorities = this.#spec.rules.maxPriority > 0;
+    const { hasPriorities } = this;
     let oldest: ReadyList | undefined;
     for (let at = lists.length - 1; at >= 0; at--) {
       const readyList = lists[at];
@@ -270,6 +291,10 @@ export class QueueDispatcher {
   }
 
   #createDelivery(item: Item, noAck: boolean): UnackedDelivery {
+    const { counters } = this.backing;
+    counters.delivered++;
+    if (item.isRedelivered) counters.redelivered++;
+    if (noAck) counters.acknowledged++;
     if (noAck) this.backing.finished(item);
     else this.#unacked++;
     return new UnackedDelivery(item, this.#spec.rules.type === 'quorum', noAck ? undefined : this.#settle);
@@ -280,6 +305,7 @@ export class QueueDispatcher {
     const { backing } = this;
     this.#unacked--;
     this.#schedule();
+    if (outcome === 'ack') backing.counters.acknowledged++;
     if (outcome === 'ack') backing.finished(item);
     else if (outcome === 'reject') backing.deadLetter(item, 'rejected');
     else if (outcome === 'unsent') backing.readyLists[item.listIndex]?.requeue(item);

@@ -11,6 +11,11 @@ export class Fifo<T> {
     return this.#items[this.#head];
   }
 
+  /** Returns the first items without removing them. */
+  peek(limit: number): T[] {
+    return this.#items.slice(this.#head, this.#head + limit).filter((item) => item !== undefined);
+  }
+
   push(item: T): void {
     this.#items.push(item);
   }

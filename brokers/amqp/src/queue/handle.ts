@@ -7,7 +7,7 @@ import { Backoff } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
-import type { StoredQueue } from '../model/stored-queue.ts';
+import type { QueueIdentity, StoredQueue } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueMovedError, type QueueServer } from './dispatcher.ts';
@@ -75,6 +75,14 @@ export class QueueHandle implements StoredQueue {
     return this.#server instanceof ServedQueue ? this.#server : undefined;
   }
 
+  get stream(): Stream | undefined {
+    return this.#server instanceof Stream ? this.#server : undefined;
+  }
+
+  get identity(): QueueIdentity {
+    return this.#spec.identity;
+  }
+
   /** Call this when a topic with the queue's topic name is created or deleted. */
   findTopic(): void {
     const shared = this.#shared;
@@ -120,9 +128,10 @@ export class QueueHandle implements StoredQueue {
   }
 
   counts(options?: Parameters<StoredQueue['counts']>[0]): Promise<QueueCounts> {
-    return this.#call((server) => {
+    return this.#call(async (server) => {
       if (options?.isUse !== false) server.renew();
-      return server.counts(options?.flush);
+      const { totals, ...counts } = await server.counts(options?.flush);
+      return options?.withTotals && totals ? { ...counts, totals } : counts;
     });
   }
 

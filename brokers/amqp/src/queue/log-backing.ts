@@ -3,6 +3,7 @@
  * stores the outcomes.
  */
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
+import type { QueueCounters } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
 import { Backoff } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
@@ -98,6 +99,14 @@ export class LogBacking implements Backing {
     return count >= MAX_UNFINISHED || weight >= MAX_UNFINISHED_WEIGHT;
   }
 
+  get counters(): QueueCounters {
+    return this.#progressWriter.counters;
+  }
+
+  get published(): number {
+    return this.readyLists.reduce((sum, { end }) => sum + end, 0);
+  }
+
   get letters(): InFlight {
     return this.#progressWriter.letters;
   }
@@ -153,8 +162,12 @@ export class LogBacking implements Backing {
     if (this.#spec.rules.deadLetterExchange !== undefined) this.#progressWriter.deadLetter(item, reason);
     else if (!hasFailed || deadLetterTopicOf(this.#firstShard.topic) === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
+      this.counters.dropped++;
       readyList?.finish(item);
-    } else readyList?.finish(item, reason === 'rejected' ? reason : 'released');
+    } else {
+      this.counters.deadLettered++;
+      readyList?.finish(item, reason === 'rejected' ? reason : 'released');
+    }
   }
 
   async purge(): Promise<number> {

@@ -8,7 +8,7 @@
  * reading method may run at a time.
  */
 import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
-import type { Clock, Shard } from '@robustmq/core';
+import type { Clock, Shard, UnreadRange } from '@robustmq/core';
 import { copyOf } from '../record/record.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
@@ -77,6 +77,18 @@ export class LogReadyList extends ReadyList {
 
   override get isStarved(): boolean {
     return this.first === undefined && this.#readTo < this.end;
+  }
+
+  /** The messages from this offset on are not in memory. */
+  get readTo(): number {
+    return this.#readTo;
+  }
+
+  /** What `count` and `first` do not cover. Undefined if they cover everything. */
+  get unread(): UnreadRange | undefined {
+    if (this.#countedTo >= this.end && !this.isStarved) return undefined;
+    const oldest = this.isStarved ? this.#readTo : undefined;
+    return { topicId: this.shard.topic.id, shard: this.shard.index, from: this.#countedTo, oldest };
   }
 
   isCountedTo(offset: number): boolean {

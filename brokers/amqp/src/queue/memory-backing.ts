@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import { newQueueCounters, type QueueCounters, type Steps } from '@robustmq/broker-common/internal';
 import { Pace, type Timer } from '@robustmq/core';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
@@ -30,6 +30,7 @@ interface PendingDeadLetter {
 export class MemoryBacking implements Backing {
   readonly readyLists: readonly ReadyList[];
   readonly letters: InFlight = new InFlight();
+  readonly counters: QueueCounters = newQueueCounters();
   readonly isFull = false;
   readonly returnLimit: number = NEVER;
   readonly #shared: QueueServices;
@@ -53,6 +54,10 @@ export class MemoryBacking implements Backing {
     this.#shared = shared;
     this.#spec = spec;
     this.readyLists = Array.from({ length: spec.rules.maxPriority + 1 }, () => new ReadyList());
+  }
+
+  get published(): number {
+    return this.#next;
   }
 
   get hasDeadLetterBacklog(): boolean {
@@ -110,6 +115,7 @@ export class MemoryBacking implements Backing {
   deadLetter(item: Item, reason: DeathReason): void {
     if (this.#spec.rules.deadLetterExchange === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
+      this.counters.dropped++;
       this.finished(item);
     } else {
       this.#pendingDeadLetters.push({ item, reason, wasRefused: false });
@@ -169,6 +175,7 @@ export class MemoryBacking implements Backing {
         continue;
       }
       this.finished(item);
+      this.counters[letter?.targets.length ? 'deadLettered' : 'dropped']++;
       if (letter?.targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
       if (letter !== undefined) yield* enqueueDeadLetter(letter.message, letter.targets, this.letters);
       this.#changed();

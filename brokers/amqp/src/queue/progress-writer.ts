@@ -4,8 +4,7 @@
  * again.
  */
 import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
-import type { Steps } from '@robustmq/broker-common/internal';
-import { validateRecord } from '@robustmq/broker-common/internal';
+import { newQueueCounters, type QueueCounters, type Steps, validateRecord } from '@robustmq/broker-common/internal';
 import { RobustError, StorageError, sleep, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
@@ -60,6 +59,7 @@ type DueDeadLetter = readonly [Item, DeadLetter, Forwarded['letters']];
 
 export class ProgressWriter {
   readonly letters: InFlight = new InFlight();
+  readonly counters: QueueCounters = newQueueCounters();
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #readyLists: readonly LogReadyList[];
@@ -205,7 +205,7 @@ export class ProgressWriter {
           target.identity.node === undefined && !full.includes(target);
         const letters = yield* this.#recordsOf({ message, targets: targets.filter(isWritten) });
         const rest = { message, targets: targets.filter((target) => !isWritten(target)) };
-        if (letters.length === 0) yield* this.#finishDeadLetter(item, rest);
+        if (letters.length === 0) yield* this.#finishDeadLetter(item, rest, targets.length === 0);
         else due.push([item, rest, letters]);
         bytes += item.weight * letters.length;
       } catch (error) {
@@ -261,7 +261,8 @@ export class ProgressWriter {
    * In-memory queues get the dead letter last, since they cannot take part in the atomic write. So do full queues,
    * which apply their `x-overflow` to it.
    */
-  *#finishDeadLetter(item: Item, { message, targets }: DeadLetter): Steps {
+  *#finishDeadLetter(item: Item, { message, targets }: DeadLetter, isDropped = false): Steps {
+    this.counters[isDropped ? 'dropped' : 'deadLettered']++;
     this.#pendingDeadLetters.delete(item);
     this.#pendingWeight -= item.weight;
     this.#readyLists[item.listIndex]?.finish(item);

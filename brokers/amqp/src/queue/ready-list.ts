@@ -45,6 +45,14 @@ export class ReadyList {
     return this.#returned.at(-1) ?? this.fresh.first;
   }
 
+  /** The first messages that are in memory. */
+  peek(limit: number): Item[] {
+    // reading `first` sorts the requeued messages
+    if (this.first === undefined) return [];
+    const returned = this.#returned.slice(-limit).reverse();
+    return [...returned, ...this.fresh.peek(limit - returned.length)];
+  }
+
   push(item: Item): void {
     this.fresh.push(item);
     this.#count(item, 1);

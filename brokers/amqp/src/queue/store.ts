@@ -1,6 +1,6 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
 import { retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
-import { type BrokerContext, MemoryShare } from '@robustmq/core';
+import { type BrokerContext, MemoryShare, type QueueSource } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import type { AmqpSettings } from '../settings.ts';
@@ -12,6 +12,7 @@ import { LostMessageCounters } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
 import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
+import { AmqpSource } from './source.ts';
 import type { QueueSpec } from './spec.ts';
 import { wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
@@ -28,6 +29,7 @@ export function openQueueStore(ctx: BrokerContext<StoreSettings>, topologyCallba
 }
 
 class Store implements QueueStore {
+  readonly source: QueueSource;
   readonly #shared: QueueServices;
   readonly #broker: string;
   /** Handles by queue id, and by topic name. */
@@ -58,6 +60,7 @@ class Store implements QueueStore {
       claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };
+    this.source = new AmqpSource(this.#shared, ctx.instance, this.#handles);
     metrics.gauge(
       'robust_amqp_queue_memory_bytes',
       'Bytes of messages in in-memory AMQP queues',

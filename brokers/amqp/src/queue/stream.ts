@@ -1,5 +1,6 @@
 /** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
 import { recordOf } from '@robustmq/broker-common';
+import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -19,22 +20,30 @@ const WAIT_MS = 30_000;
 const RETRY_MS = 250;
 
 export class Stream implements QueueServer {
+  readonly shard: Shard;
+  /** Covers the consumers on this node. */
+  readonly counters: QueueCounters = newQueueCounters();
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  readonly #shard: Shard;
   readonly #writer: LogWriter;
   readonly #readers = new Set<Subscription>();
 
   constructor(shared: QueueServices, spec: QueueSpec, topic: Topic, writer: LogWriter) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#shard = shared.storage.shard(topic, 0);
+    this.shard = shared.storage.shard(topic, 0);
     this.#writer = writer;
   }
 
+  /** The consumers on this node. */
+  get consumers(): number {
+    return this.#readers.size;
+  }
+
   async counts(): Promise<QueueCounts> {
-    const { logStart, lastStable } = await this.#shard.offsets();
-    return { messages: lastStable - logStart, unacknowledged: 0, consumers: this.#readers.size };
+    const { logStart, lastStable } = await this.shard.offsets();
+    const totals = { ...this.counters, published: lastStable };
+    return { messages: lastStable - logStart, unacknowledged: 0, consumers: this.consumers, totals };
   }
 
   renew(): void {}
@@ -84,7 +93,7 @@ export class Stream implements QueueServer {
   }
 
   async #startOf(consumer: Consumer): Promise<number> {
-    const { logStart, lastStable } = await this.#shard.offsets();
+    const { logStart, lastStable } = await this.shard.offsets();
     const field = consumer.arguments.get(OFFSET_ARGUMENT);
     const word = field === undefined ? 'next' : textIn(field);
     const offset = { first: logStart, last: lastStable - 1, next: lastStable }[`${word}`] ?? integerIn(field);
@@ -96,7 +105,7 @@ export class Stream implements QueueServer {
         OFFSET_ARGUMENT,
         'it must be first, last, next, an offset, a timestamp or an age such as 1h',
       );
-    return (await this.#shard.offsetForTimestamp(Math.max(0, since)))?.offset ?? lastStable;
+    return (await this.shard.offsetForTimestamp(Math.max(0, since)))?.offset ?? lastStable;
   }
 
   /** Never rejects. */
@@ -107,7 +116,7 @@ export class Stream implements QueueServer {
     waitForCredit: () => Promise<void>,
   ): Promise<void> {
     const { storage, clock, logger } = this.#shared;
-    const shard = this.#shard;
+    const shard = this.shard;
     const pace = new Pace(clock);
     for (let from = start; !signal.aborted; ) {
       try {
@@ -122,6 +131,7 @@ export class Stream implements QueueServer {
         for (const record of records) {
           while (!signal.aborted && consumer.credit() <= 0) await waitForCredit();
           if (signal.aborted) return;
+          this.counters.delivered++;
           consumer.deliver({ message: this.#messageOf(record), redelivered: false, settle() {} });
           const turn = this.#shared.budget.turn();
           if (turn !== undefined) await turn;

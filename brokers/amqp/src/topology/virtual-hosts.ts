@@ -1,6 +1,6 @@
 import { ANONYMOUS } from '@robustmq/broker-common';
 import { Bridge } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Principal, RobustError } from '@robustmq/core';
+import { type BrokerContext, type Principal, type QueueSource, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';
 import type { QueueStore, TopologyCallbacks } from '../model/stored-queue.ts';
@@ -11,6 +11,7 @@ import { Topology } from './topology.ts';
 
 export interface OpenVirtualHosts extends VirtualHosts {
   readonly topology: Topology;
+  readonly source: QueueSource | undefined;
   open(name: string, principal: Principal, user?: string): Promise<Session>;
   /** Also closes the store. Sessions must be closed first. */
   close(): Promise<void>;
@@ -47,6 +48,7 @@ export async function openVirtualHosts<Config extends object>(
   }
   return {
     topology,
+    source: store.source,
     close,
     open: async (name, principal, user = 'guest') => {
       const userName = principal.name === ANONYMOUS.name ? user : principal.name;

@@ -2,7 +2,7 @@
  * The commands of the queue state machine, each as a request and a response. They are plain values, which any node can
  * send to the owner.
  */
-import type { RecordToWrite, RobustError } from '@robustmq/core';
+import type { QueueTotals, RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../state/reply.ts';
 import type { Member } from './queue-state.ts';
 import type { DispatcherEpoch, Source } from './records.ts';
@@ -48,6 +48,13 @@ interface Commands {
   describe: [object, QueueDetails | null];
   /** Lists all queues of a shard. */
   list: [object, readonly QueueSummary[]];
+  /**
+   * The figures of one queue, or of the shard's queues if `queue` is empty. Undefined stands for other state. This
+   * command and the next are never sent to another node, which may run an earlier release.
+   */
+  figures: [object, Iterable<QueueFigures | undefined>];
+  /** Finishes the ready messages below `end`. Returns the number of entries removed, and the previous `next`. */
+  purge: [Source & { readonly end: number }, { readonly removed: number; readonly next: number } | null];
   reset: [Source & { readonly offset: number }, 'done' | 'active' | 'unknown'];
   /** Deletes the queue's state for one topic, or the whole queue. `more`: repeat the command. */
   delete: [{ readonly topicId?: string | undefined }, 'done' | 'more' | 'active' | 'unknown'];
@@ -139,6 +146,20 @@ export type HeartbeatResult = Member['topics'] | 'unknown' | 'full';
 export interface QueueSummary {
   readonly name: string;
   readonly members: number;
+}
+
+export interface QueueFigures {
+  readonly name: string;
+  readonly hasOwnDeadLetterTopic: boolean;
+  readonly members: number;
+  readonly totals: QueueTotals;
+  readonly shards: readonly (Source & {
+    readonly next: number;
+    /** The messages below `next` that are available for delivery. */
+    readonly waiting: Resumed['unfinished'];
+    /** The other unfinished messages below `next`. */
+    readonly held: number;
+  })[];
 }
 
 export interface QueueDetails {

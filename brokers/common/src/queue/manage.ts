@@ -56,17 +56,22 @@ export function heartbeat(state: QueueState, command: CommandOf<'heartbeat'>, no
 export function describe(state: QueueState, command: CommandOf<'describe'>, now: number): Step<Answer> {
   const queue = state.queues.get(command.queue);
   if (queue?.own === undefined) return answer(command, null);
-  const started = [...queue.starts].flatMap(([topicId, starts]) => starts.map((_, shard) => ({ topicId, shard })));
-  const later = [...queue.windows.values()]
-    .map(({ source }) => source)
-    .filter(({ topicId, shard }) => queue.starts.get(topicId)?.[shard] === undefined);
   return answer(command, {
     name: partsOf(queue.id).name,
     settings: queue.settings,
     own: queue.own,
     members: [...queue.members(now).values()].map(({ until: _, ...member }) => member),
-    positions: [...started, ...later].map((source) => positionOf(queue, source)),
+    positions: sourcesOf(queue).map((source) => positionOf(queue, source)),
   });
+}
+
+/** The shards in which the queue has a position. */
+export function sourcesOf(queue: Queue): Source[] {
+  const started = [...queue.starts].flatMap(([topicId, starts]) => starts.map((_, shard) => ({ topicId, shard })));
+  const later = [...queue.windows.values()]
+    .map(({ source }) => source)
+    .filter(({ topicId, shard }) => queue.starts.get(topicId)?.[shard] === undefined);
+  return [...started, ...later];
 }
 
 export function list(state: QueueState, command: CommandOf<'list'>, now: number): Step<Answer> {

@@ -24,6 +24,7 @@ import {
 import { advance, endTurn, resume, takeTurn } from './progress.ts';
 import { QueueState, type QueueWindow } from './queue-state.ts';
 import { HANDLED_PAGE, handledRecord, type Source } from './records.ts';
+import { figures, purge } from './report.ts';
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 
 /** How long to remember the failed deliveries of a consumer group or a shared subscription. */
@@ -78,14 +79,20 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
       if (queue?.starts.has(command.topicId) !== true) return answer(command, { taken: [], expired: 0 });
       const window = queue.window(command);
       const until = now + (command.visibilityMs ?? queue.settings.visibilityMs);
-      return answer(command, window.take(command.stretch, { ...command, until }), window.changes());
+      const result = window.take(command.stretch, { ...command, until });
+      queue.counters.delivered += result.taken.length;
+      for (const { deliveries } of result.taken) if (deliveries > 1) queue.counters.redelivered++;
+      queue.counters.dropped += result.expired;
+      return answer(command, result, window.changes());
     }
     case 'settle': {
       const window = queue?.find(command);
       const visibilityMs = queue?.settings.visibilityMs;
       const notHeld = command.settlements.filter(({ offset, outcome, delayMs }) => {
         const ms = delayMs ?? (outcome === 'renew' ? visibilityMs : undefined);
-        return window?.settle(command.consumer, offset, outcome, ms === undefined ? ms : now + ms) !== true;
+        if (window?.settle(command.consumer, offset, outcome, ms === undefined ? ms : now + ms) !== true) return true;
+        if (outcome === 'accept') window.queue.counters.acknowledged++;
+        return false;
       });
       return answer(
         command,
@@ -138,6 +145,10 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
       return describe(state, command, now);
     case 'list':
       return list(state, command, now);
+    case 'figures':
+      return figures(state, command, now);
+    case 'purge':
+      return purge(state, command);
     case 'reset':
       return reset(state, command, now);
     case 'delete':
@@ -171,6 +182,7 @@ function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, 
     // the queue may have been deleted meanwhile
     if (find() !== window) return answer(command, true);
     window.deadLettered(offset, window.queue.own === undefined ? at + FAILURE_RETENTION_MS : undefined);
+    window.queue.counters[letter === undefined ? 'dropped' : 'deadLettered']++;
     window.deadLetterAt = Math.min(window.deadLetterAt, at);
     return answer(command, true, window.changes());
   };

@@ -5,6 +5,7 @@ import type { StateRecord } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
 import { type DispatcherEpoch, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
+import { newQueueCounters, type QueueCounters } from './totals.ts';
 import { Window } from './window.ts';
 
 /** A consumer that sends heartbeats. Not stored, because the next heartbeat restores it. */
@@ -24,6 +25,8 @@ export class Queue {
   readonly starts: Map<string, readonly number[]> = new Map();
   readonly turns: Map<string, DispatcherEpoch> = new Map();
   readonly windows: Map<string, QueueWindow> = new Map();
+  /** Not stored. */
+  readonly counters: QueueCounters = newQueueCounters();
   readonly #members = new Map<string, Member & { readonly until: number }>();
 
   constructor(id: string) {

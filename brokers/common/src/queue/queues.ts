@@ -1,5 +1,14 @@
 import { createHash } from 'node:crypto';
-import { lagFrom, Pace, RobustError, type Shard, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import {
+  lagFrom,
+  Pace,
+  type QueueSource,
+  RobustError,
+  type Shard,
+  type StorageAdapter,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
 import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
@@ -30,6 +39,7 @@ import {
   type QueueChanges,
   type QueueSettings,
 } from './settings.ts';
+import { ShareSource } from './share-source.ts';
 import type { DeadReason } from './window.ts';
 
 /** How often a node removes positions in deleted topics. */
@@ -58,6 +68,8 @@ const shared: WeakMap<StorageAdapter, Queues> = new WeakMap();
  */
 export class Queues {
   readonly deadLetters: DeadLetters;
+  /** The figures of the queues that this node coordinates. */
+  readonly source: QueueSource;
   readonly #options: HostOptions;
   readonly #host: StateHost<QueueCommand>;
   readonly #counters: Receiver['counters'];
@@ -90,6 +102,7 @@ export class Queues {
       shardAt: (source) => this.shardAt(source),
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
+    this.source = new ShareSource(this.#host, options);
     this.#counters = {
       delivered: metrics.counter('robust_queue_delivered_total', 'Messages that queues delivered for the first time'),
       redelivered: metrics.counter('robust_queue_redelivered_total', 'Messages that queues redelivered'),

@@ -4,6 +4,7 @@ import {
   type Logger,
   type Metrics,
   type Nodes,
+  Pace,
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
@@ -16,6 +17,7 @@ import { valueService } from './values.ts';
 
 /** How long a request waits for state to load before it fails with a retryable error. */
 const LOAD_TIMEOUT_MS = 1000;
+const TIME_SLICE_MS = 2;
 
 export interface HostOptions {
   readonly storage: StorageAdapter;
@@ -112,6 +114,23 @@ export class StateHost<Command> {
   async requestAll<A>(command: (to: Reply<readonly A[]>) => Command): Promise<A[]> {
     const answers = (await this.shards()).map((shard) => this.request({ shard }, command));
     return (await Promise.all(answers)).flat();
+  }
+
+  /**
+   * Like `requestAll`, for long replies, which it yields in time slices. Yields nothing while the node is cut off.
+   * @throws the failure of a shard, after the replies of the others
+   */
+  async *iterateAll<A>(command: (to: Reply<Iterable<A>>) => Command): AsyncGenerator<A> {
+    if (this.isCutOff) return;
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
+    const replies = await Promise.allSettled((await this.shards()).map((shard) => this.request({ shard }, command)));
+    for (const reply of replies)
+      for (const item of reply.status === 'fulfilled' ? reply.value : []) {
+        yield item;
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+      }
+    for (const reply of replies) if (reply.status === 'rejected') throw reply.reason;
   }
 
   /**

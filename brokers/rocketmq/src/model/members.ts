@@ -63,6 +63,11 @@ export class Members {
     return [...(await gatherFromOthers(this.#groups, {})), ...this.#byGroup.keys()];
   }
 
+  /** The number of members on this node, by group. */
+  localCounts(): Map<string, number> {
+    return new Map([...this.#byGroup].map(([group, all]) => [group, all.size]));
+  }
+
   #localMembers(group: string): Member[] {
     return [...(this.#byGroup.get(group) ?? [])].map(({ member }) => member);
   }

@@ -2,7 +2,7 @@
 
 import { ClientLog, LogLimit, Queues, StateHost } from '@robustmq/broker-common';
 import { openWhenUsed, retryUntil } from '@robustmq/broker-common/internal';
-import type { BrokerContext } from '@robustmq/core';
+import type { BrokerContext, QueueSource } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
@@ -12,6 +12,7 @@ import { Lookup } from './lookup.ts';
 import { Members } from './members.ts';
 import { OtherNodes } from './other-nodes.ts';
 import type { Model } from './port.ts';
+import { PullSource } from './pull-source.ts';
 import { PullService } from './pulling.ts';
 import { ReceiveService } from './receiving.ts';
 import { refusalOf } from './refusal.ts';
@@ -23,6 +24,7 @@ import { Topics } from './topics.ts';
 import { Transactions } from './transactions.ts';
 
 export interface OpenModel extends Model {
+  readonly source: QueueSource;
   close(): Promise<void>;
 }
 
@@ -79,6 +81,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     throw refusalOf(error, log);
   };
   return {
+    source: new PullSource(ctx, host, members),
     login: (...request) => callers.login(...request).catch(refuse),
     route: (...request) => topics.route(...request).catch(refuse),
     topics: (caller) => topics.list(caller),

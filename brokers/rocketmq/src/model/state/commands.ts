@@ -28,6 +28,11 @@ export interface DueHalf {
   readonly verdict: 'ask' | 'commit' | 'rollback';
 }
 
+export interface GroupOffsets {
+  readonly group: string;
+  readonly offsets: readonly (ShardRef & { readonly offset: number })[];
+}
+
 type HalfKey = { readonly id: string };
 type GroupKey = { readonly group: string };
 type LocksKey = GroupKey & { readonly clientId: string; readonly places: readonly ShardRef[] };
@@ -59,6 +64,8 @@ interface Commands {
   unlock: [LocksKey, null];
   /** Deletes a group's offsets and locks. Returns false if some remain and the command must be repeated. */
   forget: [GroupKey, boolean];
+  /** The offsets of all groups in one shard, computed while they are iterated. Never sent to another node. */
+  allOffsets: [object, Iterable<GroupOffsets>];
   /** Lists the groups in one shard. */
   groups: [object, readonly string[]];
   /** Lists the ids of topics that have offsets or locks in one shard. */

@@ -54,6 +54,8 @@ function handle({ halves, positions }: State, command: Command, now: number): St
       return positions.unlock(command);
     case 'forget':
       return positions.forget(command);
+    case 'allOffsets':
+      return positions.allOffsets(command);
     case 'groups':
       return positions.groups(command);
     case 'topics':

@@ -3,7 +3,7 @@
  * the lock's timeout restarts when another node takes over the state shard.
  */
 import type { Answer, StateRecord, Step } from '@robustmq/broker-common';
-import { answer, type CommandOf, type ShardRef } from './commands.ts';
+import { answer, type CommandOf, type GroupOffsets, type ShardRef } from './commands.ts';
 import { lockRecord, offsetRecord, placeKey } from './records.ts';
 
 /** The limit on offsets, and separately on locks, in each shard. */
@@ -101,6 +101,14 @@ export class OffsetsAndLocks {
       ...some(this.#locks.of(group)).map((place) => lockRecord(group, place, null)),
     ];
     return answer(command, records.length < MAX_DELETES_PER_STEP, records);
+  }
+
+  allOffsets(command: CommandOf<'allOffsets'>): Step<Answer> {
+    const offsets = this.#offsets;
+    function* all(): Generator<GroupOffsets> {
+      for (const group of offsets.groups()) yield { group, offsets: offsets.of(group) };
+    }
+    return answer(command, all());
   }
 
   groups(command: CommandOf<'groups'>): Step<Answer> {

@@ -1,0 +1,141 @@
+/** Reports the AMQP queues and streams of this node to operators. */
+import { mergeByAge, peekShards } from '@robustmq/broker-common/internal';
+import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
+import type { QueueIdentity } from '../model/stored-queue.ts';
+import { toRecord } from '../record/record.ts';
+import { isReplyQueue } from '../topology/direct-replies.ts';
+import type { QueueServices } from './backing.ts';
+import type { QueueHandle } from './handle.ts';
+import { LogReadyList } from './log-ready-list.ts';
+import type { ReadyList } from './ready-list.ts';
+import type { ServedQueue } from './served.ts';
+import type { Stream } from './stream.ts';
+import { topicNameOf } from './topics.ts';
+
+const DEFAULT_BROKER = 'amqp';
+const ALL_ACTIONS = ['peek', 'purge'] as const;
+
+export class AmqpSource implements QueueSource {
+  readonly #shared: QueueServices;
+  readonly #broker: string | undefined;
+  readonly #handles: ReadonlyMap<string, QueueHandle>;
+
+  constructor(shared: QueueServices, broker: string, handles: ReadonlyMap<string, QueueHandle>) {
+    this.#shared = shared;
+    this.#broker = broker === DEFAULT_BROKER ? undefined : broker;
+    this.#handles = handles;
+  }
+
+  async *reports(): AsyncIterable<QueueReport> {
+    for (const handle of this.#handles.values()) {
+      const { served, stream, identity } = handle;
+      // the name of a reply queue is a secret
+      if ((served ?? stream) === undefined || isReplyQueue(identity.name)) continue;
+      const topic = this.#shared.storage.topic(handle.topicName);
+      if (topic !== undefined && this.#mayHaveMoved(topic)) continue;
+      if (served !== undefined) yield this.#reportQueue(identity, served, topic);
+      else if (stream !== undefined && topic !== undefined) {
+        const report = this.#reportStream(identity, stream, topic);
+        if (!report.isSecondary || stream.consumers + stream.counters.delivered > 0) yield report;
+      }
+    }
+  }
+
+  async peek(key: QueueKey, limit: number): Promise<readonly ReadyMessage[] | undefined> {
+    const handle = this.#find(key);
+    if (handle?.stream !== undefined)
+      return await peekShards([{ shard: handle.stream.shard, from: 0 }], limit, this.#shared);
+    const served = handle?.served;
+    if (served === undefined) return undefined;
+    await served.backing.sync(false);
+    let messages: ReadyMessage[] = [];
+    for (const list of served.backing.readyLists.toReversed()) {
+      if (served.hasPriorities && messages.length === limit) break;
+      const more = await this.#peekList(list, key.name, limit);
+      messages = (served.hasPriorities ? [...messages, ...more] : mergeByAge(more, messages)).slice(0, limit);
+    }
+    return messages;
+  }
+
+  async purge(key: QueueKey): Promise<number | undefined> {
+    const handle = this.#find(key);
+    return handle?.served && (await handle.purge());
+  }
+
+  /** Only the connection that declared an exclusive queue may read it. */
+  #find({ kind, name, vhost, broker }: QueueKey): QueueHandle | undefined {
+    if (broker !== this.#broker) return undefined;
+    for (const handle of this.#handles.values()) {
+      const { identity } = handle;
+      if (identity.name !== name || identity.vhost !== vhost || identity.exclusive) continue;
+      if (kind === (handle.stream === undefined ? 'amqp' : 'stream')) return handle;
+    }
+    return undefined;
+  }
+
+  /** An isolated node does not learn that another node has taken over. */
+  #mayHaveMoved(topic: Topic): boolean {
+    const { storage } = this.#shared;
+    return storage.isIsolated?.() === true && storage.outlivesNode?.(topic) === true;
+  }
+
+  #reportQueue({ name, vhost, exclusive }: QueueIdentity, queue: ServedQueue, topic: Topic | undefined): QueueReport {
+    const { readyLists } = queue.backing;
+    const unread: UnreadRange[] = [];
+    let oldestTimestamp: number | undefined;
+    for (const list of readyLists) {
+      const timestamp = list.first?.timestamp ?? -1;
+      if (timestamp >= 0) oldestTimestamp = Math.min(timestamp, oldestTimestamp ?? timestamp);
+      const range = list instanceof LogReadyList ? list.unread : undefined;
+      if (range !== undefined) unread.push(range);
+    }
+    return {
+      kind: 'amqp',
+      name,
+      vhost,
+      broker: this.#broker,
+      resource: { type: 'topic', name: topic?.name ?? topicNameOf(vhost, name) },
+      topicIds: topic === undefined ? [] : [topic.id],
+      ready: queue.ready.count,
+      unread,
+      unacknowledged: queue.unacknowledged,
+      consumers: queue.consumers,
+      oldestTimestamp,
+      totals: queue.totals,
+      actions: exclusive ? [] : ALL_ACTIONS,
+      isPartial: readyLists.length < (topic?.shards ?? 0),
+    };
+  }
+
+  #reportStream({ name, vhost }: QueueIdentity, stream: Stream, topic: Topic): QueueReport {
+    const { storage, node } = this.#shared;
+    const isSecondary = storage.ownerOf(topic, 0).node !== node.id;
+    return {
+      kind: 'stream',
+      name,
+      vhost,
+      broker: this.#broker,
+      resource: { type: 'topic', name: topic.name },
+      topicIds: [topic.id],
+      ready: 0,
+      unread: isSecondary ? [] : [{ topicId: topic.id, shard: 0, from: 0, oldest: 0 }],
+      unacknowledged: 0,
+      consumers: stream.consumers,
+      totals: { ...stream.counters },
+      actions: ['peek'],
+      isSecondary,
+    };
+  }
+
+  async #peekList(list: ReadyList, queue: string, limit: number): Promise<ReadyMessage[]> {
+    const log = list instanceof LogReadyList ? list : undefined;
+    const inMemory = list.peek(limit).map(({ message, timestamp, offset, listIndex, returns }): ReadyMessage => {
+      const { key = null, value = null, headers = [] } = toRecord(message, queue, timestamp);
+      const record = { offset, timestamp, key, value, headers };
+      return { topic: log?.shard.topic.name, shard: listIndex, record, deliveries: returns };
+    });
+    if (log === undefined || inMemory.length === limit) return inMemory;
+    const rest = await peekShards([{ shard: log.shard, from: log.readTo }], limit - inMemory.length, this.#shared);
+    return [...inMemory, ...rest];
+  }
+}
