@@ -269,6 +269,11 @@ export interface RetainedStore {
   list(filter: string, query: RetainedQuery): Promise<readonly RetainedInfo[]>;
   /** The first topic levels directly below `prefix`, which is empty or ends with `/`. */
   levels(prefix: string, query: RetainedQuery): Promise<readonly RetainedLevel[]>;
+  /**
+   * The first messages and branches directly below `prefix`, in the order of their names. Unlike {@link levels}, it
+   * reads only the messages that it returns.
+   */
+  children?(prefix: string, query: RetainedQuery): Promise<readonly (RetainedInfo | RetainedBranch)[]>;
   /** Resolves when the deletions are durable. After an error, some of them may have been applied. */
   delete(names: readonly string[]): Promise<void>;
 }
@@ -277,6 +282,8 @@ export interface RetainedQuery {
   readonly limit: number;
   /** The last name or level of the previous page. */
   readonly after?: string | undefined;
+  /** How much of each payload to return. 1,024 by default. */
+  readonly previewBytes?: number;
   /** Messages with other names are neither listed nor counted. */
   isShown(name: string): boolean;
 }
@@ -290,6 +297,16 @@ export interface RetainedInfo {
   readonly bytes: number;
   /** The beginning of the payload. */
   readonly preview: Uint8Array;
+}
+
+/** The retained messages whose names begin with the same levels. */
+export interface RetainedBranch {
+  /** Ends with `/`. */
+  readonly prefix: string;
+  /** Includes expired messages. */
+  readonly count: number;
+  /** Counting stopped at its limit, and there are more. */
+  readonly hasMore: boolean;
 }
 
 export interface RetainedLevel {
@@ -309,6 +326,8 @@ export interface ConnectedClient {
   readonly user: string;
   /** `address:port` */
   readonly peer: string;
+  /** `ws` is WebSocket, and `wss` is WebSocket over TLS. Absent if the broker does not report it. */
+  readonly transport?: 'tcp' | 'tls' | 'ws' | 'wss' | 'quic';
   /** How long the client has been connected. */
   readonly connectedMs: number;
   readonly subscriptions?: Subscriptions;

@@ -1,51 +1,78 @@
-import type { SessionInfo, Subscriptions } from '@robustmq/core';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { BridgesJson } from '../src/admin/bridge-routes.ts';
 import type { ClientsJson } from '../src/admin/client-routes.ts';
 import type { SessionsJson } from '../src/admin/session-routes.ts';
 import { url, useJson } from './api.ts';
+import { CONNECTION_COLUMNS, disconnectButton, expiryOf, filtersOf, stateOf } from './client.ts';
+import { useCursor } from './cursor.ts';
 import { Field } from './form.ts';
 import { count, duration } from './format.ts';
-import { card, note, row, table, type View, whenLoaded } from './layout.ts';
+import { card, link, row, table, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
+import { useMay } from './permissions.ts';
 
-const MAX_ROWS = 50;
-const MORE_ROWS_NOTE = `Showing the first ${MAX_ROWS}. Search to find others.`;
-/** MQTT's largest expiry interval. */
-const NEVER_MS = 0xffffffff * 1000;
+type Connection = ClientsJson['clients'][number];
+
+const PAGE_SIZE = 50;
+const PROTOCOLS = ['', 'mqtt', 'kafka', 'amqp', 'rocketmq'];
+const NO_CLIENTS = 'No clients are connected. The Overview lists the addresses that they can connect to.';
+const NO_SESSIONS =
+  'No persistent sessions. An MQTT client gets one by connecting with clean session off, or with a session expiry interval.';
 
 export function Clients(): View {
-  const [search, changed] = useState('');
-  const now = useNow();
-  const query = { search, limit: MAX_ROWS };
-  const connected = whenLoaded(useJson<ClientsJson>(url(['clients'], query)), ({ clients, more }) => [
-    table(clients, {
-      Client: ({ clientId }) => clientId,
-      Protocol: ({ protocol }) => protocol,
-      User: ({ user }) => user,
-      From: ({ peer, node }) => (node === undefined ? peer : `${peer} to node ${node}`),
-      '#Connected for': ({ connectedMs }) => duration(connectedMs),
-      Subscriptions: ({ subscriptions }) => subscriptions && filtersOf(subscriptions),
-    }),
-    more && note(MORE_ROWS_NOTE),
-  ]);
-  const persistentSessions = whenLoaded(useJson<SessionsJson>(url(['sessions'], query)), ({ sessions, more }) => [
-    table(sessions, {
-      Client: ({ clientId }) => clientId,
-      State: ({ awaySince }) => (awaySince === undefined ? 'connected' : `offline for ${duration(now - awaySince)}`),
-      Expires: (session) => expiryOf(session, now),
-      Subscriptions: ({ subscriptions }) => filtersOf(subscriptions),
-    }),
-    more && note(MORE_ROWS_NOTE),
-  ]);
+  const [search, setSearch] = useState('');
+  const [protocol, setProtocol] = useState('');
   return [
     h('h1', null, 'Clients'),
-    row(h(Field, { label: 'Search client ids', changed })),
-    card('Connected', connected),
-    card('Persistent MQTT sessions', persistentSessions),
-    h(Bridges, null),
+    row(
+      h(Field, { label: 'Search client ids', changed: setSearch }),
+      h(Field, { label: 'Protocol', options: PROTOCOLS, placeholder: 'all', changed: setProtocol }),
+    ),
+    card('Connected', h(Connections, { search, protocol })),
+    ['', 'mqtt'].includes(protocol) && [card('Persistent MQTT sessions', h(Sessions, { search })), h(Bridges, null)],
   ];
+}
+
+function Connections({ search, protocol }: { readonly search: string; readonly protocol: string }): View {
+  const cursor = useCursor(`${protocol} ${search}`);
+  const [version, setVersion] = useState(0);
+  const address = url(['clients'], { search, protocol, sorted: 1, after: cursor.after, limit: PAGE_SIZE });
+  const action = ({ clientId }: Connection): View =>
+    clientId !== '' && disconnectButton(clientId, () => setVersion((before) => before + 1));
+  const columns = { Client: clientLink, ...CONNECTION_COLUMNS, ...(useMay()('alter') && { '#': action }) };
+  return whenLoaded(useJson<ClientsJson>(address, version), ({ clients, next }) => [
+    table(
+      clients,
+      columns,
+      search === '' && protocol === '' ? NO_CLIENTS : 'No connected client matches.',
+      ({ node, peer, clientId }) => `${node} ${peer} ${clientId}`,
+    ),
+    cursor.pager(next),
+  ]);
+}
+
+function Sessions({ search }: { readonly search: string }): View {
+  const cursor = useCursor(search);
+  const now = useNow();
+  const address = url(['sessions'], { search, after: cursor.after, limit: PAGE_SIZE });
+  return whenLoaded(useJson<SessionsJson>(address), ({ sessions, next }) => [
+    table(
+      sessions,
+      {
+        Client: clientLink,
+        State: (session) => stateOf(session, now),
+        Expires: (session) => expiryOf(session, now),
+        Subscriptions: ({ subscriptions }) => filtersOf(subscriptions),
+      },
+      search === '' ? NO_SESSIONS : 'No session matches.',
+    ),
+    cursor.pager(next),
+  ]);
+}
+
+function clientLink({ clientId }: { readonly clientId: string }): View {
+  return clientId === '' ? '(no id)' : link(clientId, 'clients', clientId);
 }
 
 /** Shown only if there are any. */
@@ -67,16 +94,4 @@ function Bridges(): View {
         }),
       ),
   );
-}
-
-function expiryOf({ awaySince, expiryMs }: SessionInfo, now: number): string {
-  if (expiryMs >= NEVER_MS) return 'never';
-  return awaySince === undefined
-    ? `${duration(expiryMs)} after disconnect`
-    : `in ${duration(awaySince + expiryMs - now)}`;
-}
-
-function filtersOf({ filters, count: all }: Subscriptions): View {
-  const lines = filters.map((filter) => h('div', null, h('code', null, filter)));
-  return [lines, all > filters.length && `and ${count(all - filters.length)} more`];
 }

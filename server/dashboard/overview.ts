@@ -11,7 +11,16 @@ import { type Live, LiveContext } from './live.ts';
 const CHARTS: readonly ChartProps[] = [
   { title: 'Records/s', lines: { written: 'writtenRecords' }, format: count },
   { title: 'Bytes/s', lines: { written: 'writtenBytes', read: 'readBytes' }, format: size },
-  { title: 'Connections', lines: { MQTT: 'mqttConnections', Kafka: 'kafkaConnections' }, format: count },
+  {
+    title: 'Connections',
+    lines: {
+      MQTT: 'mqttConnections',
+      Kafka: 'kafkaConnections',
+      AMQP: 'amqpConnections',
+      RocketMQ: 'rocketmqConnections',
+    },
+    format: count,
+  },
   { title: 'Archive throughput', lines: { moved: 'movedBytes' }, format: size },
   { title: 'Event loop', lines: { busy: 'busy' }, format: (share) => `${count(100 * share)} %` },
   { title: 'Memory', lines: { resident: 'residentBytes' }, format: size },

@@ -1,11 +1,16 @@
 import type { Operation } from '@robustmq/core';
 import { type FunctionComponent, h } from 'preact';
 import type { PermissionsJson } from '../src/admin/permission-routes.ts';
+import { Client } from './client.ts';
 import { Clients } from './clients.ts';
+import { DeadLetter } from './dead-letter.ts';
+import { DeadLetters, DeadLetterTopics } from './dead-letters.ts';
+import { Delayed } from './delayed.ts';
 import { Engines } from './engines.ts';
 import { Group, Groups } from './groups.ts';
 import type { View } from './layout.ts';
 import { Overview } from './overview.ts';
+import { RetainedMessage, RetainedTree } from './retained.ts';
 import { Topic } from './topic.ts';
 import { NewTopic } from './topic-settings.ts';
 import { Topics } from './topics.ts';
@@ -34,7 +39,10 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ],
   ['new-topic', { show: only(NewTopic) }],
   ['groups', { title: 'Groups', show: ([name]) => (name ? h(Group, { name }) : h(Groups, null)) }],
-  ['clients', { title: 'Clients', section: 'Operations', show: only(Clients) }],
+  ['dead-letters', { title: 'Dead letters', show: deadLetters }],
+  ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
+  ['retained', { title: 'Retained', show: retained }],
+  ['clients', { title: 'Clients', section: 'Operations', show: ([id]) => (id ? h(Client, { id }) : h(Clients, null)) }],
   ['engines', { title: 'Engines', show: only(Engines) }],
 ]);
 
@@ -44,4 +52,13 @@ export function mayOpen({ needs }: Page, permissions: PermissionsJson | undefine
 
 function only(component: FunctionComponent): () => View {
   return () => h(component, null);
+}
+
+function deadLetters([topic, id]: readonly string[]): View {
+  if (!topic) return h(DeadLetterTopics, null);
+  return id ? h(DeadLetter, { topic, id }) : h(DeadLetters, { topic });
+}
+
+function retained([name = '', tab]: readonly string[]): View {
+  return tab === 'value' ? h(RetainedMessage, { name }) : h(RetainedTree, { prefix: name });
 }

@@ -17,6 +17,7 @@ const BODIES = {
   'post /api/v1/queues/{name}/reset': { topic: 't', to: 'latest' },
   'post /api/v1/dead-letters/{name}/retry': { ids: ['0:0'] },
   'post /api/v1/dead-letters/{name}/drop': { ids: ['0:0'] },
+  'post /api/v1/retained/delete': { filter: 't' },
   'post /api/v1/rules': { effect: 'allow', user: 'x', operations: ['read'], resource: 'topic', name: 't' },
 };
 BODIES['delete /api/v1/rules'] = BODIES['post /api/v1/rules'];
@@ -48,6 +49,9 @@ async function serverFor(login) {
   };
   const schemas = () => ({ registry: async () => ({ catalog: async () => catalog }) });
   const later = () => ({ list: async () => ({ messages: [{ id: '0-0', topic: 't' }] }) });
+  const shown = async (_, { isShown }) => (isShown('t') ? [{ name: 't' }] : []);
+  const resourceOf = (_, name) => ({ type: 'mqtt-topic', name });
+  const retained = () => ({ resourceOf, list: shown, levels: shown, children: shown });
   const server = new AdminServer({
     access,
     clock: systemClock,
@@ -58,6 +62,7 @@ async function serverFor(login) {
     readiness: { nodeProblems: () => [] },
     schemas,
     later,
+    retained,
   });
   await server.listen('127.0.0.1', 0);
   onTestFinished(() => server.close());
@@ -97,7 +102,7 @@ test('every route checks permissions before it acts', async () => {
     if (PUBLIC_ROUTES.includes(route)) continue;
     asked.length = 0;
     const [method, path] = route.split(' ');
-    const answer = await ask(method, path, BODIES[route]);
+    const answer = await ask(method, path.replace('/retained/message', '$&?name=t'), BODIES[route]);
     expect([route, asked.length > 0]).toEqual([route, true]);
     // listings omit what the user may not see
     if (answer.status === 200) expect(await answer.text()).toMatch(/^(\{"\w+":\[\]\}|\[\])$/);

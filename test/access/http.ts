@@ -49,6 +49,12 @@ const node = [
     query: '?prefix=m/&limit=1000',
     shows: (a) => a.id,
   }),
+  route('GET /api/v1/retained/tree', ['read mqtt-topic'], {
+    prepare: retain,
+    query: '?prefix=m/&limit=1000',
+    shows: (a) => a.id,
+  }),
+  route('GET /api/v1/retained/message', ['read mqtt-topic'], { prepare: retain, query: (a) => `?name=m/${a.id}` }),
   route('POST /api/v1/retained/delete', ['delete mqtt-topic'], {
     prepare: retain,
     body: (a) => ({ filter: `m/${a.id}` }),

@@ -100,6 +100,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       clientId: connection.clientId,
       user: identity.principal?.name ?? '',
       peer,
+      transport: from.transport ?? 'tcp',
       connectedMs: Math.round(ctx.clock.monotonic() - since),
     });
     const client: Client = { connection, socket: port.attach(connection), identity, describe };

@@ -164,7 +164,8 @@ export class Connection implements SessionPort, TransportOwner {
     const { clientId } = this.session;
     if (user === undefined) return undefined;
     const subscriptions = this.#subscriber.describe();
-    return { protocol: 'mqtt', clientId, user, peer: this.#address, connectedMs, subscriptions };
+    const { transport = 'tcp' } = this.#peer;
+    return { protocol: 'mqtt', clientId, user, peer: this.#address, transport, connectedMs, subscriptions };
   }
 
   /** Rechecks permissions after users or rules have changed. */

@@ -1,9 +1,11 @@
 import { NO_PROPERTIES, type PublishSink, type RetainedMessage, topicFilterProblem } from '@robustmq/broker-common';
+import { FirstKeys } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   Pace,
   type Principal,
   type Resource,
+  type RetainedBranch,
   type RetainedInfo,
   type RetainedLevel,
   type RetainedQuery,
@@ -12,7 +14,6 @@ import {
   type Shard,
   type StorageError,
 } from '@robustmq/core';
-import { FirstKeys } from './first-keys.ts';
 import type { Publishing } from './publishing.ts';
 import type { Retained } from './retained.ts';
 
@@ -22,7 +23,7 @@ const TIME_SLICE_MS = 2;
 const NAMES_PER_APPEND = 500;
 
 export interface RetainedAdminOptions {
-  readonly retained: Pick<Retained, 'find'>;
+  readonly retained: Pick<Retained, 'find' | 'children'>;
   readonly publishing: Pick<Publishing, 'publish' | 'settled'>;
   readonly clock: Clock;
   resourceOf(principal: Principal, name: string): Resource;
@@ -41,13 +42,13 @@ export class RetainedAdmin implements RetainedStore {
     return this.#options.resourceOf(principal, filter);
   }
 
-  async list(filter: string, { limit, after = '', isShown }: RetainedQuery): Promise<RetainedInfo[]> {
+  async list(filter: string, { limit, after = '', previewBytes, isShown }: RetainedQuery): Promise<RetainedInfo[]> {
     checkFilter(filter);
     const found: RetainedInfo[] = [];
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
     for await (const messages of this.#options.retained.find(filter, undefined, after))
       for (const message of messages) {
-        if (isShown(message.topic) && found.push(infoOf(message)) === limit) return found;
+        if (isShown(message.topic) && found.push(infoOf(message, previewBytes)) === limit) return found;
         const turn = pace.step();
         if (turn !== undefined) await turn;
       }
@@ -55,11 +56,7 @@ export class RetainedAdmin implements RetainedStore {
   }
 
   async levels(prefix: string, { limit, after, isShown }: RetainedQuery): Promise<RetainedLevel[]> {
-    if (/[+#]|[^/]$/.test(prefix))
-      throw new RobustError('REQUEST_INVALID', 'the prefix must be empty or end with /, and have no wildcard', {
-        hint: 'Use a prefix such as sensors/',
-      });
-    checkFilter(`${prefix}#`);
+    checkPrefix(prefix);
     const levels = new FirstKeys<RetainedLevel>(limit, after);
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
     for await (const messages of this.#options.retained.find(`${prefix}#`))
@@ -79,6 +76,14 @@ export class RetainedAdmin implements RetainedStore {
         });
       }
     return levels.page().map(([, level]) => level);
+  }
+
+  async children(prefix: string, query: RetainedQuery): Promise<(RetainedInfo | RetainedBranch)[]> {
+    checkPrefix(prefix);
+    const found: (RetainedInfo | RetainedBranch)[] = [];
+    for await (const child of this.#options.retained.children(prefix, query))
+      if (found.push('prefix' in child ? child : infoOf(child, query.previewBytes)) === query.limit) break;
+    return found;
   }
 
   async delete(names: readonly string[]): Promise<void> {
@@ -103,13 +108,21 @@ export class RetainedAdmin implements RetainedStore {
   }
 }
 
+function checkPrefix(prefix: string): void {
+  if (/[+#]|[^/]$/.test(prefix))
+    throw new RobustError('REQUEST_INVALID', 'the prefix must be empty or end with /, and have no wildcard', {
+      hint: 'Use a prefix such as sensors/',
+    });
+  checkFilter(`${prefix}#`);
+}
+
 function checkFilter(filter: string): void {
   const problem = topicFilterProblem(filter);
   if (problem !== undefined)
     throw new RobustError('REQUEST_INVALID', `the filter ${problem}`, { hint: 'Use a topic filter such as sensors/#' });
 }
 
-function infoOf({ topic: name, qos, timestamp, payload }: RetainedMessage): RetainedInfo {
+function infoOf({ topic: name, qos, timestamp, payload }: RetainedMessage, previewBytes = PREVIEW_BYTES): RetainedInfo {
   // a copy, because a view would keep the whole read buffer in memory
-  return { name, qos, timestamp, bytes: payload.length, preview: Buffer.from(payload.subarray(0, PREVIEW_BYTES)) };
+  return { name, qos, timestamp, bytes: payload.length, preview: Buffer.from(payload.subarray(0, previewBytes)) };
 }

@@ -6,7 +6,7 @@ import {
   RetainedMessages,
   type RetainedMessagesOptions,
 } from '@robustmq/broker-common';
-import type { Topic } from '@robustmq/core';
+import type { RetainedBranch, RetainedQuery, Topic } from '@robustmq/core';
 
 /** Retained messages. A single node creates their topic only when the first one is published. */
 export class Retained {
@@ -43,6 +43,11 @@ export class Retained {
     after?: string,
   ): AsyncGenerator<readonly RetainedMessage[]> {
     if (this.isUsed) yield* (await this.#messages.get()).find(filter, keeps, after);
+  }
+
+  /** See {@link RetainedMessages.children}. */
+  async *children(prefix: string, query: RetainedQuery): AsyncGenerator<RetainedMessage | RetainedBranch> {
+    if (this.isUsed) yield* (await this.#messages.get()).children(prefix, query);
   }
 
   /** See {@link RetainedMessages.at}. */

@@ -1,8 +1,8 @@
+import { FirstKeys } from '@robustmq/broker-common/internal';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { disconnectedEvent } from '../src/events/event.ts';
 import { presenceMachine } from '../src/events/presence-machine.ts';
-import { FirstKeys } from '../src/first-keys.ts';
 
 const DAY_MS = 86_400_000;
 const to = { answered: () => {}, failed: () => {} };

@@ -1,8 +1,9 @@
 import { type DeadLetter, type DeadLetters, deadLetterTopicOf, hasSchema } from '@robustmq/broker-common';
 import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { allow, mayDo } from './allow.ts';
+import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { type DeadLetterTopicQuery, listDeadLetterTopics } from './dead-letter-topics.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { DEAD_LETTERS, MAX_DEAD_LETTERS } from './paths.ts';
@@ -51,18 +52,18 @@ export interface HandledJson {
 type ByTopic = { Params: { name: string } };
 
 export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get(
+  app.get<{ Querystring: DeadLetterTopicQuery }>(
     DEAD_LETTERS,
-    documented({ summary: 'Dead-letter topics', responses: { 200: 'each with its source topics' } }),
-    async (request) => {
-      const sources = new Map<string, string[]>();
-      for (const topic of context.storage().topics()) {
-        const name = topic.internal ? undefined : deadLetterTopicOf(topic);
-        if (name === undefined || !mayDo(request, 'describe', { type: 'topic', name: topic.name })) continue;
-        if (sources.get(name)?.push(topic.name) === undefined) sources.set(name, [topic.name]);
-      }
-      return { topics: [...sources].map(([name, of]) => ({ name, of: of.sort() })) };
-    },
+    documented({
+      summary: 'Dead-letter topics, including those of RocketMQ groups',
+      query: {
+        search: 'Substring of the name',
+        skip: 'Number of topics to skip, in name order',
+        limit: '1 to 100. Returns a page with `total`, and names at most five sources of each topic',
+      },
+      responses: { 200: 'each with its source topics', 400: 'error' },
+    }),
+    (request) => listDeadLetterTopics(context, request),
   );
 
   app.get<ByTopic & { Querystring: { from?: string; limit?: string } }>(

@@ -1,6 +1,7 @@
 import { type DelayedMessages, parseWhen, type WaitingMessage } from '@robustmq/broker-common';
+import { delayedCursorOf } from '@robustmq/broker-common/internal';
 import { type DelayedMessage, type JsonSchema, RobustError, type ScheduledMessage } from '@robustmq/core';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { notReady } from './errors.ts';
@@ -26,6 +27,8 @@ export interface ScheduledJson {
 export interface WaitingJson {
   readonly messages: readonly (Omit<WaitingMessage, 'record'> & { readonly record?: RecordJson })[];
   readonly next?: string;
+  /** With `fill`: the ids of the messages that the user may cancel. */
+  readonly cancellable?: readonly string[];
 }
 
 const SCHEDULE: JsonSchema = {
@@ -51,9 +54,13 @@ interface ListQuery {
   readonly cron?: string;
   readonly limit?: string;
   readonly after?: string;
+  readonly fill?: string;
 }
 
 const MAX_LIMIT = 1000;
+/** To fill a page, messages are read in steps, until this many have been examined. */
+const MAX_EXAMINED = 2000;
+const STEP_MESSAGES = 200;
 
 /** Delayed messages from any protocol. Permissions are checked on the target topic. */
 export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext): void {
@@ -99,20 +106,23 @@ export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext
         cron: 'If present, only repeating messages',
         limit: '1 to 1000; 100 by default',
         after: '`next` from the previous page',
+        fill: 'If present, examines up to 2,000 messages to fill the page, and lists the `cancellable` ids',
       },
       responses: { 200: 'a page, and `next` if there may be more' },
     }),
     async (request): Promise<WaitingJson> => {
-      const { topic, cron, limit = '100', after } = request.query;
+      const { topic, cron, limit = '100', after, fill } = request.query;
       if (topic !== undefined) allow(request, 'read', topic);
-      const page = await later().list({
-        limit: parseLimit(limit, MAX_LIMIT),
-        after,
-        onlyRepeating: cron !== undefined,
-      });
+      const query = { limit: parseLimit(limit, MAX_LIMIT), after, onlyRepeating: cron !== undefined };
       const isShown = ({ topic: name }: WaitingMessage): boolean =>
         (topic ?? name) === name && mayDo(request, 'read', { type: 'topic', name });
-      return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
+      if (fill === undefined) {
+        const page = await later().list(query);
+        return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
+      }
+      const { messages, next } = await filledPage(later(), query, isShown);
+      const cancellable = messages.filter((message) => isCancellable(request, message)).map(({ id }) => id);
+      return { messages: messages.map(waitingJson), cancellable, ...(next !== undefined && { next }) };
     },
   );
 
@@ -138,6 +148,29 @@ export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext
       );
     },
   );
+}
+
+async function filledPage(
+  later: DelayedMessages,
+  query: Parameters<DelayedMessages['list']>[0],
+  isShown: (message: WaitingMessage) => boolean,
+): Promise<{ readonly messages: readonly WaitingMessage[]; readonly next: string | undefined }> {
+  const messages: WaitingMessage[] = [];
+  let { limit, after } = query;
+  for (let examined = 0; examined < MAX_EXAMINED && messages.length < query.limit; limit = STEP_MESSAGES) {
+    const page = await later.list({ ...query, after, limit: Math.min(limit, MAX_EXAMINED - examined) });
+    messages.push(...page.messages.filter(isShown));
+    examined += limit;
+    after = page.next;
+    if (after === undefined) break;
+  }
+  const last = messages.length > query.limit ? messages[query.limit - 1] : undefined;
+  return { messages: messages.slice(0, query.limit), next: last === undefined ? after : delayedCursorOf(last) };
+}
+
+function isCancellable(request: FastifyRequest, { topic: name, by }: WaitingMessage): boolean {
+  const topic = { type: 'topic', name } as const;
+  return mayDo(request, 'delete', topic) || (by === request.client?.name && mayDo(request, 'write', topic));
 }
 
 function waitingJson({ record, ...rest }: WaitingMessage): WaitingJson['messages'][number] {

@@ -1,3 +1,4 @@
+import { FirstKeys } from '@robustmq/broker-common/internal';
 import {
   type Appended,
   type ArchiveStatus,
@@ -20,6 +21,7 @@ import { notReady } from './errors.ts';
 
 /** Concurrent deletions of sessions. Their steps run in one event loop iteration. */
 const SESSIONS_AT_ONCE = 20;
+const MAX_SORTED_ID_LENGTH = 512;
 
 export interface ReportParts {
   readonly clock: Clock;
@@ -33,6 +35,12 @@ export type ShardEnds = Record<string, ShardOffsets | number | undefined>;
 
 export interface ClientQuery extends SessionQuery {
   readonly user?: string | undefined;
+  readonly protocol?: string | undefined;
+}
+
+/** Orders connections by client id. It is part of a URL, so a long id is cut. */
+export function sortKeyOf({ clientId, peer }: ConnectedClient): string {
+  return `${clientId.slice(0, MAX_SORTED_ID_LENGTH)}\0${peer}`;
 }
 
 export interface SessionDeletion {
@@ -60,16 +68,22 @@ export class OwnReports {
     this.#parts = parts;
   }
 
-  async clients({ most, user, search }: ClientQuery): Promise<ConnectedClient[]> {
+  /** With `after`, the first connections in the order of {@link sortKeyOf}. Otherwise any, which is quicker. */
+  async clients({ most, user, protocol, search, after }: ClientQuery): Promise<ConnectedClient[]> {
     const found: ConnectedClient[] = [];
+    const sorted = new FirstKeys<ConnectedClient>(most, after);
     const pace = new Pace(this.#parts.clock);
     for (const broker of this.#parts.clients())
       for (const client of broker.list()) {
         if (found.length === most) return found;
-        if ((user ?? client.user) === client.user && client.clientId.includes(search)) found.push(client);
-        await pace.step();
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+        if ((user ?? client.user) !== client.user || (protocol ?? client.protocol) !== client.protocol) continue;
+        if (!client.clientId.includes(search)) continue;
+        if (after === undefined) found.push(client);
+        else sorted.set(sortKeyOf(client), client);
       }
-    return found;
+    return after === undefined ? found : sorted.page().map(([, client]) => client);
   }
 
   async sessions(query: SessionQuery): Promise<readonly SessionInfo[]> {

@@ -1,6 +1,7 @@
 import {
   type JsonSchema,
   type Principal,
+  type RetainedBranch,
   type RetainedInfo,
   type RetainedLevel,
   type RetainedStore,
@@ -18,15 +19,30 @@ import { checkBody } from './topic-routes.ts';
 
 const MAX_LIMIT = 1000;
 const MAX_DELETED = 5000;
+const MAX_VALUE_BYTES = 256 * 1024;
 
 interface Page {
   /** Pass it as `after` to get the next page. Absent on the last page. */
   readonly next?: string;
 }
 
+export type RetainedInfoJson = Omit<RetainedInfo, 'preview'> & { value?: string; valueBase64?: string };
+
 export interface RetainedJson extends Page {
   /** `value` or `valueBase64` has the first 1,024 bytes of the payload. */
-  readonly messages: readonly (Omit<RetainedInfo, 'preview'> & { value?: string; valueBase64?: string })[];
+  readonly messages: readonly RetainedInfoJson[];
+}
+
+export interface RetainedTreeJson extends Page {
+  readonly children: readonly (RetainedInfoJson | RetainedBranch)[];
+  /** Set if the user may delete everything below the prefix. */
+  readonly mayDelete?: true;
+}
+
+export interface RetainedMessageJson {
+  /** Absent if the name has no retained message. It has the first 256 KiB of the payload. */
+  readonly message?: RetainedInfoJson;
+  readonly mayDelete: boolean;
 }
 
 export interface RetainedLevelsJson extends Page {
@@ -73,7 +89,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
       const { filter = '#', limit: limitText = '100', after } = request.query;
       const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
       const found = await store.list(filter, { limit: limit + 1, after, isShown: mayRead(request, store) });
-      const messages = found.slice(0, limit).map(({ preview, ...rest }) => ({ ...rest, ...jsonOf('value', preview) }));
+      const messages = found.slice(0, limit).map(infoJson);
       return { messages, ...pageOf(found, limit, ({ name }) => name) };
     },
   );
@@ -90,6 +106,47 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
       const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
       const found = await store.levels(prefix, { limit: limit + 1, after, isShown: mayRead(request, store) });
       return { levels: found.slice(0, limit), ...pageOf(found, limit, ({ level }) => level) };
+    },
+  );
+
+  app.get<PageRequest>(
+    `${RETAINED}/tree`,
+    documented({
+      summary: 'The retained messages and branches directly below a prefix. Counts up to 1,000 messages in a branch',
+      query: { prefix: 'Empty for the top level, or ending with /', ...PAGE_QUERY },
+      responses: { 200: 'a page, and `next` if there are more', 400: 'error' },
+    }),
+    async (request): Promise<RetainedTreeJson> => {
+      const { prefix = '', limit: limitText = '100', after } = request.query;
+      const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
+      const found = await store.children?.(prefix, { limit: limit + 1, after, isShown: mayRead(request, store) });
+      if (found === undefined)
+        throw new RobustError('NOT_SUPPORTED', 'the broker cannot list its retained messages as a tree', {
+          hint: `Use ${RETAINED}/levels`,
+        });
+      return {
+        children: found.slice(0, limit).map((child) => ('prefix' in child ? child : infoJson(child))),
+        ...(mayDo(request, 'delete', store.resourceOf(principalOf(request), `${prefix}+/#`)) && { mayDelete: true }),
+        ...pageOf(found, limit, (child) => ('prefix' in child ? child.prefix : child.name)),
+      };
+    },
+  );
+
+  app.get<{ Querystring: { name?: string } }>(
+    `${RETAINED}/message`,
+    documented({
+      summary: 'The retained message of one MQTT topic name, with up to 256 KiB of its payload',
+      query: { name: 'An MQTT topic name' },
+      responses: { 200: '`message` if there is one', 400: 'error' },
+    }),
+    async (request): Promise<RetainedMessageJson> => {
+      const { name = '' } = request.query;
+      if (/^$|[+#]/.test(name)) throw invalidRequest('name must be an MQTT topic name without a wildcard');
+      const store = storeOf(context);
+      const resource = store.resourceOf(principalOf(request), name);
+      allow(request, 'read', resource);
+      const [found] = await store.list(name, { limit: 1, previewBytes: MAX_VALUE_BYTES, isShown: () => true });
+      return { ...(found && { message: infoJson(found) }), mayDelete: mayDo(request, 'delete', resource) };
     },
   );
 
@@ -127,6 +184,10 @@ function storeOf({ retained, readiness }: AdminContext): RetainedStore {
   throw new RobustError('NOT_SUPPORTED', 'no broker on this node has retained messages', {
     hint: 'Ask a node that runs the MQTT broker',
   });
+}
+
+function infoJson({ preview, ...rest }: RetainedInfo): RetainedInfoJson {
+  return { ...rest, ...jsonOf('value', preview) };
 }
 
 function mayRead(request: FastifyRequest, store: RetainedStore): (name: string) => boolean {

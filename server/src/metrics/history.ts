@@ -14,6 +14,8 @@ export interface Point {
   readonly movedBytes: number;
   readonly mqttConnections: number;
   readonly kafkaConnections: number;
+  readonly amqpConnections: number;
+  readonly rocketmqConnections: number;
   readonly residentBytes: number;
   /** Event loop utilization, from 0 to 1. */
   readonly busy: number;
@@ -60,6 +62,8 @@ export class History {
       movedBytes: rate('robust_moved_bytes_total'),
       mqttConnections: total('robust_mqtt_connections'),
       kafkaConnections: total('robust_kafka_connections'),
+      amqpConnections: total('robust_amqp_connections'),
+      rocketmqConnections: total('robust_rocketmq_connections'),
       residentBytes: process.memoryUsage.rss(),
       busy: Math.round(1000 * this.#busy()) / 1000,
     });

@@ -110,6 +110,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
       clientId: client.id,
       user: client.principal.name,
       peer: this.#address,
+      transport: this.peer.transport ?? 'tcp',
       connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
       subscriptions: { count: queues.length, filters: queues.slice(0, LISTED_QUEUES) },
     };

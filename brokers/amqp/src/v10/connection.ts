@@ -94,6 +94,7 @@ export class Connection implements ClientConnection, Deadline {
       clientId: this.#clientId,
       user: this.#principal.name,
       peer: `${this.#peer.host}:${this.#peer.port}`,
+      transport: this.#peer.transport ?? 'tcp',
       connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
     };
   }

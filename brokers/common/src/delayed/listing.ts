@@ -45,6 +45,11 @@ export function idOf(shard: number, offset: number): string {
   return `${shard}-${offset}`;
 }
 
+/** The `after` of a page that begins behind this message. */
+export function delayedCursorOf({ dueAt, id }: Pick<WaitingMessage, 'dueAt' | 'id'>): string {
+  return `${dueAt}-${id}`;
+}
+
 export async function listMessages(
   host: DelayedHost,
   query: ListQuery,
@@ -73,7 +78,7 @@ export async function listMessages(
     return message === undefined ? [] : [{ ...message, dueAt, ...(held && { held }) }];
   });
   const last = all.length > limit ? first.at(-1) : undefined;
-  return { messages, ...(last && { next: `${last.dueAt}-${idOf(last.shard, last.offset)}` }) };
+  return { messages, ...(last && { next: delayedCursorOf({ dueAt: last.dueAt, id: idOf(last.shard, last.offset) }) }) };
 }
 
 /** The message with this id in the log, whether or not it is still waiting. */

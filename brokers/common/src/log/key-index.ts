@@ -140,6 +140,21 @@ export class KeyIndex {
     }
   }
 
+  /**
+   * Yields, in sorted slices, the names that match a topic filter and are not below `first`, each with its sources. It
+   * reads no records.
+   */
+  async *namesFrom(filter: string, first: string, pace: Pace): AsyncGenerator<ReadonlyMap<string, readonly string[]>> {
+    for await (const { entries } of this.#names.match(keyToName(Buffer.from(filter)), 1, pace, first)) {
+      const names = new Map<string, string[]>();
+      for (const entry of entries) {
+        const name = entry.slice(0, endOfName(entry));
+        names.set(name, [...(names.get(name) ?? []), this.#sourceOfEntry(entry).id]);
+      }
+      yield names;
+    }
+  }
+
   /** The latest record with this key. @throws any error from reading the shard */
   async get(key: Uint8Array): Promise<IndexedRecord | undefined> {
     const name = keyToName(key);

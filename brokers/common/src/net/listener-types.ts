@@ -10,6 +10,8 @@ export const HANDSHAKE_TIMEOUT_MS = 10_000;
 export interface Peer extends Address {
   /** Each write to its stream is one WebSocket message. */
   readonly isWebSocket?: boolean;
+  /** Absent for plain TCP. `ws` is WebSocket, and `wss` is WebSocket over TLS. */
+  readonly transport?: 'tls' | 'ws' | 'wss' | 'quic';
   /** The address to advertise to this client, for protocols that do so. */
   readonly endpoint: Address;
   /** The setting name of the port that the client connected to. It is the same on other nodes. */

@@ -123,7 +123,8 @@ async function openTcp(settings: ListenerSettings, options: ListenersOptions, li
       const endpoint = endpointOf(secured, settings);
       options.connection(stream, {
         ...peer,
-        ...(webSocket && { isWebSocket: true }),
+        ...(tls && { transport: 'tls' }),
+        ...(webSocket && { isWebSocket: true, transport: tls ? 'wss' : 'ws' }),
         endpoint,
         listener: `${setting}.port`,
         ...(certificate !== undefined && { certificate }),

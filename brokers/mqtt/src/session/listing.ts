@@ -1,6 +1,7 @@
 /** Lists and describes sessions and subscriptions for operators. */
+
+import { FirstKeys } from '@robustmq/broker-common/internal';
 import type { SessionDetails, SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
-import { FirstKeys } from '../first-keys.ts';
 import type { StoredFilter, StoredSession } from './records.ts';
 import type { Sessions } from './sessions.ts';
 

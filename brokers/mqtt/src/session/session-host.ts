@@ -6,7 +6,7 @@ import {
   type Publish,
   type Reply,
 } from '@robustmq/broker-common';
-import { CoordinatorHost, retryUntil } from '@robustmq/broker-common/internal';
+import { CoordinatorHost, FirstKeys, retryUntil } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   isStorageError,
@@ -23,7 +23,6 @@ import {
   type StorageAdapter,
   type Timer,
 } from '@robustmq/core';
-import { FirstKeys } from '../first-keys.ts';
 import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';

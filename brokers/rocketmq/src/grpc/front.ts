@@ -86,6 +86,7 @@ class GrpcFrontend implements Frontend {
           clientId,
           user: caller.principal.name,
           peer: `${peer.host}:${peer.port}`,
+          transport: peer.transport ?? 'tcp',
           connectedMs: Math.round(now - since),
         };
   }

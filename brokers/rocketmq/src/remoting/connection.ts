@@ -146,6 +146,7 @@ export class Connection implements Client, Deadline {
       clientId: info?.clientId ?? peer,
       user: this.#user,
       peer,
+      transport: this.peer.transport ?? 'tcp',
       connectedMs: this.ctx.clock.monotonic() - this.#openedAt,
       ...(topics.length > 0 && { subscriptions: { count: topics.length, filters: topics.slice(0, 10) } }),
     };

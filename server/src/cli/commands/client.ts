@@ -1,4 +1,4 @@
-import type { ClientsJson } from '../../admin/client-routes.ts';
+import type { ClientsJson, DisconnectionJson } from '../../admin/client-routes.ts';
 import { CLIENTS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
@@ -43,7 +43,8 @@ export const clientKick: Command = {
   async run(call) {
     const [id = ''] = call.operands;
     const path = `${CLIENTS}/${encodeURIComponent(id)}`;
-    const result = await new AdminClient(call).json<{ disconnected: number }>('DELETE', path);
+    const result = await new AdminClient(call).json<DisconnectionJson>('DELETE', path);
+    warnIfIncomplete(call, result.silent);
     return printResult(call, result, () =>
       result.disconnected > 0
         ? `Disconnected ${printable(id)}.\n`

@@ -1,4 +1,5 @@
 import type { DeadLetterJson, DeadLettersJson, HandledJson } from '../../admin/dead-letter-routes.ts';
+import type { DeadLetterTopicsJson } from '../../admin/dead-letter-topics.ts';
 import { DEAD_LETTERS, MAX_DEAD_LETTERS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
@@ -119,11 +120,11 @@ async function* allIds(call: Call): AsyncGenerator<readonly string[]> {
 }
 
 async function listTopics(call: Call): Promise<number> {
-  const { topics } = await new AdminClient(call).json<{ topics: { name: string; of: string[] }[] }>(
-    'GET',
-    DEAD_LETTERS,
-  );
-  const rows = topics.map(({ name, of }) => [name, of.length > 5 ? `${of.length} topics` : of.join(', ')]);
+  const { topics } = await new AdminClient(call).json<DeadLetterTopicsJson>('GET', DEAD_LETTERS);
+  const rows = topics.map(({ name, of, rocketmqGroup }) => {
+    const sources = of.length > 5 ? [`${of.length} topics`] : of;
+    return [name, [...sources, ...(rocketmqGroup ? [`those of the RocketMQ group ${rocketmqGroup}`] : [])].join(', ')];
+  });
   return printResult(call, topics, () =>
     rows.length > 0
       ? table(['TOPIC', 'SOURCE TOPICS'], rows)

@@ -7,6 +7,7 @@ import {
   type Metrics,
   type Nodes,
   Pace,
+  type RetainedBranch,
   type Shard,
   type StorageAdapter,
   StorageError,
@@ -37,6 +38,7 @@ import {
 } from './retained-records.ts';
 import { RETAINED_SINCE } from './retained-source.ts';
 import { sweepRetained } from './retained-sweep.ts';
+import { childrenOf, type TreeQuery } from './retained-tree.ts';
 
 /**
  * The annotation that enrols a topic, so that its retained messages are copied into `__retained`. Other topics are
@@ -211,6 +213,14 @@ export class RetainedMessages {
       }
       if (messages.length > 0) yield messages;
     }
+  }
+
+  /** Yields the messages and branches directly below a prefix, in the order of their names. */
+  async *children(prefix: string, query: TreeQuery): AsyncGenerator<RetainedMessage | RetainedBranch> {
+    const { mapping, storage, clock } = this.#options;
+    await this.#waitUntilIndexed((topic) => mapping.mayHold(topic, `${prefix}#`));
+    const homeOf = (source: SourceId): number => this.#retainedShardOf(source);
+    yield* childrenOf({ index: this.#index, deleted: this.#deleted, storage, clock, homeOf }, prefix, query);
   }
 
   /**

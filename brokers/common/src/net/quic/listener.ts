@@ -155,6 +155,7 @@ export class QuicListener {
       this.#options.connection(connection, {
         host: session.remoteAddress,
         port: session.remotePort,
+        transport: 'quic',
         endpoint: { host: this.#settings.host, port: this.#port },
         listener: `${this.#options.setting}.port`,
         ...(certificate !== undefined && { certificate }),
