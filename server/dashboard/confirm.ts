@@ -6,6 +6,8 @@ import { note, type View } from './layout.ts';
 interface ConfirmProps {
   /** The text of the button that opens the dialog, and of the button that confirms. */
   readonly action: string;
+  /** A shorter text for the button that opens the dialog, and the one that confirms. */
+  readonly button?: string;
   /** The name that the user must type. */
   readonly name: string;
   /** What the action will do, and what cannot be undone. */
@@ -19,12 +21,23 @@ export function Confirm(props: ConfirmProps): View {
   const [isOpen, setOpen] = useState(false);
   const label = `${props.action} ${props.name}`;
   return [
-    h('button', { type: 'button', class: 'danger', 'aria-label': label, onClick: () => setOpen(true) }, props.action),
+    h(
+      'button',
+      { type: 'button', class: 'danger', 'aria-label': label, onClick: () => setOpen(true) },
+      props.button ?? props.action,
+    ),
     isOpen && h(ConfirmDialog, { ...props, closed: () => setOpen(false) }),
   ];
 }
 
-function ConfirmDialog({ action, name, children, run, closed }: ConfirmProps & { closed(): void }): View {
+function ConfirmDialog({
+  action,
+  button = action,
+  name,
+  children,
+  run,
+  closed,
+}: ConfirmProps & { closed(): void }): View {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => dialog.current?.showModal(), []);
@@ -41,7 +54,7 @@ function ConfirmDialog({ action, name, children, run, closed }: ConfirmProps & {
     { ref: dialog, onClose: closed, 'aria-labelledby': id },
     h('h2', { id }, `${action} `, h('code', null, name), '?'),
     note(children),
-    h(Form, { action, submit, beside: cancel }, h(Field, { label: 'Type the name to confirm', name: 'typed' })),
+    h(Form, { action: button, submit, beside: cancel }, h(Field, { label: 'Type the name to confirm', name: 'typed' })),
   );
 }
 

@@ -15,6 +15,8 @@ interface FieldProps {
   readonly initial?: string;
   readonly placeholder?: string;
   readonly required?: boolean;
+  readonly type?: string;
+  readonly autocomplete?: string;
   changed?(value: string): void;
 }
 

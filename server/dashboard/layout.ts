@@ -31,6 +31,11 @@ export function card(title: string, ...content: View[]): View {
   return h('section', { 'aria-label': title }, h('h2', null, title), ...content);
 }
 
+/** A card that shows only its title until the user opens it. */
+export function foldedCard(title: string, ...content: View[]): View {
+  return h('section', { 'aria-label': title }, h('details', null, h('summary', null, h('b', null, title)), ...content));
+}
+
 export function row(...content: View[]): View {
   return h('div', { class: 'row' }, ...content);
 }

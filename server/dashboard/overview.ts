@@ -1,11 +1,12 @@
 import { h } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { ClusterJson } from '../src/admin/cluster-routes.ts';
+import type { ClusterSummaryJson } from '../src/admin/cluster-routes.ts';
 import type { Events } from '../src/admin/event-routes.ts';
 import { url, useJson } from './api.ts';
 import { Chart, type ChartProps } from './chart.ts';
+import { nodeTable } from './cluster-nodes.ts';
 import { count, duration, size } from './format.ts';
-import { card, note, type Tone, table, type View, whenLoaded } from './layout.ts';
+import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
 
 const CHARTS: readonly ChartProps[] = [
@@ -58,49 +59,7 @@ function attention({ ready, problems, warnings, moreProblems }: Events['status']
   ];
 }
 
-function stateOf({ state, impaired, drain }: ClusterJson['nodes'][number]): string {
-  if (impaired !== undefined) return `${impaired} impaired`;
-  if (drain === undefined) return state;
-  const left = drain.risks[0] ?? `${count(drain.shardsLeft)} shards and ${count(drain.segmentsLeft)} segments left`;
-  const isDone = drain.canStop && drain.segmentsLeft === 0;
-  return `${drain.isDecommission ? 'decommissioning' : state}: ${isDone ? 'can be stopped' : left}`;
-}
-
-type Disk = NonNullable<ClusterJson['nodes'][number]['disks']>[number];
-
-function diskUse(disk: Disk, showsInstance: boolean): View {
-  const parts = [
-    `${showsInstance ? `${disk.instance}: ` : ''}${size(disk.usedBytes)} sealed`,
-    `${size(disk.freeBytes)} free`,
-    disk.isNearlyFull && 'nearly full',
-    disk.isPartial && 'still measuring',
-    disk.isRebalancing && 'receiving replicas',
-  ];
-  return h('div', { class: disk.isNearlyFull ? 'warn' : '' }, parts.filter(Boolean).join(', '));
-}
-
 function Cluster(): View {
-  const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) => [
-    table(cluster.nodes, {
-      Node: ({ id }) => (id === cluster.asked ? `${id} (this node)` : id),
-      State: (node) => h('span', { class: node.state === 'up' && !node.impaired ? 'good' : 'bad' }, stateOf(node)),
-      Roles: ({ roles, isDisposable }) => (isDisposable ? 'disposable broker' : (roles?.join(', ') ?? 'all')),
-      Machine: ({ machine }) => machine,
-      Zone: ({ zone }) => zone,
-      Leads: ({ id }) =>
-        [id === cluster.controller && 'placement', id === cluster.meta?.leader && 'metadata']
-          .filter(Boolean)
-          .join(', '),
-      'Journal disk': ({ disks = [] }) => disks.map((disk) => diskUse(disk, disks.length > 1)),
-      Version: ({ version }) => version,
-      '#Shards': ({ shards }) => count(shards),
-    }),
-    cluster.disposable !== undefined &&
-      h(
-        'p',
-        {},
-        `Disposable brokers: ${count(cluster.disposable.joined)} joined, ${count(cluster.disposable.removed)} removed.`,
-      ),
-  ]);
+  const nodes = whenLoaded(useJson<ClusterSummaryJson>(url(['cluster', 'summary'])), (cluster) => nodeTable(cluster));
   return card('Cluster', nodes);
 }

@@ -1,8 +1,10 @@
 import type { Operation } from '@robustmq/core';
 import { type FunctionComponent, h } from 'preact';
 import type { PermissionsJson } from '../src/admin/permission-routes.ts';
+import { accessPage } from './access.ts';
 import { Client } from './client.ts';
 import { Clients } from './clients.ts';
+import { Cluster } from './cluster.ts';
 import { DeadLetter } from './dead-letter.ts';
 import { DeadLetters, DeadLetterTopics } from './dead-letters.ts';
 import { Delayed } from './delayed.ts';
@@ -37,13 +39,15 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
       show: ([name, tab = '']) => (name ? h(Topic, { name, tab }) : h(Topics, null)),
     },
   ],
-  ['new-topic', { show: only(NewTopic) }],
+  ['new-topic', { show: ([name = '']) => h(NewTopic, { name }) }],
   ['groups', { title: 'Groups', show: ([name]) => (name ? h(Group, { name }) : h(Groups, null)) }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],
   ['clients', { title: 'Clients', section: 'Operations', show: ([id]) => (id ? h(Client, { id }) : h(Clients, null)) }],
   ['engines', { title: 'Engines', show: only(Engines) }],
+  ['cluster', { title: 'Cluster', show: only(Cluster) }],
+  ['access', { title: 'Access', needs: 'alter', show: accessPage }],
 ]);
 
 export function mayOpen({ needs }: Page, permissions: PermissionsJson | undefined): boolean {

@@ -2,9 +2,13 @@ import { h } from 'preact';
 import type { TopicJson } from '../src/admin/topic-routes.ts';
 import { call, url } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
-import { card, row, type View } from './layout.ts';
+import { card, note, row, type View } from './layout.ts';
+import { usePermissions } from './permissions.ts';
 
 export function Publish({ topic }: { readonly topic: TopicJson }): View {
+  const permissions = usePermissions('topic', topic.name);
+  if (permissions === undefined) return note('Loading…');
+  if (!permissions.operations.includes('write')) return note('You may not publish to this topic.');
   const submit = async ({ key, value = '', shard = '', encoding, headers = '' }: Values): Promise<string> => {
     if (!/^\d*$/.test(shard.trim())) throw new Error(`The shard must be a number from 0 to ${topic.shardCount - 1}`);
     const record = {

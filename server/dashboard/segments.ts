@@ -12,6 +12,7 @@ import { Field, Form, type Values } from './form.ts';
 import { count, duration, money, size } from './format.ts';
 import { card, EngineName, note, pager, row, table, useEngineColor, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
+import { useMay } from './permissions.ts';
 import { type AlterProps, alter } from './topic-settings.ts';
 import { UsageTable } from './topics.ts';
 
@@ -102,6 +103,7 @@ function SegmentTable({ shard, engines }: Engines & { readonly shard: ShardJson 
 
 function MoveForm({ topic, altered, engines }: AlterProps & Engines): View {
   const archive = useJson<ArchiveJson>(url(['archive'], { topic: topic.name }));
+  const mayMove = useMay('topic', topic.name)('alter');
   const submit = async ({ engine }: Values): Promise<string> =>
     (await alter({ topic, altered }, { engine })) ? `New records go to ${engine}.` : 'Nothing was changed.';
   const field = h(Field, {
@@ -119,8 +121,8 @@ function MoveForm({ topic, altered, engines }: AlterProps & Engines): View {
     ].includes(instance),
   );
   return card(
-    'Move to another engine',
-    h(Form, { action: 'Move', submit }, row(field)),
+    mayMove ? 'Move to another engine' : 'Moves',
+    mayMove && h(Form, { action: 'Move', submit }, row(field)),
     whenLoaded(archive, moves),
     targets.map(budgetWarning),
   );

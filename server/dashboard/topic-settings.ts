@@ -7,10 +7,12 @@ import { h } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
 import type { TopicJson, TopicSettingsJson } from '../src/admin/topic-routes.ts';
 import { call, url, useJson } from './api.ts';
+import { Confirm } from './confirm.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
-import { card, hrefOf, note, row, type View, whenLoaded } from './layout.ts';
+import { card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
 import { LiveContext } from './live.ts';
+import { usePermissions } from './permissions.ts';
 
 export interface AlterProps {
   readonly topic: TopicJson;
@@ -28,7 +30,8 @@ interface Setting {
   readonly origin: string;
 }
 
-export function NewTopic(): View {
+export function NewTopic({ name: initial }: { readonly name: string }): View {
+  const permissions = usePermissions('topic', initial);
   const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema, defaults }) => {
     const all = settingsIn(schema, defaults, {});
     const submit = async ({ name = '', ...values }: Values): Promise<string> => {
@@ -42,17 +45,23 @@ export function NewTopic(): View {
       );
       return 'Created.';
     };
-    const name = h(Field, { label: 'Name', name: 'name', required: true, help: 'Letters, digits, and . _ -' });
+    const name = h(Field, { label: 'Name', name: 'name', initial, required: true, help: 'Letters, digits, and . _ -' });
     return h(Form, { action: 'Create', submit }, row(name), h(Fields, { all }));
   });
-  return [h('h1', null, 'New topic'), h('section', null, form)];
+  const refusal = note('You may not create this topic. Ask an operator for the permission.');
+  const content = permissions?.operations.includes('create') ? form : permissions && refusal;
+  return [h('h1', null, 'New topic'), content && h('section', null, content)];
 }
 
 export function TopicSettings({ topic, altered }: AlterProps): View {
+  const operations = usePermissions('topic', topic.name)?.operations;
   // send only the edited fields: someone else may have changed the others in the meantime
   const saved = useRef<Values>(null);
   const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema }) => {
     const all = settingsIn(schema, topic.settings, topic.origins);
+    if (operations === undefined) return note('Loading…');
+    if (!operations.includes('alter'))
+      return table(all, { Setting: ({ path }) => path, Value: ({ text }) => text, 'Set by': ({ origin }) => origin });
     saved.current ??= Object.fromEntries(all.map(({ path, own }) => [path, own]));
     const submit = async (values: Values): Promise<string> => {
       const edited = all.filter(({ path }) => values[path] !== saved.current?.[path]);
@@ -63,7 +72,7 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
     };
     return h(Form, { action: 'Save', submit }, h(Fields, { all }));
   });
-  return card('Settings', form);
+  return [card('Settings', form), !topic.internal && operations?.includes('delete') && deleteCard(topic)];
 }
 
 /** @returns false if the user declines to move to a less durable engine */
@@ -78,6 +87,15 @@ export async function alter({ topic, altered }: AlterProps, settings: object): P
   }
   altered();
   return true;
+}
+
+function deleteCard({ name }: TopicJson): View {
+  const run = async (): Promise<void> => {
+    await call('DELETE', url(['topics', name]));
+    location.hash = hrefOf('topics');
+  };
+  const effect = 'All messages of the topic are deleted permanently, including archived ones.';
+  return card('Delete this topic', note(effect), h(Confirm, { action: 'Delete', name, run }, effect));
 }
 
 function Fields({ all }: { readonly all: readonly Setting[] }): View {

@@ -17,6 +17,7 @@ const [DESCRIBE, ALTER] = [['describe cluster'], ['alter cluster']];
 const CONSUME = ['read topic', 'read group'];
 
 const node = [
+  route('GET /api/v1/cluster/summary', DESCRIBE),
   ...['/', '/status.json', '/metrics', '/api/v1/bridges', '/api/v1/permissions'].map((path) =>
     route(`GET ${path}`, DESCRIBE),
   ),

@@ -1,6 +1,6 @@
 /** Users and rules as the Admin API represents them. */
 import type { ImportedUser, ImportOptions, Rule, UserImportResult } from '@robustmq/broker-common';
-import type { JsonSchema, Role } from '@robustmq/core';
+import type { JsonSchema, Quota, Role } from '@robustmq/core';
 import { ROLES } from '@robustmq/core/internal/cli';
 
 export const USERS: string = '/api/v1/users';
@@ -51,6 +51,13 @@ export interface UserJson {
   readonly importedHash?: string;
 }
 
+/** `total` is the number of matching items, and is set if the request asked for a page of them. */
+type Listing<Name extends string, Item> = Readonly<Record<Name, readonly Item[]>> & { readonly total?: number };
+
+export type UsersJson = Listing<'users', UserJson>;
+export type RulesJson = Listing<'rules', RuleJson>;
+export type QuotasJson = Listing<'quotas', Quota>;
+
 export interface AccessImportJson extends ImportOptions {
   readonly users?: readonly ImportedUser[];
   readonly rules?: readonly Rule[];
@@ -74,4 +81,6 @@ export interface VerdictJson {
   readonly allowed: boolean;
   readonly role: Role;
   readonly rule: Rule | null;
+  /** If false, a certificate, a token or the login hook may give the client another role than `role`. */
+  readonly isStoredUser: boolean;
 }

@@ -4,36 +4,61 @@ import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/confi
 import type { FastifyInstance } from 'fastify';
 import {
   QUOTAS,
+  type QuotasJson,
   RULES,
   type RuleJson,
+  type RulesJson,
   SET_QUOTA,
   SET_USER,
   USERS,
   type UserJson,
+  type UsersJson,
   type VerdictJson,
 } from './access-json.ts';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { compareText, type ListOrder, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from './sorted-page.ts';
 import { checkBody } from './topic-routes.ts';
 
 type ByName = { Params: { name: string } };
+type Paged = { Querystring: PageQuery };
+type ListedUser = ReturnType<Access['users']> extends Iterable<infer User> ? User : never;
+
+const USER_ORDER: ListOrder<ListedUser> = {
+  compare: (a, b) => compareText(a.name, b.name),
+  textOf: ({ name }) => name,
+};
+
+const RULE_ORDER: ListOrder<Rule> = {
+  compare: (a, b) =>
+    compareText(a.user, b.user) ||
+    compareText(a.resource, b.resource) ||
+    compareText(a.name, b.name) ||
+    compareText(a.operation, b.operation) ||
+    compareText(a.effect, b.effect) ||
+    compareText(a.host, b.host),
+  textOf: ({ user, name }) => `${user}\n${name}`,
+};
+
+const QUOTA_ORDER: ListOrder<Quota> = {
+  compare: (a, b) =>
+    compareText(a.user, b.user) || compareText(a.clientId, b.clientId) || compareText(a.protocol, b.protocol),
+  textOf: ({ user = '', clientId = '' }) => `${user}\n${clientId}`,
+};
 
 /** Routes for users, access rules and quotas. */
-export function accessRoutes(app: FastifyInstance, { access }: AdminContext): void {
-  app.get(
+export function accessRoutes(app: FastifyInstance, { access, clock }: AdminContext): void {
+  app.get<Paged>(
     USERS,
-    documented({ summary: 'Users and their roles', responses: { 200: 'the users' } }),
-    async (request): Promise<{ users: readonly UserJson[] }> => {
+    documented({ summary: 'Users and their roles', query: PAGE_QUERY, responses: { 200: 'the users', 400: 'error' } }),
+    async (request): Promise<UsersJson> => {
       allow(request, 'alter');
-      const users = [...access.users()].map(({ name, role, scram, passwordHash }) => ({
-        name,
-        role,
-        hasPassword: Object.keys(scram).length > 0 || passwordHash !== undefined,
-        ...(passwordHash && { importedHash: passwordHash.algorithm }),
-      }));
-      return { users: users.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+      const wanted = pageRequest(request.query);
+      if (wanted === undefined) return { users: [...access.users()].sort(USER_ORDER.compare).map(userJson) };
+      const { page, total } = await sortedPage<ListedUser>(clock, access.users(), USER_ORDER, wanted);
+      return { users: page.map(userJson), total };
     },
   );
 
@@ -65,17 +90,17 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
     },
   );
 
-  app.get(
+  app.get<Paged>(
     RULES,
-    documented({ summary: 'Access rules', responses: { 200: 'the rules' } }),
-    async (request): Promise<{ rules: readonly RuleJson[] }> => {
+    documented({ summary: 'Access rules', query: PAGE_QUERY, responses: { 200: 'the rules', 400: 'error' } }),
+    async (request): Promise<RulesJson> => {
       allow(request, 'alter');
-      return {
-        rules: [
-          ...access.fixedRules.map((rule): RuleJson => ({ ...rule, from: 'settings' })),
-          ...[...access.storedRules()].map((rule): RuleJson => ({ ...rule, from: 'cluster' })),
-        ],
-      };
+      const fixed = new Set(access.fixedRules);
+      const ruleJson = (rule: Rule): RuleJson => ({ ...rule, from: fixed.has(rule) ? 'settings' : 'cluster' });
+      const wanted = pageRequest(request.query);
+      if (wanted === undefined) return { rules: [...access.rules()].map(ruleJson) };
+      const { page, total } = await sortedPage(clock, access.rules(), RULE_ORDER, wanted);
+      return { rules: page.map(ruleJson), total };
     },
   );
 
@@ -112,12 +137,19 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
     },
   );
 
-  app.get(
+  app.get<Paged>(
     QUOTAS,
-    documented({ summary: 'User and client quotas, per second and per node', responses: { 200: 'the quotas' } }),
-    async (request): Promise<{ quotas: readonly Quota[] }> => {
+    documented({
+      summary: 'User and client quotas, per second and per node',
+      query: PAGE_QUERY,
+      responses: { 200: 'the quotas', 400: 'error' },
+    }),
+    async (request): Promise<QuotasJson> => {
       allow(request, 'alter');
-      return { quotas: [...access.quotas()] };
+      const wanted = pageRequest(request.query);
+      if (wanted === undefined) return { quotas: [...access.quotas()] };
+      const { page, total } = await sortedPage(clock, access.quotas(), QUOTA_ORDER, wanted);
+      return { quotas: page, total };
     },
   );
 
@@ -150,6 +182,15 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
   );
 }
 
+function userJson({ name, role, scram, passwordHash }: ListedUser): UserJson {
+  return {
+    name,
+    role,
+    hasPassword: Object.keys(scram).length > 0 || passwordHash !== undefined,
+    ...(passwordHash && { importedHash: passwordHash.algorithm }),
+  };
+}
+
 function rulesIn(body: unknown): Rule[] {
   const { host = '*', name = '', ...rule } = checkBody<RuleValues>(body, RULE_SCHEMA);
   return rulesOf({ ...rule, host, name });
@@ -167,5 +208,5 @@ function explain(access: Access, query: Readonly<Record<string, string>>): Verdi
   // validated by the rule schema above
   const about = { type: resource, name } as Resource;
   const { allowed, rule } = access.explain(principal, operation as Operation, about);
-  return { allowed, role: access.roleOf(principal), rule: rule ?? null };
+  return { allowed, role: access.roleOf(principal), rule: rule ?? null, isStoredUser: access.hasUser(user) };
 }

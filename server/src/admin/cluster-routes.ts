@@ -1,7 +1,8 @@
 import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
-import { allow } from './allow.ts';
+import { allow, mayDo } from './allow.ts';
+import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
@@ -14,6 +15,8 @@ export interface ClusterJson extends ClusterStatus {
   /** Present when the nodes store the metadata themselves. */
   readonly meta?: Pick<MemberStatus, 'leader' | 'members' | 'silentMs'>;
 }
+
+export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'meta'>;
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
 const DRAIN_NODE: JsonSchema = {
@@ -65,6 +68,17 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     });
   };
 
+  const readStatus = async (): Promise<ClusterJson> => {
+    const cluster = operator();
+    const { leader, members, silentMs } = (await context.member()?.status()) ?? {};
+    const status = await cluster.status({ withoutMeta: leader === 0 });
+    return {
+      asked: context.status().nodeId,
+      ...status,
+      ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
+    };
+  };
+
   app.get(
     CLUSTER,
     documented({
@@ -73,14 +87,24 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     }),
     async (request): Promise<ClusterJson> => {
       allow(request, 'describe');
-      const cluster = operator();
-      const { leader, members, silentMs } = (await context.member()?.status()) ?? {};
-      const status = await cluster.status({ withoutMeta: leader === 0 });
-      return {
-        asked: context.status().nodeId,
-        ...status,
-        ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
-      };
+      return await readStatus();
+    },
+  );
+
+  app.get(
+    `${CLUSTER}/summary`,
+    documented({
+      summary: 'Cluster status with shard counts, and at most 20 topics per problem',
+      responses: { 200: 'the summary', 400: 'error' },
+    }),
+    async (request): Promise<ClusterSummaryJson> => {
+      allow(request, 'describe');
+      const { asked, meta, ...status } = await readStatus();
+      const summary = clusterSummary(status, {
+        mayDescribe: (name) => mayDo(request, 'describe', { type: 'topic', name }),
+        mayDrain: mayDo(request, 'alter', { type: 'cluster' }),
+      });
+      return { asked, ...summary, ...(meta && { meta }) };
     },
   );
 

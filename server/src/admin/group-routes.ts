@@ -4,23 +4,29 @@ import {
   type ConsumerGroupDetails,
   type GroupPosition,
   type JsonSchema,
+  Pace,
   type Resource,
   RobustError,
   type Storage,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import { ClusterGroups } from './cluster-groups.ts';
 import type { AdminContext } from './context.ts';
+import { invalidRequest } from './errors.ts';
 import { addLag, type Lag, LagReader, lagBetween, NO_LAG } from './group-lag.ts';
 import { type NodeResponses, withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { GROUPS } from './paths.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
+import { compareText, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from './sorted-page.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 /** How long a listing waits to open shards that have not been used since startup. */
 const OPEN_TIMEOUT_MS = 2000;
+const GROUPS_AT_ONCE = 8;
+const UNKNOWN_LAG: Lag = { records: 0, unknownShards: 1 };
 
 const RESET_GROUP: JsonSchema = {
   type: 'object',
@@ -33,6 +39,13 @@ const RESET_GROUP: JsonSchema = {
     validateOnly: { type: 'boolean' },
   },
 };
+
+export interface GroupsJson {
+  readonly groups: readonly GroupJson[];
+  /** The number of matching groups, if the request asked for a page of them. */
+  readonly total?: number;
+  readonly silent?: readonly number[];
+}
 
 /** One group in the list of consumer groups. */
 export interface GroupJson {
@@ -77,22 +90,37 @@ interface ResetBody {
 type ByName = { Params: { name: string } };
 
 export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get(
+  app.get<{ Querystring: PageQuery & { readonly sort?: string } }>(
     GROUPS,
-    documented({ summary: 'Consumer groups: state, member count, lag', responses: { 200: 'the groups' } }),
-    async (request) => {
+    documented({
+      summary: 'Consumer groups: state, member count, lag',
+      query: { ...PAGE_QUERY, sort: 'name (the default), or lag, which reads the offsets of all groups' },
+      responses: { 200: 'the groups', 400: 'error' },
+    }),
+    async (request): Promise<GroupsJson> => {
+      const { sort = 'name' } = request.query;
+      if (sort !== 'name' && sort !== 'lag') throw invalidRequest('sort must be name or lag');
+      const wanted = pageRequest(request.query);
       const { answers, ...silent } = await listGroups(context);
       const groups = answers.flatMap(({ answer }) => answer);
-      const visible = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
-      const lags = await lagOfAll(context);
-      const rows = visible.map(({ group, type, state, members }) => ({
+      const allLags = wanted === undefined || sort === 'lag' ? await lagOfAll(context) : undefined;
+      const recordsOf = ({ group }: ConsumerGroup): number => allLags?.get(group)?.records ?? 0;
+      const isListed = ({ group }: ConsumerGroup): boolean => mayDo(request, 'describe', groupOf(group));
+      const compare = (a: ConsumerGroup, b: ConsumerGroup): number =>
+        (sort === 'lag' && recordsOf(b) - recordsOf(a)) || compareText(a.group, b.group);
+      const { page, ...total } =
+        wanted === undefined
+          ? { page: groups.filter(isListed).sort(compare) }
+          : await sortedPage(context.clock, groups, { compare, isListed, textOf: ({ group }) => group }, wanted);
+      const lags = allLags ?? (await lagOfSome(context, page));
+      const rows = page.map(({ group, type, state, members }) => ({
         group,
         ...(type !== undefined && { type }),
         state,
         members,
         lag: lags.get(group) ?? NO_LAG,
       }));
-      return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[], ...silent };
+      return { groups: rows, ...total, ...silent };
     },
   );
 
@@ -105,7 +133,16 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request): Promise<GroupDetailsJson> => {
       const { name } = request.params;
       allow(request, 'describe', groupOf(name));
-      return describeGroup(await context.groups().describe(name), context.storage());
+      const storage = context.storage();
+      const group = describeGroup(await context.groups().describe(name), storage);
+      // as in Kafka, the permission for a group does not reveal the names of its topics
+      const isVisible = ({ topic }: { readonly topic: string }): boolean =>
+        mayDo(request, 'describe', { type: 'topic', name: topicReadAs(storage, topic)?.name ?? topic });
+      return {
+        ...group,
+        consumers: group.consumers.map((one) => ({ ...one, assigned: one.assigned.filter(isVisible) })),
+        positions: group.positions.filter(isVisible),
+      };
     },
   );
 
@@ -162,6 +199,24 @@ async function lagOfAll(context: AdminContext): Promise<ReadonlyMap<string, Lag>
   if (reader.closed === 0) return lags;
   await reader.open(Number.POSITIVE_INFINITY, OPEN_TIMEOUT_MS);
   return lagByGroup(reader);
+}
+
+/** Reads only these groups. The lag of one that cannot be read within the time limit is unknown. */
+async function lagOfSome(context: AdminContext, groups: readonly ConsumerGroup[]): Promise<ReadonlyMap<string, Lag>> {
+  const lags = new Map<string, Lag>(groups.map(({ group }) => [group, UNKNOWN_LAG]));
+  let isLate = false;
+  const read = async ({ group }: ConsumerGroup): Promise<void> => {
+    try {
+      if (!isLate) lags.set(group, describeGroup(await context.groups().describe(group), context.storage()).lag);
+    } catch (error) {
+      // the group may have been deleted or moved since it was listed
+      if (!(error instanceof RobustError)) throw error;
+    }
+  };
+  const reading = new Pace(context.clock).map(groups, read, GROUPS_AT_ONCE);
+  isLate = !(await settlesWithin(context.clock, OPEN_TIMEOUT_MS, reading));
+  if (!isLate) await reading;
+  return lags;
 }
 
 async function lagByGroup(reader: LagReader): Promise<Map<string, Lag>> {

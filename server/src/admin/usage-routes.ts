@@ -8,6 +8,7 @@ import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { ENGINES, USAGE } from './paths.ts';
 import { parseCount, parseLimit } from './query.ts';
+import { compareText, type ListOrder, sortedPage } from './sorted-page.ts';
 import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
 
 const MAX_TOPICS = 100;
@@ -66,15 +67,22 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request): Promise<UsageJson> => {
       allow(request, 'describe');
       const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
-      const [from, most, part] = [parseCount('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
-      const isWanted = (topic: Topic): boolean =>
-        only === undefined
-          ? (!topic.internal || internal !== undefined) && topic.name.toLowerCase().includes(part)
-          : topic.name === only;
-      const found = [...context.storage().topics()]
-        .filter((topic) => isWanted(topic) && mayDo(request, 'describe', { type: 'topic', name: topic.name }))
-        .sort((a, b) => (a.name < b.name ? -1 : 1));
-      return { total: found.length, ...(await usageOfTopics(context, found.slice(from, from + most))) };
+      const storage = context.storage();
+      const wanted = {
+        search: only === undefined ? search.toLowerCase() : '',
+        skip: parseCount('skip', skip),
+        limit: parseLimit(limit, MAX_TOPICS),
+      };
+      const order: ListOrder<Topic> = {
+        compare: (a, b) => compareText(a.name, b.name),
+        textOf: ({ name }) => name,
+        isListed: (topic) =>
+          (!topic.internal || (internal ?? only) !== undefined) &&
+          mayDo(request, 'describe', { type: 'topic', name: topic.name }),
+      };
+      const topics = only === undefined ? storage.topics() : [storage.topic(only) ?? []].flat();
+      const { page, total } = await sortedPage(context.clock, topics, order, wanted);
+      return { total, ...(await usageOfTopics(context, page)) };
     },
   );
 
