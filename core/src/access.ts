@@ -126,7 +126,8 @@ export interface AccessRule {
   readonly resource: Resource['type'];
   /**
    * A name, a prefix (`orders-*`), or `*` for all. For an `mqtt-topic` it is a filter, in which `%u` stands for the
-   * user and `%c` for the client id. Empty for the cluster.
+   * user and `%c` for the client id. Empty for the cluster. A prefix that allows topics can exclude some of them:
+   * `*!test-*`.
    */
   readonly name: string;
 }

@@ -18,7 +18,8 @@ function managementRoute(way, needs, { names = [], ...options } = {}) {
 }
 
 async function openConnection(a) {
-  await a.site.connect(amqp091, undefined, { name: a.id });
+  const client = await a.site.connect(amqp091, undefined, { name: a.id });
+  await client.run(async (channel) => channel.consume((await channel.assertQueue('', { exclusive: true })).queue, () => {}));
   const all = JSON.parse(await a.site.api('GET', '/api/connections'));
   a.connection = all.find(({ client_properties }) => client_properties.connection_name === a.id).name;
 }
@@ -26,12 +27,47 @@ async function openConnection(a) {
 const [TO_QUEUE, TO_EXCHANGE] = ['q', 'e'].map((kind) => `bindings/{vhost}/e/{source}/${kind}/{destination}`);
 const hasHost = (a) => a.exists(`/api/vhosts/${a.id}`);
 const definitions = (a) => ({ exchanges: [{ name: exchangeOf(a), vhost: '/', type: 'direct', durable: true }] });
+const hasUser = (a) => a.shows('users', a.id);
+const addUser = (a) => a.site.api('PUT', `/api/users/${a.id}`, { tags: '' });
+const ALL = { configure: '.*', write: '.*', read: '.*', exchange: 'amq.topic' };
+
+/** The rows of `permissions` or `topic-permissions`. */
+function permissionRows(kind) {
+  const path = (a) => `/api/${kind}/%2F/${a.id}`;
+  const prepare = async (a) => {
+    await addUser(a);
+    await a.site.api('PUT', path(a), ALL);
+  };
+  const one = { names: (a) => [a.id, 'amq.topic'], prepare };
+  return [
+    ...['', 'vhosts/{vhost}/'].map((scope) =>
+      managementRoute(`GET ${scope}${kind}`, ALTER, { prepare, shows: (a) => a.id }),
+    ),
+    managementRoute(`GET users/{user}/${kind}`, ALTER, { prepare, params: (a) => a.id }),
+    managementRoute(`GET ${kind}/{vhost}/{user}`, ALTER, one),
+    managementRoute(`PUT ${kind}/{vhost}/{user}`, ALTER, {
+      ...one,
+      prepare: addUser,
+      body: ALL,
+      audit: '"write":".*"',
+      effect: (a) => a.exists(path(a)),
+    }),
+    ...(kind === 'permissions' ? [''] : ['', '/{exchange}']).map((exchange) =>
+      managementRoute(`DELETE ${kind}/{vhost}/{user}${exchange}`, ALTER, {
+        ...one,
+        audit: 'clear the',
+        effect: async (a) => !(await a.exists(path(a))),
+      }),
+    ),
+  ];
+}
+
 const key = (a) => ({ routing_key: a.id });
 
 export const managementRows = [
   managementRoute('GET overview', QUEUE, { shows: /"queues":[1-9]/ }),
   managementRoute('GET vhosts', QUEUE, { shows: '"/"' }),
-  ...['vhosts', 'aliveness-test'].map((path) => managementRoute(`GET ${path}/{vhost}`, QUEUE)),
+  ...['vhosts', 'aliveness-test', 'vhost-limits'].map((path) => managementRoute(`GET ${path}/{vhost}`, QUEUE)),
   managementRoute('PUT vhosts/{vhost}', ALTER, { params: (a) => a.id, effect: hasHost, audit: ' i' }),
   managementRoute('DELETE vhosts/{vhost}', ALTER, {
     params: (a) => a.id,
@@ -40,6 +76,33 @@ export const managementRows = [
     effect: async (a) => !(await hasHost(a)),
   }),
   managementRoute('GET connections', ALTER, { prepare: openConnection, shows: (a) => a.id }),
+  managementRoute('GET nodes', ['describe cluster']),
+  managementRoute('GET nodes/{name}', ['describe cluster'], { params: 'robustmq@1' }),
+  managementRoute('GET users', ALTER),
+  managementRoute('GET users/{user}', ALTER, { prepare: addUser, params: (a) => a.id }),
+  managementRoute('PUT users/{user}', ALTER, {
+    params: (a) => a.id,
+    body: { tags: 'monitoring', password: 'secret-of-another' },
+    audit: '"tags":["monitoring"]',
+    effect: hasUser,
+  }),
+  managementRoute('DELETE users/{user}', ALTER, {
+    prepare: addUser,
+    params: (a) => a.id,
+    audit: 'delete the user i',
+    effect: async (a) => !(await hasUser(a)),
+  }),
+  ...['permissions', 'topic-permissions'].flatMap(permissionRows),
+  ...['connections', 'channels', 'consumers'].flatMap((kind) => {
+    const inHost = kind === 'consumers' ? 'consumers/{vhost}' : `vhosts/{vhost}/${kind}`;
+    const options = { prepare: openConnection, shows: (a) => a.connection };
+    return [
+      ...(kind === 'connections' ? [] : [managementRoute(`GET ${kind}`, ALTER, options)]),
+      managementRoute(`GET ${inHost}`, ALTER, { ...options, given: QUEUE }),
+    ];
+  }),
+  managementRoute('GET connections/{name}/channels', ALTER, { prepare: openConnection, params: (a) => a.connection }),
+  managementRoute('GET channels/{name}', ALTER, { prepare: openConnection, params: (a) => `${a.connection} (1)` }),
   managementRoute('GET connections/{name}', ALTER, { prepare: openConnection, params: (a) => a.connection }),
   managementRoute('DELETE connections/{name}', ALTER, {
     prepare: openConnection,

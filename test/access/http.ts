@@ -350,7 +350,17 @@ export const http = {
       'GET /mode',
       'GET /api/whoami',
       'GET /api/feature-flags',
-      'GET /api/health/checks/alarms',
+      'GET /api/cluster-name',
+      'GET /api/healthchecks/node',
+      ...[
+        'alarms',
+        'local-alarms',
+        'virtual-hosts',
+        'ready-to-serve-clients',
+        'node-is-quorum-critical',
+        'port-listener/{port}',
+        'protocol-listener/{protocol}',
+      ].map((check) => `GET /api/health/checks/${check}`),
     ],
   },
   async registered(site) {

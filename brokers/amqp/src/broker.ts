@@ -48,8 +48,9 @@ type OpenHosts = VirtualHosts & { readonly source?: QueueSource | undefined; clo
 
 /** All AMQP connections of a node. */
 export class AmqpBroker implements Broker {
-  routes: readonly HttpRoute[] = [];
   readonly queues?: QueueSource;
+  /** Closed with the broker. */
+  management: { readonly routes: readonly HttpRoute[]; close(): Promise<void> } | undefined;
   readonly #ctx: BrokerContext<AmqpSettings>;
   readonly #hosts: OpenHosts;
   readonly #services: AmqpServices;
@@ -130,6 +131,10 @@ export class AmqpBroker implements Broker {
     return this.#listeners;
   }
 
+  get routes(): readonly HttpRoute[] {
+    return this.management?.routes ?? [];
+  }
+
   get connections(): Iterable<ClientConnection> {
     return this.#connections;
   }
@@ -162,6 +167,7 @@ export class AmqpBroker implements Broker {
     for (const listener of this.#listeners) listener.stop();
     const gone = Promise.all([...this.#connections].map((connection) => connection.destroy()));
     await settlesWithin(this.#ctx.clock, CLOSE_TIMEOUT_MS, gone);
+    await this.management?.close();
     await this.#hosts.close();
   }
 

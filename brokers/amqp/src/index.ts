@@ -3,7 +3,7 @@ import { checkListeners } from '@robustmq/broker-common';
 import { Bridge } from '@robustmq/broker-common/internal';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { AmqpBroker } from './broker.ts';
-import { managementRoutes } from './management/routes.ts';
+import { openManagement } from './management/routes.ts';
 import { openQueueStore } from './queue/store.ts';
 import { type AmqpSettings, settingsSchema } from './settings.ts';
 import { openVirtualHosts } from './topology/virtual-hosts.ts';
@@ -24,7 +24,7 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
     const bridge = Bridge.of(ctx.storage);
     if (bridge !== undefined) (await import('./bridge/join.ts')).joinBridge(ctx, hosts.topology, bridge);
     const broker = await AmqpBroker.open(ctx, hosts);
-    broker.routes = managementRoutes({ ctx, hosts, connections: () => broker.connections });
+    broker.management = openManagement(ctx, hosts, broker);
     return broker;
   },
 });

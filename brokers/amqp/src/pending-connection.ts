@@ -46,6 +46,8 @@ export class PendingConnection implements ClientConnection, Deadline {
 
   describe(): undefined {}
 
+  inspect(): undefined {}
+
   checkRights(): void {}
 
   async hold(): Promise<void> {}

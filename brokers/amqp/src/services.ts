@@ -11,6 +11,7 @@ import type {
   QuotaMeter,
   Random,
 } from '@robustmq/core';
+import type { ConnectionDetails } from './model/connection-details.ts';
 import type { VirtualHosts } from './model/port.ts';
 import type { AmqpSettings } from './settings.ts';
 
@@ -52,6 +53,8 @@ export interface TrafficCounters {
 export interface ClientConnection {
   /** Undefined until the client has logged in. */
   describe(): ConnectedClient | undefined;
+  /** Undefined until the client has opened a virtual host. */
+  inspect(): ConnectionDetails | undefined;
   /** Rechecks permissions after users or rules have changed. */
   checkRights(): void;
   /** Stops accepting messages. Resolves when those already received are answered. */

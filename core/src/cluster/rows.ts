@@ -66,6 +66,7 @@ export const NODE_FEATURES: readonly string[] = [
   'archive-tiers',
   'added-engines',
   'password-hashes',
+  'rule-exclusions',
 ];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {

@@ -19,8 +19,12 @@ declare module 'fastify' {
     readonly isPublic?: boolean;
     /** The route responds to everyone, and `client` is set if the caller is authenticated. */
     readonly isLoginOptional?: boolean;
+    /** As over AMQP, guest/guest counts as no login unless a user `guest` exists. RabbitMQ's tools send it by default. */
+    readonly isGuestAnonymous?: boolean;
   }
 }
+
+const GUEST = 'guest';
 
 /** Authenticates each request by HTTP basic or bearer authorization, or by the client certificate. */
 export function authenticateClients(app: FastifyInstance, access: Access, guard: BrowserGuard): void {
@@ -34,17 +38,20 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
     request.granted = [];
     const early = guard.refusal(request);
     if (early !== undefined) throw early;
-    const { isPublic, isLoginOptional } = request.routeOptions.config;
+    const { isPublic, isLoginOptional, isGuestAnonymous } = request.routeOptions.config;
     if (isPublic === true) return;
     const { authorization } = request.headers;
-    const login = { protocol: 'admin', host: request.ip, ...credentialsIn(authorization), ...certificateOf(request) };
+    const credentials = credentialsIn(authorization);
+    const connection = { protocol: 'admin', host: request.ip, ...certificateOf(request) };
+    const isGuest = credentials.user === GUEST && credentials.password === GUEST && !access.hasUser(GUEST);
+    const login = { ...connection, ...credentials };
     if (isLoginOptional === true) {
       // a probe without credentials is not a failed login
       const client = authorization === undefined ? access.unnamed(login) : await access.login(login);
       if (client !== undefined && refusalOf(request, client) === undefined) request.client = client;
       return;
     }
-    const client = await access.login(login);
+    const client = await access.login(isGuest && isGuestAnonymous === true ? connection : login);
     if (client === undefined) throw authenticationError(request, reply);
     const refusal = refusalOf(request, client);
     if (refusal !== undefined) throw refusal;

@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import { tooManyValues } from './bodies.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest, notFound } from './errors.ts';
+import { sendJson } from './large-json.ts';
 import { jsonContent, pathParameters } from './openapi.ts';
 
 /** Large enough for a broker's definitions with 100,000 bindings. */
@@ -20,7 +21,7 @@ export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: 
     app.addContentTypeParser('*', { parseAs: 'string' }, (_, text, done) => done(null, text));
     app.all<{ Querystring: Record<string, string> }>(
       '/api/*',
-      { bodyLimit: BODY_LIMIT, config: { isUnaudited: true } },
+      { bodyLimit: BODY_LIMIT, config: { isUnaudited: true, isGuestAnonymous: true } },
       async (request, reply) => {
         const { client: principal, query } = request;
         const parts = (request.url.split('?')[0] ?? '').replace(/\/$/, '').split('/');
@@ -32,7 +33,7 @@ export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: 
             headers = {},
             body,
           } = await route.handle({ principal, params, query, body: parse(request.body) });
-          return reply.code(status).headers(headers).send(body);
+          return sendJson(reply.code(status).headers(headers), body);
         }
         return notFound(request, reply);
       },

@@ -17,9 +17,9 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
     let node = await start();
     try {
       const { json } = await http(node, 'POST definitions', DEFINITIONS);
-      expect(json.imported).toEqual({ vhosts: 2, policies: 1, exchanges: 3, queues: 4, bindings: 5, permissions: 4 });
+      expect(json.imported).toEqual({ vhosts: 2, policies: 1, exchanges: 3, queues: 4, bindings: 5, users: 1, topic_permissions: 0, permissions: 4 });
       expect(json.skipped.map(({ section, name }) => `${section} ${name}`)).toEqual([
-        ...['policies short', 'permissions alice', 'users alice', 'users guest', 'topic_permissions alice'],
+        ...['policies short', 'users guest', 'topic_permissions alice', 'permissions alice'],
         ...['parameters limits', 'global_parameters internal_cluster_id'],
       ]);
       await node.stop();
@@ -47,7 +47,7 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
 test('imported permissions apply over AMQP and HTTP, and only in their virtual host', () =>
   withNode({ sets }, async (node) => {
     const bob = { user: 'bob', vhost: '/', configure: '.*', write: '.*', read: '.*' };
-    await http(node, 'POST definitions', { ...DEFINITIONS, permissions: [...DEFINITIONS.permissions, bob] });
+    await http(node, 'POST definitions', { ...DEFINITIONS, topic_permissions: [], permissions: [...DEFINITIONS.permissions, bob] });
     for (const user of ['alice', 'bob', 'eve'])
       await http(node, `PUT v1/users/${user}`, { role: 'none', password: PASSWORD });
     const channelAs = (user, vhost = 'shop') => channelOn(node, { user, vhost });
@@ -75,7 +75,7 @@ test('imported permissions apply over AMQP and HTTP, and only in their virtual h
     const before = (await http(node, 'GET definitions')).json;
     const { paths } = await (await fetch(`${urlOf(node)}/openapi.json`)).json();
     const routes = Object.entries(paths).filter(([path]) =>
-      /^\/api\/(?!v1|whoami|overview|feature-flags|health)/.test(path),
+      /^\/api\/(?!v1|whoami|overview|feature-flags|cluster-name|health)/.test(path),
     );
     expect(routes.length).toBeGreaterThan(20);
     for (const [path, { parameters: _, ...methods }] of routes)
@@ -148,7 +148,7 @@ test("queues, exchanges, bindings and messages are managed with RabbitMQ's reque
     const channel = await channelOn(node, { clientProperties: { connection_name: 'worker' } });
     const closed = new Promise((resolve) => channel.connection.once('close', resolve));
     const [{ name, client_properties }] = (await http(node, 'GET connections/')).json;
-    expect(client_properties).toEqual({ connection_name: 'worker' });
+    expect(client_properties).toMatchObject({ connection_name: 'worker', product: 'amqplib' });
     expect((await http(node, `DELETE connections/${encodeURIComponent(name)}`)).status).toBe(204);
     expect((await closed).code).toBe(320);
   }));

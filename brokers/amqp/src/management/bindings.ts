@@ -12,7 +12,7 @@ type HostBinding = Binding & { readonly vhost: string };
 
 const list: Endpoint['handle'] = async (call) =>
   bindingsResponse(call, [
-    ...visibleQueues(call).map(defaultBinding),
+    ...(await call.pace.map(await visibleQueues(call), defaultBinding)),
     ...(await visibleBindings(call, call.topology.catalog.bindings())),
   ]);
 

@@ -3,22 +3,26 @@ import {
   type HttpRequest,
   type HttpResponse,
   type HttpRoute,
+  type Listener,
   type Operation,
   Pace,
   type Resource,
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
-import type { ClientConnection } from '../services.ts';
 import type { KnownHost } from '../topology/catalog.ts';
 import type { Session } from '../topology/session.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
+import type { NameFilter } from './name-filter.ts';
+import type { NodeReports } from './node-reports.ts';
 
 export interface ManagementContext {
   readonly ctx: BrokerContext;
   readonly hosts: OpenVirtualHosts;
-  connections(): Iterable<ClientConnection>;
+  readonly reports: NodeReports;
+  readonly nameFilter: NameFilter;
+  listeners(): readonly Listener[];
 }
 
 export interface Endpoint extends Omit<HttpRoute, 'handle'> {
@@ -73,6 +77,23 @@ export class Call {
     return this.request.params.vhost === undefined ? this.topology.catalog.hosts() : [this.host];
   }
 
+  /** Whether the user may describe anything in the virtual host. */
+  async maySee({ exchanges, queues }: KnownHost): Promise<boolean> {
+    for (const contents of [exchanges, queues])
+      for (const { resource } of contents.values()) {
+        if (this.may('describe', resource)) return true;
+        const turn = this.pace.step();
+        if (turn !== undefined) await turn;
+      }
+    return false;
+  }
+
+  /** The name of the virtual host in the path. @throws NOT_FOUND, also if the user may not see it */
+  async visibleHost(): Promise<string> {
+    const { host } = this;
+    return requireFound((await this.maySee(host)) ? host.name : undefined);
+  }
+
   /** Opens a session as the request's user. The session holds no resources, so it need not be closed. */
   session(vhost: string = this.host.name): Promise<Session> {
     return this.managed.hosts.open(vhost, this.request.principal);
@@ -112,6 +133,4 @@ export function requireFound<T>(value: T | undefined): T {
   return value;
 }
 
-export function badRequest(why: string): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', why);
-}
+export { badRequest } from './bad-request.ts';

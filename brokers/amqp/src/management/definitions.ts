@@ -10,10 +10,10 @@ import { queueDeclarationToJson, visibleQueues } from './queues.ts';
 
 const exportAll: Endpoint['handle'] = async (call) => {
   call.allow('describe-configs', 'export definitions');
-  const queues = visibleQueues(call).filter(({ identity }) => !identity.exclusive);
-  const exchanges = visibleExchanges(call).filter(({ name }) => !isPredeclared(name));
+  const queues = (await visibleQueues(call)).filter(({ identity }) => !identity.exclusive);
+  const exchanges = (await visibleExchanges(call)).filter(({ name }) => !isPredeclared(name));
   const { catalog } = call.topology;
-  const bindings = [...queues, ...visibleExchanges(call)].flatMap(({ id }) => [...catalog.bindingsTo(id)]);
+  const bindings = [...queues, ...(await visibleExchanges(call))].flatMap(({ id }) => [...catalog.bindingsTo(id)]);
   return ok({
     product_name: 'RobustMQ',
     rabbit_version: RABBITMQ_VERSION,

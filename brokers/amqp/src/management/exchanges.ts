@@ -1,9 +1,9 @@
 import type { KnownExchange } from '../topology/catalog.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
 import { type Json, parseExchange, parseObject, tableToJson } from './json.ts';
-import { listing, sortByName } from './listing.ts';
+import { listing, visibleIn } from './listing.ts';
 
-const list: Endpoint['handle'] = (call) => listing(call, visibleExchanges(call), exchangeToJson);
+const list: Endpoint['handle'] = async (call) => listing(call, await visibleExchanges(call), exchangeToJson);
 
 export const exchangeEndpoints: readonly Endpoint[] = [
   endpoint('GET exchanges', 'Exchanges', list),
@@ -31,10 +31,8 @@ export function exchangeOf(call: Call, param = 'name'): KnownExchange {
   return call.visible(call.host.exchanges.get(exchangeNameOf(call, param)));
 }
 
-export function visibleExchanges(call: Call): KnownExchange[] {
-  return call.hosts
-    .flatMap(({ exchanges }) => sortByName(exchanges.values()))
-    .filter(({ resource }) => call.may('describe', resource));
+export function visibleExchanges(call: Call): Promise<KnownExchange[]> {
+  return visibleIn(call, ({ exchanges }) => exchanges);
 }
 
 export function exchangeToJson({

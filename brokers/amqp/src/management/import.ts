@@ -3,11 +3,11 @@ import type { FieldTable } from '../model/message.ts';
 import { comparableTable } from '../topology/fields.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
+import { importPermission, importTopicPermission, importUser } from './import-access.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue } from './json.ts';
 import { mapInBatches } from './listing.ts';
-import { parseHostName } from './node.ts';
-import { RIGHTS, rulesFor } from './permissions.ts';
 import { applyPolicy, type PolicyTarget } from './policies.ts';
+import { parseHostName } from './vhosts.ts';
 
 export interface ImportReport {
   /** Counts per section of the file, including items that already existed. */
@@ -20,7 +20,7 @@ export interface ImportReport {
   }[];
 }
 
-const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions'];
+const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions', 'topic_permissions'];
 /** Bindings are imported concurrently so that they share metadata commits. */
 const BINDING_CONCURRENCY = 400;
 /** Policies are imported one at a time, because each is matched against all names in one synchronous step. */
@@ -76,13 +76,12 @@ export class Import {
       } as const;
       await (await call.session(this.#vhostOf(item))).bind(parseBinding(ends, item));
     });
-    await this.#addPermissions();
-    for (const user of this.#items('users'))
-      this.#skip(
-        'users',
-        user,
-        'passwords and tags cannot be imported; run: robust-server user add NAME --role none, or --role admin',
-      );
+    await this.#importSection('users', (item) => importUser(call, item));
+    if (this.#sections.has('topic_permissions'))
+      await this.#importSection('topic_permissions', (item) => importTopicPermission(call, item));
+    await this.#importSection('permissions', (item) =>
+      importPermission(call, item, (reason) => this.#skip('permissions', item, reason)),
+    );
     for (const [section, items] of this.#sections)
       if (!SECTIONS.includes(section))
         for (const item of items) this.#skip(section, item, 'this section is not supported');
@@ -138,37 +137,6 @@ export class Import {
       );
   }
 
-  async #addPermissions(): Promise<void> {
-    const { topology, managed } = this.#call;
-    const byUser = new Map(
-      this.#items('permissions').map((item) => [JSON.stringify([item['user'], item['vhost']]), item]),
-    );
-    await this.#importSection('permissions', async (item) => {
-      const [user, vhost] = [parseName(item['user'], 'user'), parseName(item['vhost'], 'vhost')];
-      // in access rules, these two names match more than one user
-      if (user === '*' || user === 'anonymous') throw badRequest('this user name is reserved');
-      if (this.#targetVhost !== undefined || topology.catalog.host(vhost) === undefined)
-        throw badRequest('its vhost is not imported');
-      const { accessControl } = managed.ctx;
-      if (accessControl === undefined) throw badRequest('this node has no access rules');
-      for (const right of RIGHTS) {
-        const patternIn = (name: string): string => String(byUser.get(JSON.stringify([user, name]))?.[right] ?? '');
-        const patterns = new Map(topology.catalog.hosts().map(({ name }) => [name, patternIn(name)]));
-        await this.#tryImport(
-          'permissions',
-          item,
-          async () => {
-            for (const rule of rulesFor({ user, vhost, right, patterns }, topology.store)) {
-              await accessControl.addRule(rule);
-              this.#call.changed(`import the rule ${JSON.stringify(rule)}`);
-            }
-          },
-          `${right}: `,
-        );
-      }
-    });
-  }
-
   async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {
     const concurrency = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
     const taken = await mapInBatches(
@@ -181,7 +149,7 @@ export class Import {
   }
 
   /** A rejected item is skipped; any other failure aborts the import. */
-  async #tryImport(section: string, item: Json, importItem: () => Promise<void>, about = ''): Promise<boolean> {
+  async #tryImport(section: string, item: Json, importItem: () => Promise<void>): Promise<boolean> {
     // abort a long import if the user loses the permission meanwhile
     if (!this.#call.may('alter')) this.#call.allow('alter', 'import definitions');
     try {
@@ -189,7 +157,7 @@ export class Import {
       return true;
     } catch (error) {
       if (!(error instanceof RobustError) || isStorageError(error)) throw error;
-      this.#skip(section, item, about + (error as RobustError).message); // the line above narrows the type to never
+      this.#skip(section, item, (error as RobustError).message); // the line above narrows the type to never
       return false;
     }
   }

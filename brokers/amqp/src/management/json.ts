@@ -2,12 +2,13 @@
 import { MAX_VALUES } from '../limits.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
-import { badRequest } from './call.ts';
+import { badRequest } from './bad-request.ts';
 
 export type Json = Readonly<Record<string, unknown>>;
 
 const MAX_DEPTH = 32;
 const MAX_NAME_BYTES = 255;
+const MAX_TAGS = 32;
 
 export function parseObject(value: unknown, what = 'the body'): Json {
   // Erlang writes an empty table as a list
@@ -20,6 +21,14 @@ export function parseObject(value: unknown, what = 'the body'): Json {
 export function parseName(value: unknown, what: string): string {
   if (typeof value === 'string' && Buffer.byteLength(value) <= MAX_NAME_BYTES) return value;
   throw badRequest(`${what} must be a string of up to ${MAX_NAME_BYTES} bytes`);
+}
+
+/** Reads a list of tags, or a string of tags that are separated by commas. */
+export function parseTags(value: unknown): string[] {
+  const tags = typeof value === 'string' ? value.split(',', MAX_TAGS + 1) : value;
+  if (!Array.isArray(tags) || tags.length > MAX_TAGS)
+    throw badRequest(`tags must be a list of up to ${MAX_TAGS} names`);
+  return tags.map((tag) => parseName(tag, 'a tag').trim()).filter((tag) => tag !== '');
 }
 
 export function parseExchange(name: unknown, json: Json): ExchangeDeclaration {

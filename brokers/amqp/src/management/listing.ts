@@ -1,34 +1,42 @@
-import type { HttpResponse } from '@robustmq/core';
+import type { HttpResponse, Resource } from '@robustmq/core';
+import type { KnownHost } from '../topology/catalog.ts';
 import { badRequest, type Call, ok } from './call.ts';
 import type { Json } from './json.ts';
-import { matches } from './patterns.ts';
 
 const MAX_PAGE_SIZE = 500;
+const MAX_COLUMNS = 100;
 const DEFAULT_CONCURRENCY = 32;
-/** Kept short, because any user may send a pattern and matching blocks the event loop. */
-const MATCH_TIMEOUT_MS = 100;
+
+interface Named {
+  readonly name: string;
+}
 
 /**
- * Lists items with RabbitMQ's parameters `name`, `use_regex`, `page`, `page_size` and `columns`. Only the items on the
- * requested page are inspected.
+ * Lists items with RabbitMQ's parameters `name`, `use_regex`, `sort`, `sort_reverse`, `page`, `page_size` and
+ * `columns`. Only the items on the requested page are inspected, unless the list is sorted by another field.
  */
-export async function listing<T extends { readonly name: string }>(
+export async function listing<T extends Named>(
   call: Call,
   all: readonly T[],
   show: (item: T) => Json | Promise<Json>,
 ): Promise<HttpResponse> {
   const { query } = call.request;
-  const filtered = filterByName(all, query['name'], query['use_regex'] === 'true');
-  const columns = query['columns']?.split(',').map((column) => column.split('.')[0]);
-  const showColumns = async (item: T): Promise<Json> => {
-    const json = await show(item);
-    return columns ? Object.fromEntries(Object.entries(json).filter(([name]) => columns.includes(name))) : json;
-  };
-  if (query['page'] === undefined) return ok(await mapInBatches(call, filtered, showColumns));
-  const [page, size] = [Number(query['page']), Number(query['page_size'] ?? 100)];
-  if (!(Number.isInteger(page) && Number.isInteger(size) && page > 0 && size > 0 && size <= MAX_PAGE_SIZE))
+  const [page, size] = [Number(query['page'] ?? 1), Number(query['page_size'] ?? 100)];
+  const isPaged = query['page'] !== undefined;
+  if (isPaged && !(Number.isInteger(page) && Number.isInteger(size) && page > 0 && size > 0 && size <= MAX_PAGE_SIZE))
     throw badRequest(`page must be at least 1, and page_size must be 1 to ${MAX_PAGE_SIZE}`);
-  const items = await mapInBatches(call, filtered.slice((page - 1) * size, page * size), showColumns);
+  const select = columnSelector(call);
+  const pageOf = <Item>(items: readonly Item[]): readonly Item[] => {
+    const ordered = query['sort_reverse'] === 'true' ? items.toReversed() : items;
+    return isPaged ? ordered.slice((page - 1) * size, page * size) : ordered;
+  };
+  const showAll = (items: readonly T[]): Promise<Json[]> => mapInBatches(call, items, async (item) => show(item));
+  const filtered = await filterByName(call, all);
+  const shown = query['sort']
+    ? pageOf(await sortBy(call, await showAll(filtered), query['sort'].split('.')))
+    : await showAll(pageOf(filtered));
+  const items = await call.pace.map(shown, select);
+  if (!isPaged) return ok(items);
   return ok({
     items,
     item_count: items.length,
@@ -40,20 +48,39 @@ export async function listing<T extends { readonly name: string }>(
   });
 }
 
-function filterByName<T extends { readonly name: string }>(
-  all: readonly T[],
-  wanted: string | undefined,
-  isPattern: boolean,
-): readonly T[] {
-  if (!wanted || all.length === 0) return all;
-  if (!isPattern) return all.filter(({ name }) => name.toLowerCase().includes(wanted.toLowerCase()));
-  const fits = matches(
-    wanted,
-    'i',
-    all.map(({ name }) => name),
-    MATCH_TIMEOUT_MS,
-  );
-  return all.filter((_, at) => fits[at]);
+/** Returns a function that keeps the fields named by `columns`, such as `name,message_stats.publish`. */
+export function columnSelector({ request }: Call): (json: Json) => Json {
+  const paths = request.query['columns']?.split(',').map((column) => column.split('.'));
+  if (paths === undefined || request.query['columns'] === '') return (json) => json;
+  if (paths.length > MAX_COLUMNS) throw badRequest(`columns may name ${MAX_COLUMNS} fields`);
+  return (json) => selectPaths(json, paths);
+}
+
+/** The queues or exchanges of the request's virtual hosts that the user may describe, ordered by name. */
+export async function visibleIn<T extends { readonly resource: Resource }>(
+  call: Call,
+  contentsOf: (host: KnownHost) => ReadonlyMap<string, T>,
+): Promise<T[]> {
+  const visible: T[] = [];
+  for (const host of call.hosts) {
+    const contents = contentsOf(host);
+    await call.pace.turn();
+    await call.pace.map([...contents.keys()].sort(), (name) => {
+      const known = contents.get(name);
+      if (known !== undefined && call.may('describe', known.resource)) visible.push(known);
+    });
+  }
+  return visible;
+}
+
+export async function filterInSlices<T>(
+  { pace }: Call,
+  items: Iterable<T>,
+  isWanted: (item: T) => boolean,
+): Promise<T[]> {
+  const wanted: T[] = [];
+  await pace.map(items, (item) => isWanted(item) && wanted.push(item));
+  return wanted;
 }
 
 export async function mapInBatches<T, R>(
@@ -70,6 +97,46 @@ export async function mapInBatches<T, R>(
   return results;
 }
 
-export function sortByName<T extends { readonly name: string }>(items: Iterable<T>): T[] {
+export function sortByName<T extends Named>(items: Iterable<T>): T[] {
   return [...items].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+async function filterByName<T extends Named>(call: Call, all: readonly T[]): Promise<readonly T[]> {
+  const { query, principal } = call.request;
+  const pattern = query['name'];
+  if (!pattern || all.length === 0) return all;
+  if (query['use_regex'] !== 'true') {
+    const text = pattern.toLowerCase();
+    return filterInSlices(call, all, ({ name }) => name.toLowerCase().includes(text));
+  }
+  const fits = await call.managed.nameFilter.matches(principal.name, { pattern, names: all.map(({ name }) => name) });
+  return all.filter((_, at) => fits[at] === 1);
+}
+
+/** Items without a number or text at `path` come first. */
+async function sortBy({ pace }: Call, items: readonly Json[], path: readonly string[]): Promise<Json[]> {
+  const keyed = await pace.map(items, (item) => {
+    const value = path.reduce<unknown>((inner, name) => (isObject(inner) ? inner[name] : undefined), item);
+    return {
+      item,
+      number: typeof value === 'number' ? value : Number(value === true) - 1,
+      text: typeof value === 'string' ? value : '',
+    };
+  });
+  await pace.turn();
+  keyed.sort((a, b) => a.number - b.number || (a.text < b.text ? -1 : Number(a.text > b.text)));
+  return keyed.map(({ item }) => item);
+}
+
+function selectPaths(json: Json, paths: readonly (readonly string[])[]): Json {
+  const fields = Object.entries(json).flatMap(([name, value]) => {
+    const inner = paths.filter(([first]) => first === name).map((path) => path.slice(1));
+    if (inner.length === 0) return [];
+    return [[name, isObject(value) && inner.every(({ length }) => length > 0) ? selectPaths(value, inner) : value]];
+  });
+  return Object.fromEntries(fields);
+}
+
+function isObject(value: unknown): value is Json {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,145 +1,82 @@
-/** Broker-wide endpoints: totals, virtual hosts, connections. */
-import type { ClientConnection } from '../services.ts';
-import { DEFAULT_HOST } from '../topology/catalog.ts';
+/** Cluster-wide endpoints: totals, nodes, feature flags. */
+import { settlesWithin } from '@robustmq/core/internal';
 import { RABBITMQ_VERSION } from '../version.ts';
-import {
-  badRequest,
-  type Call,
-  createdOrNoContent,
-  type Endpoint,
-  endpoint,
-  NO_CONTENT,
-  ok,
-  requireFound,
-} from './call.ts';
+import { type Call, type Endpoint, endpoint, ok, requireFound } from './call.ts';
+import { nodeNameOf } from './connection-rows.ts';
+import { visibleConnections, withIncompleteNodes } from './connections.ts';
 import { visibleExchanges } from './exchanges.ts';
-import { type Json, parseName } from './json.ts';
-import { listing, mapInBatches } from './listing.ts';
+import type { Json } from './json.ts';
+import { columnSelector, listing, mapInBatches } from './listing.ts';
 import { queueToJson, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
+const QUORUM_TIMEOUT_MS = 1000;
 
 export const nodeEndpoints: readonly Endpoint[] = [
   endpoint('GET overview', 'Totals over the objects visible to the user', async (call) => {
-    const queues = await mapInBatches(call, visibleQueues(call), queueToJson);
-    const sum = (name: string): number => queues.reduce((total, queue) => total + Number(queue[name] ?? 0), 0);
+    const { ctx, reports } = call.managed;
+    const report = await reports.collect({ kind: 'status', ...visibleConnections(call) }, call.pace);
+    const queues = await mapInBatches(call, await visibleQueues(call), queueToJson);
     const counts = ['messages', 'messages_ready', 'messages_unacknowledged'];
-    return ok({
+    const overview = {
       product_name: 'RobustMQ',
       rabbitmq_version: RABBITMQ_VERSION,
       management_version: RABBITMQ_VERSION,
-      cluster_name: call.managed.ctx.node.clusterId,
-      node: nodeName(call),
+      cluster_name: ctx.node.clusterId,
+      node: nodeNameOf(ctx.node.id),
       message_stats: {},
+      rates_mode: 'basic',
       disable_stats: false,
-      queue_totals: Object.fromEntries(counts.map((name) => [name, sum(name)])),
+      queue_totals: Object.fromEntries(counts.map((name) => [name, sum(queues, name)])),
       object_totals: {
         queues: queues.length,
-        exchanges: visibleExchanges(call).length,
-        consumers: sum('consumers'),
-        connections: connectionsOf(call).length,
+        exchanges: (await visibleExchanges(call)).length,
+        consumers: sum(queues, 'consumers'),
+        connections: sum(report.rows, 'connections'),
+        channels: sum(report.rows, 'channels'),
       },
-    });
+    };
+    return withIncompleteNodes(ok(columnSelector(call)(overview)), report);
   }),
-  endpoint('GET whoami', 'The authenticated user', async (call) =>
-    ok({ name: call.request.principal.name, tags: [call.may('alter') ? 'administrator' : 'management'] }),
+  endpoint('GET cluster-name', 'The id of the cluster', async ({ managed }) =>
+    ok({ name: managed.ctx.node.clusterId }),
   ),
   endpoint('GET feature-flags', 'RabbitMQ feature flags that the node supports', async () =>
     ok(FEATURE_FLAGS.map((name) => ({ name, state: 'enabled', stability: 'stable', provided_by: 'rabbit' }))),
   ),
-  endpoint('GET health/checks/alarms', 'Fails while the storage of a queue is full on this node', async (call) => {
-    const { storage } = call.managed.ctx;
-    const isFull = visibleQueues(call).some(({ identity, resource }) => {
-      const topic = identity.node === undefined ? storage.topic(resource.name) : undefined;
-      return topic !== undefined && storage.isFull?.(topic) === true;
-    });
-    if (!isFull) return ok({ status: 'ok' });
-    const alarms = [{ node: nodeName(call), resource: 'disk' }];
-    return { status: 503, body: { status: 'failed', reason: 'the storage of a queue is full', alarms } };
-  }),
-  endpoint('GET aliveness-test/{vhost}', 'Checks that the virtual host exists', async (call) => {
-    visibleHost(call);
-    return ok({ status: 'ok' });
-  }),
-  endpoint('GET vhosts', 'Virtual hosts', (call) =>
-    listing(
-      call,
-      call.hosts.filter(({ name }) => maySee(call, name)),
-      ({ name }) => ({ name }),
-    ),
+  endpoint('GET nodes', 'The nodes that serve AMQP', async (call) =>
+    listing(call, await listNodes(call), (node) => node),
   ),
-  endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) => ok({ name: visibleHost(call) })),
-  endpoint('PUT vhosts/{vhost}', 'Creates a virtual host', async (call) => {
-    const name = parseHostName(call.param('vhost'));
-    call.allow('alter', `make the vhost ${name}`);
-    return createdOrNoContent(await call.addHost(name));
-  }),
-  endpoint('DELETE vhosts/{vhost}', 'Deletes a virtual host with all its queues and their messages', async (call) => {
-    call.allow('alter', `delete the vhost ${call.param('vhost')}`);
-    if (call.host.name === DEFAULT_HOST) throw badRequest('the vhost / cannot be deleted');
-    await call.topology.deleteHost(call.host.name);
-    call.changed(`delete the vhost ${call.param('vhost')}`);
-    return NO_CONTENT;
-  }),
-  endpoint('GET connections', 'Connections to this node', (call) =>
-    listing(call, connectionsOf(call), ({ json }) => json),
+  endpoint('GET nodes/{name}', 'One node', async (call) =>
+    ok(requireFound((await listNodes(call)).find(({ name }) => name === call.param('name')))),
   ),
-  endpoint('GET connections/{name}', 'One connection', async (call) => ok(connectionOf(call).json)),
-  endpoint('DELETE connections/{name}', 'Closes a connection', async (call) => {
-    call.allow('alter', `close the connection ${call.param('name')}`);
-    connectionOf(call).connection.kick('Closed via management plugin');
-    call.changed(`close the connection ${call.param('name')}`);
-    return NO_CONTENT;
-  }),
 ];
 
-export function parseHostName(value: unknown): string {
-  if (value === '') throw badRequest('a vhost needs a name');
-  return parseName(value, 'the name of a vhost');
+function sum(rows: readonly Json[], field: string): number {
+  return rows.reduce((total, row) => total + Number(row[field] ?? 0), 0);
 }
 
-function maySee(call: Call, vhost: string): boolean {
-  const { exchanges, queues } = requireFound(call.topology.catalog.host(vhost));
-  return [...exchanges.values(), ...queues.values()].some(({ resource }) => call.may('describe', resource));
-}
-
-function visibleHost(call: Call): string {
-  return requireFound(maySee(call, call.host.name) ? call.host.name : undefined);
-}
-
-function nodeName(call: Call): string {
-  return `robustmq@${call.managed.ctx.node.id}`;
-}
-
-interface ListedConnection {
-  readonly name: string;
-  readonly json: Json;
-  readonly connection: ClientConnection;
-}
-
-function connectionOf(call: Call): ListedConnection {
-  return requireFound(connectionsOf(call).find(({ name }) => name === call.param('name')));
-}
-
-/** Operators see all connections; other users see only their own. */
-function connectionsOf(call: Call): ListedConnection[] {
-  const [node, seesAll, now] = [nodeName(call), call.may('alter'), call.managed.ctx.clock.wall()];
-  return [...call.managed.connections()].flatMap((connection) => {
-    const client = connection.describe();
-    if (client === undefined || !(seesAll || client.user === call.request.principal.name)) return [];
-    const { peer, user, clientId, connectedMs } = client;
-    const [name, colon] = [`${peer} -> ${node}`, peer.lastIndexOf(':')];
-    const json = {
-      name,
-      node,
-      user,
-      state: 'running',
-      connected_at: Math.round(now - connectedMs),
-      peer_host: peer.slice(0, colon),
-      peer_port: Number(peer.slice(colon + 1)),
-      client_properties: { connection_name: clientId },
+async function listNodes(call: Call): Promise<(Json & { readonly name: string })[]> {
+  call.allow('describe', 'list the nodes');
+  const { reports } = call.managed;
+  const live = reports.nodes();
+  const [{ rows }, down] = await Promise.all([reports.collect({ kind: 'status' }, call.pace, live), downMembers(call)]);
+  return [...new Set([...live, ...down])].map((id) => {
+    const status = rows.find(({ node }) => node === id);
+    return {
+      name: nodeNameOf(id),
+      type: 'disc',
+      running: status !== undefined,
+      ...(status && { uptime: status['uptime'], mem_used: status['memory'], sockets_used: status['connections'] }),
     };
-    return { name, json, connection };
   });
+}
+
+/** The members of Meta that are not live. Other nodes that are down are unknown to a broker. */
+async function downMembers({ managed: { ctx } }: Call): Promise<number[]> {
+  const quorum = ctx.quorum?.().catch(() => undefined);
+  if (quorum === undefined || !(await settlesWithin(ctx.clock, QUORUM_TIMEOUT_MS, quorum))) return [];
+  const live = new Set(ctx.storage.nodes?.().flatMap(({ id, isCutOff }) => (isCutOff ? [] : [id])));
+  return ((await quorum)?.members ?? []).map(({ id }) => id).filter((id) => !live.has(id));
 }

@@ -1,78 +1,138 @@
-/**
- * Converts RabbitMQ permissions to access rules. Permissions are regular expressions, while access rules support only
- * names and prefixes. A generated rule never allows more in a vhost than the permission did.
- */
-import type { AccessRule, RuleOperation } from '@robustmq/core';
-import type { QueueStore } from '../model/stored-queue.ts';
-import { DEFAULT_HOST } from '../topology/catalog.ts';
-import { badRequest } from './call.ts';
+/** Users' permissions in virtual hosts, and their topic permissions. */
+import type { Accounts, TopicPermission, User } from './accounts.ts';
+import {
+  badRequest,
+  type Call,
+  createdOrNoContent,
+  type Endpoint,
+  endpoint,
+  NO_CONTENT,
+  ok,
+  requireFound,
+} from './call.ts';
+import { type Json, parseName, parseObject } from './json.ts';
+import { matchesEverything, type Patterns, parsePattern } from './permission-rules.ts';
+import { accountsFor } from './users.ts';
 
-export const RIGHTS = ['configure', 'write', 'read'] as const;
-export type Right = (typeof RIGHTS)[number];
+const ONE = '{vhost}/{user}';
 
-const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
-  configure: ['create', 'delete'],
-  write: ['write'],
-  read: ['read'],
-};
+export const permissionEndpoints: readonly Endpoint[] = [
+  ...['', 'vhosts/{vhost}/', 'users/{user}/'].flatMap((scope) => [
+    endpoint(`GET ${scope}permissions`, 'Permissions', async (call) => ok(await permissions(call))),
+    endpoint(`GET ${scope}topic-permissions`, 'Topic permissions', async (call) => ok(await topicPermissions(call))),
+  ]),
+  endpoint(`GET permissions/${ONE}`, "A user's permissions in a virtual host", async (call) =>
+    ok(requireFound((await permissions(call))[0])),
+  ),
+  endpoint(`PUT permissions/${ONE}`, "Replaces a user's permissions in a virtual host", async (call) => {
+    const { accounts, user, vhost } = await target(call, badRequest('the vhost or the user does not exist'));
+    const patterns = parsePatterns(parseObject(call.request.body));
+    await accounts.setPermission(user, vhost, patterns);
+    call.changed(`set the permissions ${JSON.stringify({ user: user.name, vhost, ...patterns })}`);
+    return createdOrNoContent(!user.permissions.some((each) => each.vhost === vhost));
+  }),
+  endpoint(`DELETE permissions/${ONE}`, "Removes a user's permissions in a virtual host", async (call) => {
+    const { accounts, user, vhost } = await target(call);
+    requireFound(user.permissions.find((each) => each.vhost === vhost));
+    await accounts.setPermission(user, vhost, undefined);
+    call.changed(`clear the permissions ${JSON.stringify({ user: user.name, vhost })}`);
+    return NO_CONTENT;
+  }),
+  endpoint(`GET topic-permissions/${ONE}`, "A user's topic permissions in a virtual host", async (call) => {
+    const found = await topicPermissions(call);
+    return ok(requireFound(found.length === 0 ? undefined : found));
+  }),
+  endpoint(`PUT topic-permissions/${ONE}`, 'Stores a topic permission that allows all routing keys', async (call) => {
+    const { accounts, user, vhost } = await target(call, badRequest('the vhost or the user does not exist'));
+    const permission = parseTopicPermission(vhost, parseObject(call.request.body));
+    if (restrictedRights(permission).length > 0) throw badRequest(NO_ROUTING_KEY_RULES);
+    await setTopicPermission(accounts, user.name, permission);
+    call.changed(`set the topic permission ${JSON.stringify({ user: user.name, ...permission })}`);
+    return createdOrNoContent(!user.topicPermissions.some((each) => each.vhost === vhost));
+  }),
+  ...['', '/{exchange}'].map((one) =>
+    endpoint(`DELETE topic-permissions/${ONE}${one}`, 'Removes topic permissions', async (call) => {
+      const { accounts, user, vhost } = await target(call);
+      const { exchange } = call.request.params;
+      const isRemoved = (each: TopicPermission): boolean =>
+        each.vhost === vhost && each.exchange === (exchange ?? each.exchange);
+      requireFound(user.topicPermissions.find(isRemoved));
+      await accounts.change(user.name, (account) => ({
+        topicPermissions: account.topicPermissions.filter((each) => !isRemoved(each)),
+      }));
+      call.changed(`clear the topic permissions ${JSON.stringify({ user: user.name, vhost, exchange })}`);
+      return NO_CONTENT;
+    }),
+  ),
+];
 
-export interface Permission {
-  readonly user: string;
-  readonly vhost: string;
-  readonly right: Right;
-  /** The user's pattern for this right in each existing vhost; empty where the user has none. */
-  readonly patterns: ReadonlyMap<string, string>;
-}
+export const NO_ROUTING_KEY_RULES =
+  'routing keys cannot be restricted: use .*, and limit the queues that the user may write and read instead';
 
-/**
- * Returns the access rules for a permission, deny rules first.
- * @throws PRECONDITION_FAILED if the permission cannot be expressed as rules
- */
-export function rulesFor(
-  { user, vhost, right, patterns }: Permission,
-  store: Pick<QueueStore, 'topicOf'>,
-): AccessRule[] {
-  const rules = (effect: AccessRule['effect'], name: string): AccessRule[] =>
-    OPERATIONS[right].map((operation) => ({ effect, user, host: '*', operation, resource: 'topic', name }));
-  const topicPrefix = (host: string, text: string): string => {
-    const topic = store.topicOf(host, `${text}x`);
-    if (store.topicOf(host, `${text}yz`) === `${topic.slice(0, -1)}yz`) return topic.slice(0, -1);
-    throw badRequest(`names that begin with '${text}' do not map to topics with a common prefix`);
+export function parsePatterns({ configure, write, read }: Json): Patterns {
+  return {
+    configure: parsePattern(configure, 'configure'),
+    write: parsePattern(write, 'write'),
+    read: parsePattern(read, 'read'),
   };
-  const names = namesIn(patterns.get(vhost) ?? '');
-  const allowed = names.map(({ text, isWhole }) =>
-    isWhole ? store.topicOf(vhost, text) : `${topicPrefix(vhost, text)}*`,
-  );
-  const denied: string[] = [];
-  // a broad rule for the default vhost `/` would also match the topics of other vhosts
-  for (const [other, pattern] of vhost === DEFAULT_HOST ? patterns : []) {
-    if (other === vhost) continue;
-    const otherPrefix = topicPrefix(other, '');
-    const reaches = (name: string): boolean =>
-      name.startsWith(otherPrefix) || (name.endsWith('*') && otherPrefix.startsWith(name.slice(0, -1)));
-    if (!allowed.some(reaches) || MATCHES_EVERYTHING.test(pattern)) continue;
-    if (!MATCHES_NOTHING.test(pattern)) throw badRequest(`as a rule it would allow more in the vhost ${other}, too`);
-    denied.push(`${otherPrefix}*`);
-  }
-  return [...denied.flatMap((name) => rules('deny', name)), ...allowed.flatMap((name) => rules('allow', name))];
 }
 
-const MATCHES_NOTHING = /^(\^\$)?$/;
-const MATCHES_EVERYTHING = /^\^?\.[*+]\$?$/;
-/**
- * Matches `^name$`, `^prefix` and `^prefix.*`. An unescaped dot is treated as a literal dot, which is what people
- * usually mean.
- */
-const NAME_OR_PREFIX_PATTERN = /^\^((?:[^\\^$*+?()[\]{}|]|\\[^\w*])+?)(\$|\.\*\$?|)$/;
+export function parseTopicPermission(vhost: string, { exchange, write, read }: Json): TopicPermission {
+  return {
+    vhost,
+    exchange: parseName(exchange, 'exchange'),
+    write: parsePattern(write, 'write'),
+    read: parsePattern(read, 'read'),
+  };
+}
 
-function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
-  if (MATCHES_NOTHING.test(pattern)) return [];
-  if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
-  const [, inner, end = ''] = /^\^\(([^()]*)\)(\$|\.\*\$?|)$/.exec(pattern) ?? [];
-  const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
-  return choices.map((choice) => {
-    const [, text, tail] = NAME_OR_PREFIX_PATTERN.exec(choice) ?? [];
-    if (text === undefined) throw badRequest(`${pattern} cannot be expressed as names and prefixes: add rules by hand`);
-    return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
-  });
+export function restrictedRights(permission: TopicPermission): ('write' | 'read')[] {
+  // `.+` does not match the empty routing key
+  return (['write', 'read'] as const).filter(
+    (right) => !matchesEverything(permission[right]) || permission[right].includes('+'),
+  );
+}
+
+export function setTopicPermission(accounts: Accounts, user: string, permission: TopicPermission): Promise<void> {
+  const isOther = ({ vhost, exchange }: TopicPermission): boolean =>
+    vhost !== permission.vhost || exchange !== permission.exchange;
+  return accounts.change(user, (account) => ({
+    topicPermissions: [...account.topicPermissions.filter(isOther), permission],
+  }));
+}
+
+async function permissions(call: Call): Promise<Json[]> {
+  const { accounts, users, isInScope } = await scopeOf(call);
+  return (await accounts.permissionsOf(users)).filter(isInScope);
+}
+
+async function topicPermissions(call: Call): Promise<Json[]> {
+  const { users, isInScope } = await scopeOf(call);
+  return users.flatMap(({ name, topicPermissions: all }) =>
+    all.filter(isInScope).map((each) => ({ user: name, ...each })),
+  );
+}
+
+interface Scope {
+  readonly accounts: Accounts;
+  readonly users: readonly User[];
+  isInScope(permission: { readonly vhost: string }): boolean;
+}
+
+/** The user and vhost that the path names, or all of them. */
+async function scopeOf(call: Call): Promise<Scope> {
+  const accounts = accountsFor(call, 'list permissions');
+  const { user } = call.request.params;
+  const hosts = new Set(call.hosts.map(({ name }) => name));
+  const users = user === undefined ? await accounts.list() : [await accounts.get(user)];
+  return { accounts, users, isInScope: ({ vhost }) => hosts.has(vhost) };
+}
+
+/** @throws `ifMissing`, or else NOT_FOUND */
+async function target(call: Call, ifMissing?: Error): Promise<{ accounts: Accounts; user: User; vhost: string }> {
+  const accounts = accountsFor(call, `change the permissions of ${call.param('user')}`);
+  const user = await accounts.find(call.param('user'));
+  const host = call.topology.catalog.host(call.param('vhost'));
+  if (ifMissing !== undefined && (user === undefined || host === undefined)) throw ifMissing;
+  return { accounts, user: requireFound(user), vhost: requireFound(host).name };
 }

@@ -4,7 +4,7 @@ import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
-import { listing, sortByName } from './listing.ts';
+import { columnSelector, listing, visibleIn } from './listing.ts';
 
 /** RabbitMQ's default sample interval. */
 const RATE_WINDOW_MS = 5000;
@@ -12,7 +12,9 @@ const RATE_WINDOW_MS = 5000;
 export const queueEndpoints: readonly Endpoint[] = [
   endpoint('GET queues', 'Queues with their counts', listQueues),
   endpoint('GET queues/{vhost}', 'Queues of a virtual host', listQueues),
-  endpoint('GET queues/{vhost}/{name}', 'One queue', async (call) => ok(await queueWithRate(call, queueOf(call)))),
+  endpoint('GET queues/{vhost}/{name}', 'One queue', async (call) =>
+    ok(columnSelector(call)(await queueWithRate(call, queueOf(call)))),
+  ),
   endpoint('PUT queues/{vhost}/{name}', 'Declares a queue', async (call) => {
     const declared = parseQueue(call.param('name'), parseObject(call.request.body));
     const isNew = !call.host.queues.has(declared.name);
@@ -36,10 +38,8 @@ export function queueOf(call: Call, param = 'name'): KnownQueue {
   return requireFound(isReplyQueue(known.name) ? undefined : known);
 }
 
-export function visibleQueues(call: Call): KnownQueue[] {
-  return call.hosts
-    .flatMap(({ queues }) => sortByName(queues.values()))
-    .filter(({ name, resource }) => !isReplyQueue(name) && call.may('describe', resource));
+export async function visibleQueues(call: Call): Promise<KnownQueue[]> {
+  return (await visibleIn(call, ({ queues }) => queues)).filter(({ name }) => !isReplyQueue(name));
 }
 
 export function queueDeclarationToJson({ name, identity, arguments: table }: KnownQueue): Json {
@@ -65,8 +65,8 @@ export async function queueToJson(known: KnownQueue): Promise<Json> {
   };
 }
 
-function listQueues(call: Call): Promise<HttpResponse> {
-  return listing(call, visibleQueues(call), (known) => queueWithRate(call, known));
+async function listQueues(call: Call): Promise<HttpResponse> {
+  return listing(call, await visibleQueues(call), (known) => queueWithRate(call, known));
 }
 
 /**

@@ -1,19 +1,54 @@
 /**
  * The subset of RabbitMQ's management HTTP API that tools need most, with the same response shapes and status codes.
  */
-import type { HttpResponse, HttpRoute } from '@robustmq/core';
+import { type BrokerContext, type HttpResponse, type HttpRoute, type Listener, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
+import type { ClientConnection } from '../services.ts';
+import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
 import { bindingEndpoints } from './bindings.ts';
-import { Call, type ManagementContext } from './call.ts';
+import { badRequest, Call, type ManagementContext } from './call.ts';
+import { connectionEndpoints } from './connections.ts';
 import { definitionEndpoints } from './definitions.ts';
 import { exchangeEndpoints } from './exchanges.ts';
+import { healthEndpoints } from './health.ts';
 import { messageEndpoints } from './messages.ts';
+import { NameFilter } from './name-filter.ts';
 import { nodeEndpoints } from './node.ts';
+import { NodeReports } from './node-reports.ts';
+import { permissionEndpoints } from './permissions.ts';
 import { queueEndpoints } from './queues.ts';
+import { userEndpoints } from './users.ts';
+import { vhostEndpoints } from './vhosts.ts';
 
-export function managementRoutes(managed: ManagementContext): HttpRoute[] {
+export interface Management {
+  readonly routes: readonly HttpRoute[];
+  close(): Promise<void>;
+}
+
+export function openManagement(
+  ctx: BrokerContext,
+  hosts: OpenVirtualHosts,
+  broker: { readonly connections: Iterable<ClientConnection>; listeners(): readonly Listener[] },
+): Management {
+  const reports = new NodeReports(ctx, () => broker.connections);
+  const nameFilter = new NameFilter();
+  return {
+    routes: managementRoutes({ ctx, hosts, reports, nameFilter, listeners: () => broker.listeners() }),
+    close: () => {
+      reports.close();
+      return nameFilter.close();
+    },
+  };
+}
+
+function managementRoutes(managed: ManagementContext): HttpRoute[] {
   const endpoints = [
     nodeEndpoints,
+    healthEndpoints,
+    vhostEndpoints,
+    connectionEndpoints,
+    userEndpoints,
+    permissionEndpoints,
     queueEndpoints,
     exchangeEndpoints,
     bindingEndpoints,
@@ -27,6 +62,8 @@ export function managementRoutes(managed: ManagementContext): HttpRoute[] {
         return await handle(new Call(managed, request));
       } catch (error) {
         if (error instanceof AmqpError) return errorResponse(error);
+        if (error instanceof RobustError && error.code === 'USER_INVALID')
+          return errorResponse(badRequest([error.message, error.hint].filter(Boolean).join('. ')));
         throw error;
       }
     },

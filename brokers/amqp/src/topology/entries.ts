@@ -6,7 +6,12 @@ import { comparableTable, type SavedTable } from './fields.ts';
 
 export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry;
 
-export interface HostEntry {
+export interface HostMetadata {
+  readonly description?: string;
+  readonly tags?: readonly string[];
+}
+
+export interface HostEntry extends HostMetadata {
   readonly kind: 'vhost';
   readonly vhost: string;
 }

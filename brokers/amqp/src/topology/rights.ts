@@ -31,7 +31,7 @@ export function hasRightsIn(
   const prefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
   for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {
     if (effect !== 'allow' || resource !== 'topic' || (user !== '*' && user !== principal.name)) continue;
-    const start = name.endsWith('*') ? name.slice(0, -1) : undefined;
+    const start = name.endsWith('*') ? name.slice(0, name.indexOf('*')) : undefined;
     const topic = start === undefined ? name : (prefix.startsWith(start) ? prefix : start) + ANY_NAME;
     const isInside = topic.startsWith(prefix) || (vhost === DEFAULT_HOST && !topic.startsWith(DERIVED_PREFIX));
     if (isInside && mayUse(topic, operation === 'describe' ? [operation] : OPERATIONS)) return true;

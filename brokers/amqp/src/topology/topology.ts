@@ -18,6 +18,7 @@ import {
   type BindingEntry,
   bindingKeyOf,
   type Entry,
+  type HostMetadata,
   isInMemory,
   keyOf,
   type QueueEntry,
@@ -138,6 +139,18 @@ export class Topology {
       if (await this.#commit({ unchanged: [key], puts: [[key, { kind: 'vhost', vhost }]] })) return true;
     }
     return false;
+  }
+
+  hostMetadata(vhost: string): HostMetadata {
+    const row = this.#rows.get(keyOf('vhost', vhost));
+    return row?.kind === 'vhost' ? row : {};
+  }
+
+  /** Does nothing if the virtual host does not exist. */
+  async setHostMetadata(vhost: string, metadata: HostMetadata): Promise<void> {
+    const key = keyOf('vhost', vhost);
+    while (this.catalog.host(vhost) !== undefined)
+      if (await this.#commit({ unchanged: [key], puts: [[key, { kind: 'vhost', vhost, ...metadata }]] })) return;
   }
 
   async deleteHost(vhost: string): Promise<void> {

@@ -4,6 +4,7 @@ import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
 import { ClientSocket, PacketReservation } from '@robustmq/broker-common/internal';
 import { type ConnectedClient, type QuotaMeter, sleep } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
+import type { ConnectionDetails } from '../model/connection-details.ts';
 import type { Message } from '../model/message.ts';
 import type { AmqpServices, ClientConnection } from '../services.ts';
 import { HEARTBEAT, writeFrames } from './codec/frame-writer.ts';
@@ -113,6 +114,29 @@ export class Connection implements ClientConnection, Transport, Deadline {
       transport: this.peer.transport ?? 'tcp',
       connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
       subscriptions: { count: queues.length, filters: queues.slice(0, LISTED_QUEUES) },
+    };
+  }
+
+  inspect(): ConnectionDetails | undefined {
+    const { client, channels, vhost, tuning } = this.session;
+    if (client === undefined || channels === undefined || vhost === undefined) return undefined;
+    return {
+      protocol: 'AMQP 0-9-1',
+      vhost,
+      properties: client.properties,
+      heartbeatSeconds: tuning.heartbeat,
+      isBlocked: channels.backpressure !== undefined,
+      channels: channels.all().map((channel) => ({
+        number: channel.id,
+        consumers: [...channel.consumers.values()],
+        settings: {
+          isConfirmMode: channel.publishes.isConfirmMode,
+          isTransactional: channel.transaction !== undefined,
+          prefetch: channel.consumerPrefetch,
+          globalPrefetch: channel.prefetch,
+          unacknowledged: channel.unacked.size,
+        },
+      })),
     };
   }
 

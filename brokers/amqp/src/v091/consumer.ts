@@ -27,6 +27,7 @@ export class ChannelConsumer implements Consumer {
   readonly noAck: boolean;
   readonly exclusive: boolean;
   readonly arguments: FieldTable;
+  readonly prefetch: number;
   /** Set once the client has been sent `consume-ok`. */
   subscription: Subscription | undefined;
   /** The consumer's `x-consumer-timeout`, or else its queue's. */
@@ -35,12 +36,11 @@ export class ChannelConsumer implements Consumer {
   held = 0;
   lastDeliveryTag = 0;
   readonly #channel: ConsumerChannel;
-  readonly #prefetch: number;
   #isCancelled = false;
 
   constructor(channel: ConsumerChannel, tag: string, queue: string, method: Method<'basic.consume'>) {
     this.#channel = channel;
-    this.#prefetch = channel.consumerPrefetch;
+    this.prefetch = channel.consumerPrefetch;
     this.channel = channel.publishes;
     this.tag = tag;
     this.queue = queue;
@@ -50,7 +50,7 @@ export class ChannelConsumer implements Consumer {
   }
 
   get hasPrefetch(): boolean {
-    return this.#prefetch > 0;
+    return this.prefetch > 0;
   }
 
   start(subscription: Subscription): void {
@@ -63,7 +63,7 @@ export class ChannelConsumer implements Consumer {
     const channel = this.#channel;
     if (this.subscription === undefined || !channel.isOpen || !channel.port.isWritable) return 0;
     if (this.noAck) return UNLIMITED_CREDIT;
-    const consumerCredit = this.#prefetch === 0 ? UNLIMITED_CREDIT : this.#prefetch - this.held;
+    const consumerCredit = this.prefetch === 0 ? UNLIMITED_CREDIT : this.prefetch - this.held;
     return Math.max(
       0,
       channel.prefetch === 0 ? consumerCredit : Math.min(consumerCredit, channel.prefetch - channel.held),

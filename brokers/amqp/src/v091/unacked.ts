@@ -28,6 +28,10 @@ export class UnackedDeliveries {
     this.#connection = connection;
   }
 
+  get size(): number {
+    return this.#entries.size;
+  }
+
   nextTag(): number {
     return ++this.#newest;
   }

@@ -2,6 +2,7 @@
  * An AMQP 1.0 connection: its socket, the handshake from the protocol header to a virtual host, and its sessions.
  * Frames are processed one at a time.
  */
+
 import type { Duplex } from 'node:stream';
 import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
 import { ChunkBuffer, ClientSocket, TimeBudget } from '@robustmq/broker-common/internal';
@@ -9,6 +10,7 @@ import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robu
 import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
+import type { ConnectionDetails } from '../model/connection-details.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices, ClientConnection } from '../services.ts';
 import { ConditionError } from './condition.ts';
@@ -48,6 +50,7 @@ export class Connection implements ClientConnection, Deadline {
   /** The principal returned by the login. */
   #principal: Principal | undefined;
   #clientId = '';
+  #vhost = '';
   #user: string | undefined;
   #transport: Transport | undefined;
   #meter: QuotaMeter | undefined;
@@ -97,6 +100,11 @@ export class Connection implements ClientConnection, Deadline {
       transport: this.#peer.transport ?? 'tcp',
       connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
     };
+  }
+
+  inspect(): ConnectionDetails | undefined {
+    if (this.#transport === undefined) return undefined;
+    return { protocol: 'AMQP 1.0', vhost: this.#vhost, channels: this.#sessions.inspect() };
   }
 
   checkRights(): void {
@@ -264,6 +272,7 @@ export class Connection implements ClientConnection, Deadline {
     if (this.#principal === undefined) throw new AmqpError('ACCESS_REFUSED', 'log in first');
     this.#log.clientId = clientId;
     this.#clientId = clientId;
+    this.#vhost = vhost;
     const principal = { ...this.#principal, clientId };
     if (principal.until !== undefined) this.#loginEndsAt = clock.monotonic() + principal.until - clock.wall();
     const host = await hosts.open(vhost, principal, this.#user);

@@ -1,6 +1,7 @@
 /** A link on which a client receives: a consumer whose prefetch is its link credit. */
 
 import { sleep } from '@robustmq/core';
+import type { ConsumerDetails } from '../model/connection-details.ts';
 import type { FieldValue } from '../model/message.ts';
 import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';
 import { ConditionError } from './condition.ts';
@@ -160,6 +161,12 @@ export class ConsumingLink implements Link, Consumer {
   }
 
   /** Rechecks permissions after access rules have changed. */
+  inspect(): ConsumerDetails | undefined {
+    if (this.#queueName === undefined || this.#subscription === undefined) return undefined;
+    const { tag, exclusive, isPresettled: noAck } = this;
+    return { tag, queue: this.#queueName, noAck, exclusive, prefetch: this.#credit, arguments: this.arguments };
+  }
+
   checkRights(): void {
     try {
       if (this.#queueName !== undefined) this.#transport.host.checkRead(this.#queueName);

@@ -1,5 +1,7 @@
 /** A session and its links (2.5 to 2.7). Channels and handles use the client's numbers in both directions. */
+
 import { RobustError } from '@robustmq/core';
+import type { ChannelDetails } from '../model/connection-details.ts';
 import { ConditionError } from './condition.ts';
 import { ConsumingLink } from './consuming-link.ts';
 import type { LinkFlow } from './link.ts';
@@ -70,6 +72,11 @@ export class Session {
   /** Called when the session can send again. */
   pump(): void {
     for (const link of this.#links.values()) if (link instanceof ConsumingLink) link.pump();
+  }
+
+  inspect(): ChannelDetails {
+    const links = [...this.#links.values()].filter((link) => link instanceof ConsumingLink);
+    return { number: this.#channel, consumers: links.flatMap((link) => link.inspect() ?? []) };
   }
 
   checkRights(): void {

@@ -1,3 +1,4 @@
+import type { ChannelDetails } from '../model/connection-details.ts';
 import { ConditionError } from './condition.ts';
 import type { Transport } from './link.ts';
 import { Session } from './session.ts';
@@ -31,6 +32,10 @@ export class Sessions {
 
   pump(): void {
     for (const session of this.#byChannel.values()) session.pump();
+  }
+
+  inspect(): ChannelDetails[] {
+    return [...this.#byChannel.values()].map((session) => session.inspect());
   }
 
   checkRights(): void {

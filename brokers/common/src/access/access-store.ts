@@ -11,7 +11,7 @@ import {
 } from '@robustmq/core';
 import { findNodeWithout } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
-import { hashCost, isSameHash, matchesHash, type PasswordHash } from './password-hash.ts';
+import { hashCost, isSameHash, matchesHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
 import { QuotaTracker, quotaKey } from './quotas.ts';
 import {
   DELETED_USER_PREFIX,
@@ -27,7 +27,7 @@ import {
   type UserRow,
   userCodec,
 } from './rows.ts';
-import { checkRule, type Rule, RuleBook } from './rules.ts';
+import { checkRule, hasExclusion, type Rule, RuleBook } from './rules.ts';
 import {
   type ImportedUser,
   type ImportOptions,
@@ -36,13 +36,17 @@ import {
   type UserImportResult,
 } from './user-import.ts';
 import { keysOfPassword } from './user-keys.ts';
-import { checkUserName } from './user-name.ts';
+import { checkUserName, isUserName } from './user-name.ts';
 
 const CHANGE_DEBOUNCE_MS = 200;
 
 export interface UserChange {
   readonly role?: Role;
   readonly password?: string;
+  /** Instead of `password`: replaces the password with another broker's hash. `null` removes the password. */
+  readonly passwordHash?: PasswordHash | null;
+  /** Returns the user's new attributes. It is called again after a concurrent change. */
+  readonly attributes?: (current: UserRow['attributes']) => UserRow['attributes'];
   /**
    * Whether the user must already exist. Prevents a new user from overwriting an existing one, and a mistyped name from
    * creating one.
@@ -56,6 +60,7 @@ export interface ListedUser {
   readonly scram: UserRow['keys'];
   /** Present while the user has the password that it was imported with. */
   readonly passwordHash?: PasswordHash;
+  readonly attributes?: UserRow['attributes'];
 }
 
 export interface KnownPrincipal extends Principal {
@@ -168,7 +173,11 @@ export class AccessStore {
     checkUserName(user);
     await this.#requireOpen(this.#users).change(user, (before) => {
       const { [mechanism]: _, ...others } = before?.keys ?? {};
-      return { role: before?.role ?? 'none', keys: { ...others, ...(keys && { [mechanism]: keys }) } };
+      return {
+        role: before?.role ?? 'none',
+        keys: { ...others, ...(keys && { [mechanism]: keys }) },
+        ...(before?.attributes && { attributes: before.attributes }),
+      };
     });
   }
 
@@ -176,8 +185,20 @@ export class AccessStore {
     return this.#users?.get(name) !== undefined;
   }
 
-  async setUser(name: string, { role, password, exists }: UserChange): Promise<void> {
+  async readUser(name: string): Promise<UserRow | undefined> {
+    if (!isUserName(name)) return undefined;
+    const found = await this.#requireOpen(this.#meta).get(USER_PREFIX + name);
+    return found && userCodec.decode(found.value, found.key);
+  }
+
+  async setUser(name: string, change: UserChange): Promise<void> {
+    const { role, password, passwordHash: newHash, exists } = change;
     checkUserName(name);
+    if (newHash) {
+      const problem = passwordHashProblem(newHash);
+      if (problem !== undefined) throw new RobustError('USER_INVALID', problem);
+      await this.#checkAllNodesReadHashes();
+    }
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
     // setting the same password again keeps the imported hash, and so disconnects nobody
     const hash = this.#users?.get(name)?.passwordHash;
@@ -189,12 +210,16 @@ export class AccessStore {
           hint: `To change its role or password: robust-server user alter ${name}`,
         });
       if (exists === true && before === undefined) throw userUnknown(name);
-      const passwordHash =
-        (password === undefined || isSameHash(before?.passwordHash, keptHash)) && before?.passwordHash;
+      const isReplaced = newHash === null || (newHash !== undefined && !isSameHash(before?.passwordHash, newHash));
+      const passwordHash = isReplaced
+        ? newHash
+        : (password === undefined || isSameHash(before?.passwordHash, keptHash)) && before?.passwordHash;
+      const attributes = change.attributes ? change.attributes(before?.attributes) : before?.attributes;
       return {
         role: role ?? before?.role ?? 'write',
-        keys: { ...before?.keys, ...keys },
+        keys: isReplaced ? {} : { ...before?.keys, ...keys },
         ...(passwordHash && { passwordHash }),
+        ...(attributes && { attributes }),
       };
     });
   }
@@ -214,7 +239,7 @@ export class AccessStore {
       seen.add(name);
       results.push(result);
       if (options.validateOnly !== true && (result.outcome === 'created' || result.outcome === 'replaced'))
-        puts.set(name, { row: await importedRow(user), revision });
+        puts.set(name, { row: await importedRow(user, rows.get(name)), revision });
     }
     const conflicts = await rows.putMany(puts);
     const conflict = { outcome: 'skipped', cause: 'exists', message: 'it was changed during the import' } as const;
@@ -242,11 +267,13 @@ export class AccessStore {
 
   async addRule(rule: Rule): Promise<void> {
     checkRule(rule);
+    if (hasExclusion(rule)) await this.#checkAllNodesReadExclusions();
     await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
   async importRules(rules: readonly Rule[], { validateOnly }: ImportOptions): Promise<Rule[]> {
     for (const rule of rules) checkRule(rule);
+    if (rules.some(hasExclusion)) await this.#checkAllNodesReadExclusions();
     const rows = this.#requireOpen(this.#rules);
     const keyed = rules.map((row) => [ruleKey(row), { row, revision: 0 }] as const);
     const puts = new Map(keyed.filter(([key]) => rows.get(key) === undefined));
@@ -275,16 +302,21 @@ export class AccessStore {
   }
 
   /** An older node would refuse the password, and drop the hash when it changes the user's role. */
-  async #checkAllNodesReadHashes(): Promise<void> {
-    const older = await findNodeWithout(this.#requireOpen(this.#meta), 'password-hashes');
+  #checkAllNodesReadHashes(): Promise<void> {
+    return this.#checkAllNodesRead('password-hashes', 'imported passwords');
+  }
+
+  /** On an older node such a rule would match nothing. */
+  #checkAllNodesReadExclusions(): Promise<void> {
+    return this.#checkAllNodesRead('rule-exclusions', 'rules that exclude names');
+  }
+
+  async #checkAllNodesRead(feature: Parameters<typeof findNodeWithout>[1], what: string): Promise<void> {
+    const older = await findNodeWithout(this.#requireOpen(this.#meta), feature);
     if (older === undefined) return;
-    throw new RobustError(
-      'NOT_SUPPORTED',
-      `node ${older} runs an older release, which cannot read imported passwords`,
-      {
-        hint: 'Upgrade or remove that node first',
-      },
-    );
+    throw new RobustError('NOT_SUPPORTED', `node ${older} runs an older release, which cannot read ${what}`, {
+      hint: 'Upgrade or remove that node first',
+    });
   }
 
   #noteHash(hash: PasswordHash | undefined): void {

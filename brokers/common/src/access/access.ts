@@ -18,6 +18,7 @@ import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
+import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
 import type { ImportedUser, ImportOptions, UserImportResult } from './user-import.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
@@ -135,6 +136,11 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   hasUser(name: string): boolean {
     return this.#store.hasUser(name);
+  }
+
+  /** Reads the user from Meta, so the result includes changes that another node has just made. */
+  readUser(name: string): Promise<UserRow | undefined> {
+    return this.#store.readUser(name);
   }
 
   get fixedRules(): readonly Rule[] {

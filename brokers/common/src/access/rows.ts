@@ -31,19 +31,30 @@ export interface UserRow {
    * releases ignore this field, and so refuse the password.
    */
   readonly passwordHash?: PasswordHash;
+  /** Earlier releases ignore this field, and drop it when they change the user. */
+  readonly attributes?: UserAttributes;
 }
+
+/** JSON values that a broker's management API keeps with a user, by broker name. They have no effect on access. */
+export type UserAttributes = Readonly<Record<string, unknown>>;
 
 /** The JSON form of a user row. Salts and keys are in base64. */
 interface StoredUser {
   readonly role: Role;
   readonly keys: Readonly<Record<string, readonly [salt: string, iterations: number, stored: string, server: string]>>;
   readonly passwordHash?: PasswordHash;
+  readonly attributes?: UserAttributes;
 }
 
-const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash }) => {
+const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash, attributes }) => {
   if (!isOneOf(ROLES, role) || typeof keys !== 'object' || keys === null) throw new Error('a field is missing');
   // the cast is safe because `encode` below wrote the row
-  return { role, keys, ...(passwordHash !== undefined && { passwordHash }) } as StoredUser;
+  return {
+    role,
+    keys,
+    ...(passwordHash !== undefined && { passwordHash }),
+    ...(attributes !== undefined && { attributes }),
+  } as StoredUser;
 });
 
 export const userCodec: RowCodec<UserRow> = {

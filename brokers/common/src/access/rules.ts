@@ -38,13 +38,21 @@ export function checkRule({ effect, host, operation, resource, name }: Rule): vo
   if (name === '') throw fail(`a rule about a ${resource} needs a name`, 'Use * for all');
   // a deny rule for a topic also applies to MQTT topic names, and its name is then read as a topic filter
   const isMqttFilter = effect === 'deny' && /[/#+]/.test(name) && topicFilterProblem(name) === undefined;
-  if (resource === 'topic' && !/^[A-Za-z0-9._-]*\*?$/.test(name) && !isMqttFilter)
+  const isExclusion = effect === 'allow' && PREFIX_WITH_EXCLUSION.test(name);
+  if (resource === 'topic' && !/^[A-Za-z0-9._-]*\*?$/.test(name) && !isMqttFilter && !isExclusion)
     throw fail(
       `${JSON.stringify(name)} matches no topic`,
       'Topic names have letters, digits, ".", "_" and "-", and * may only end a name; for MQTT names use mqtt-topic',
     );
   const problem = resource === 'mqtt-topic' ? topicFilterProblem(name) : undefined;
   if (problem !== undefined) throw fail(`the filter ${name} ${problem}`, 'Use a topic filter such as devices/%c/#');
+}
+
+/** `PREFIX*!OTHER*` leaves out the names that start with OTHER, and `PREFIX*!*TEXT*` those in which TEXT ends after the prefix. */
+const PREFIX_WITH_EXCLUSION = /^[\w.-]*\*!\*?[\w.-]+\*$/;
+
+export function hasExclusion({ effect, resource, name }: Rule): boolean {
+  return effect === 'allow' && resource === 'topic' && name.includes('*!');
 }
 
 /** The result of an authorization check. */
@@ -147,13 +155,23 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
   // create permission on the cluster covers every topic
   if (rule.resource === 'cluster')
     return operation === 'create' && (resource.type === 'topic' || resource.type === 'mqtt-topic');
-  if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && matchesName(rule.name, resource.name);
+  if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && allowsName(rule, resource.name);
   if (rule.resource === 'mqtt-topic') {
     const filter = expandFilter(rule.name, principal, undefined);
     return filter !== undefined && filterCovers(filter, resource.name);
   }
   const topics = rule.resource === 'topic' ? (resource.topics?.() ?? []) : [];
-  return topics.length > 0 && topics.every((topic) => matchesName(rule.name, topic));
+  return topics.length > 0 && topics.every((topic) => allowsName(rule, topic));
+}
+
+function allowsName(rule: Rule, name: string): boolean {
+  if (!hasExclusion(rule)) return matchesName(rule.name, name);
+  const at = rule.name.indexOf('*!');
+  const excluded = rule.name.slice(at + 2, -1);
+  if (!name.startsWith(rule.name.slice(0, at))) return false;
+  return excluded.startsWith('*')
+    ? !name.includes(excluded.slice(1), at + 2 - excluded.length)
+    : !name.startsWith(excluded);
 }
 
 function nameOf(resource: Resource): string {

@@ -11,6 +11,7 @@ export interface ImportedUser {
   readonly role: Role;
   readonly password?: string;
   readonly passwordHash?: PasswordHash;
+  readonly attributes?: UserRow['attributes'];
 }
 
 export interface ImportOptions {
@@ -46,9 +47,10 @@ export async function planUserImport(
   return { outcome: 'skipped', cause: 'exists', message: `it already exists with ${difference}` };
 }
 
-export async function importedRow({ role, password, passwordHash }: ImportedUser): Promise<UserRow> {
+export async function importedRow(user: ImportedUser, replaced: UserRow | undefined): Promise<UserRow> {
+  const { role, password, passwordHash, attributes = replaced?.attributes } = user;
   const keys = password === undefined ? {} : await keysOfPassword(password);
-  return { role, keys, ...(passwordHash && { passwordHash }) };
+  return { role, keys, ...(passwordHash && { passwordHash }), ...(attributes && { attributes }) };
 }
 
 function problemOf({ name, password, passwordHash }: ImportedUser): string | undefined {

@@ -1,0 +1,88 @@
+/**
+ * Converts RabbitMQ permissions to access rules. Permissions are regular expressions, while access rules support only
+ * names and prefixes. A generated rule matches no name that the pattern does not match, and none in another vhost.
+ */
+import type { AccessRule, RuleOperation } from '@robustmq/core';
+import type { QueueStore } from '../model/stored-queue.ts';
+import { DEFAULT_HOST } from '../topology/catalog.ts';
+import { badRequest } from './call.ts';
+
+export const RIGHTS = ['configure', 'write', 'read'] as const;
+export type Right = (typeof RIGHTS)[number];
+export type Patterns = Readonly<Record<Right, string>>;
+
+const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
+  configure: ['create', 'delete'],
+  write: ['write'],
+  read: ['read'],
+};
+
+const MAX_PATTERN_LENGTH = 2000;
+const MAX_ALTERNATIVES = 50;
+/** Prefix of the topics of all queues, except those with a plain name in `/`. */
+const DERIVED_PREFIX = 'amqp-';
+
+const MATCHES_NOTHING = /^(\^\$)?$/;
+const MATCHES_EVERYTHING = /^\^?\.[*+]\$?$/;
+/**
+ * Matches `^name$`, `^prefix` and `^prefix.*`. An unescaped dot is treated as a literal dot, which is what people
+ * usually mean.
+ */
+const NAME_OR_PREFIX_PATTERN = /^\^((?:[^\\^$*+?()[\]{}|]|\\[^\w*])+?)(\$|\.\*\$?|)$/;
+
+type Topics = Pick<QueueStore, 'topicOf'>;
+
+export interface Permission {
+  readonly user: string;
+  readonly vhost: string;
+  readonly right: Right;
+  readonly pattern: string;
+}
+
+/** @throws PRECONDITION_FAILED if the permission cannot be expressed as rules */
+export function rulesFor({ user, vhost, right, pattern }: Permission, store: Topics): AccessRule[] {
+  return namesIn(pattern)
+    .flatMap(({ text, isWhole }) => (isWhole ? store.topicOf(vhost, text) : topicPrefixes(store, vhost, text)))
+    .flatMap((name) =>
+      OPERATIONS[right].map((operation) => ({ effect: 'allow', user, host: '*', operation, resource: 'topic', name })),
+    );
+}
+
+export function matchesEverything(pattern: string): boolean {
+  return MATCHES_EVERYTHING.test(pattern);
+}
+
+export function parsePattern(value: unknown, what: string): string {
+  if (typeof value === 'string' && value.length <= MAX_PATTERN_LENGTH) return value;
+  throw badRequest(`${what} must be a regular expression of up to ${MAX_PATTERN_LENGTH} characters`);
+}
+
+function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
+  if (MATCHES_NOTHING.test(pattern)) return [];
+  if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
+  const [, inner, end = ''] = /^\^\((?:\?:)?([^()]*)\)(\$|\.\*\$?|)$/.exec(pattern) ?? [];
+  const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
+  if (choices.length > MAX_ALTERNATIVES) throw badRequest(`a pattern may have ${MAX_ALTERNATIVES} alternatives`);
+  return choices.map((choice) => {
+    const [, text, tail] = NAME_OR_PREFIX_PATTERN.exec(choice) ?? [];
+    if (text === undefined)
+      throw badRequest(
+        `${pattern} cannot be expressed as names and prefixes: use a pattern such as ^orders, ^orders$ or ^(a|b.*)$, or add access rules by hand`,
+      );
+    return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
+  });
+}
+
+/** The rule names that match the topics of the queues and exchanges whose names start with `text`. */
+function topicPrefixes(store: Topics, vhost: string, text: string): string[] {
+  if (!/^[\w.-]{0,138}$/.test(text) || text.includes('--'))
+    throw badRequest(
+      `names that begin with '${text}' do not map to topics with a common prefix: use whole names, or a prefix of letters, digits, ".", "_" and single "-"`,
+    );
+  const hostPrefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
+  // in a derived topic name, `_` also stands for any character that a topic cannot have; such a name contains `--`
+  const derived = `${hostPrefix}${text}*${text.includes('_') ? '!*--*' : ''}`;
+  if (vhost !== DEFAULT_HOST || text.startsWith(DERIVED_PREFIX)) return [derived];
+  // a short prefix in `/` would also match the topics of other vhosts
+  return [DERIVED_PREFIX.startsWith(text) ? `${text}*!${DERIVED_PREFIX}*` : `${text}*`, derived];
+}

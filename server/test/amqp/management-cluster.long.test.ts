@@ -1,0 +1,96 @@
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { startNode } from '@robustmq/server';
+import rhea from 'rhea';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { configIn, portOf } from '../node-fixture.ts';
+import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
+
+const meta = new MemoryMeta();
+const folder = await mkdtemp(join(tmpdir(), 'robust-amqp-'));
+const nodes = [];
+const get = async (path, user) => (await http(nodes[0], `GET ${path}`, undefined, user)).json;
+
+beforeAll(async () => {
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  for (const id of [1, 2, 3]) {
+    const config = await configIn(folder, [`node.id=${id}`, `data=./${id}`, 'brokers.amqp.port=0']);
+    nodes.push(await startNode(config, { logger: silentLogger, wrapMeta: () => meta }));
+  }
+  await expect.poll(async () => (await get('nodes')).filter(({ running }) => running).length, POLL_OPTIONS).toBe(3);
+});
+
+afterAll(async () => {
+  await Promise.all(nodes.map((node) => node.stop()));
+  await rm(folder, { recursive: true, force: true });
+});
+
+test('any node lists and closes the connections, channels and consumers of all nodes', async () => {
+  await http(nodes[0], 'PUT users/app', { tags: '', password: PASSWORD });
+  await http(nodes[1], 'PUT permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
+  const patterns = async () => (await http(nodes[2], 'GET permissions/%2F/app')).json;
+  await expect.poll(patterns, POLL_OPTIONS).toMatchObject({ configure: '.*', write: '.*', read: '.*' });
+  const channel = await channelOn(nodes[1], { user: 'app' });
+  await channel.assertQueue('work');
+  await channel.prefetch(7);
+  await send(channel, '', 'work', 'held');
+  await new Promise((resolve) => channel.consume('work', resolve, { consumerTag: 'worker' }));
+  const other = rhea.create_container().connect({ host: '127.0.0.1', port: portOf(nodes[2], 'amqp'), reconnect: false });
+  onTestFinished(() => other.close());
+  other.on('disconnected', () => {});
+  await once(other.open_receiver({ name: 'link', source: '/queues/work' }), 'receiver_open');
+
+  const connections = await get('connections');
+  expect(connections).toMatchObject([
+    { node: 'robustmq@2', user: 'app', vhost: '/', protocol: 'AMQP 0-9-1', channels: 1 },
+    { node: 'robustmq@3', user: 'anonymous', vhost: '/', protocol: 'AMQP 1.0', channels: 1 },
+  ]);
+  const name = encodeURIComponent(connections[0].name);
+  const shown = { confirm: true, prefetch_count: 7, consumer_count: 1, messages_unacknowledged: 1, number: 1 };
+  expect(await get(`connections/${name}/channels`)).toMatchObject([shown]);
+  expect(await get(`channels/${name}%20(1)`)).toMatchObject(shown);
+  expect(await get('consumers/%2F')).toMatchObject([
+    { consumer_tag: 'worker', prefetch_count: 7, ack_required: true, queue: { name: 'work', vhost: '/' } },
+    { consumer_tag: 'link', channel_details: { node: 'robustmq@3' } },
+  ]);
+  expect((await get('overview')).object_totals).toMatchObject({ connections: 2, channels: 2, consumers: 2 });
+  for (const list of ['connections', 'channels', 'consumers']) expect(await get(list, 'app')).toHaveLength(1);
+
+  expect((await http(nodes[0], `DELETE connections/${name}`)).status).toBe(204);
+  expect(await channel.closed).toContain('CONNECTION-FORCED');
+  expect((await http(nodes[0], `DELETE connections/${name}`)).status).toBe(404);
+});
+
+test('lists are filtered, sorted and paged, and a pattern that backtracks is refused without holding up others', async () => {
+  const names = Array.from({ length: 1200 }, (_, n) => `x-${`${n}`.padStart(4, '0')}`);
+  const exchanges = [...names, `${'a'.repeat(60)}!`].map((name) => ({ name, vhost: '/', durable: name !== 'x-0007' }));
+  await http(nodes[0], 'POST definitions', { exchanges });
+  expect(await get('exchanges?name=X-&columns=name')).toEqual(names.map((name) => ({ name })));
+  expect((await get('definitions')).exchanges).toHaveLength(1201);
+  expect(await get('exchanges?page=2&page_size=3&use_regex=true&name=^X-(?!0)&sort_reverse=true')).toMatchObject({
+    items: [{ name: 'x-1196' }, { name: 'x-1195' }, { name: 'x-1194' }],
+    filtered_count: 200,
+    page_count: 67,
+  });
+  expect((await get('exchanges?page=1&page_size=1&sort=durable')).items).toMatchObject([{ name: 'x-0007' }]);
+  expect(await get('overview?columns=object_totals.queues')).toEqual({ object_totals: { queues: 1 } });
+
+  const [slow, quick] = await Promise.all(
+    ['^(a%2B)%2B$', '^x-0001$'].map((pattern) => get(`exchanges?use_regex=true&name=${pattern}`)),
+  );
+  expect(slow.reason).toContain('takes more than');
+  expect(quick).toMatchObject([{ name: 'x-0001' }]);
+});
+
+test('health checks pass on a healthy node, and fail for a missing listener', async () => {
+  const statusOf = async (check) => (await http(nodes[1], `GET health/checks/${check}`)).status;
+  const port = `port-listener/${portOf(nodes[1], 'amqp')}`;
+  for (const check of ['local-alarms', 'virtual-hosts', 'node-is-quorum-critical', 'protocol-listener/amqp091', port])
+    expect(await statusOf(check), check).toBe(200);
+  for (const check of ['port-listener/1', 'protocol-listener/amqps']) expect(await statusOf(check), check).toBe(503);
+});

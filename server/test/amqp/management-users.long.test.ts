@@ -1,0 +1,175 @@
+import { createHash } from 'node:crypto';
+import { silentLogger } from '@robustmq/core';
+import { startNode } from '@robustmq/server';
+import { expect, test } from 'vitest';
+import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
+import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
+
+const sets = ['brokers.amqp.port=0', 'brokers.amqp.virtualHosts=["shop", "a/b"]'];
+const all = (pattern) => ({ configure: pattern, write: pattern, read: pattern });
+const statusOf = async (...request) => (await http(...request)).status;
+const rulesOf = async (node) => (await http(node, 'GET v1/rules')).json.rules;
+
+function hashed(digest, password = PASSWORD) {
+  const salt = Buffer.of(1, 2, 3, 4);
+  const hash = createHash(digest).update(salt).update(password).digest();
+  const password_hash = Buffer.concat([salt, hash]).toString('base64');
+  return { password_hash, hashing_algorithm: `rabbit_password_hashing_${digest}` };
+}
+
+test('users, permissions and vhosts read back as written, also after a restart and a change by the Admin API', () =>
+  inFolder(async (folder) => {
+    const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
+    let node = await start();
+    try {
+      const patterns = { configure: '^(amq\\.gen.*|orders)$', write: '.*', read: '' };
+      const topic = { exchange: 'amq.topic', write: '.*', read: '^.*$' };
+      for (const status of [201, 204]) {
+        expect(await statusOf(node, 'PUT users/app', { tags: 'monitoring, mine', password: PASSWORD })).toBe(status);
+        expect(await statusOf(node, 'PUT permissions/shop/app', patterns)).toBe(status);
+        expect(await statusOf(node, 'PUT topic-permissions/shop/app', topic)).toBe(status);
+        expect(await statusOf(node, 'PUT vhosts/new', { description: 'd', tags: 'a,b' })).toBe(status);
+      }
+      await http(node, 'PUT v1/users/app', { password: PASSWORD });
+      await node.stop();
+      node = await start();
+      const owner = { user: 'app', vhost: 'shop' };
+      for (const [path, json] of [
+        ['users/app', { name: 'app', tags: ['monitoring', 'mine'], limits: {} }],
+        ['permissions/shop/app', { ...owner, ...patterns }],
+        ['users/app/permissions', [{ ...owner, ...patterns }]],
+        ['vhosts/%2F/permissions', []],
+        ['topic-permissions/shop/app', [{ ...owner, ...topic }]],
+        ['vhosts/new', { name: 'new', description: 'd', tags: ['a', 'b'] }],
+      ])
+        expect((await http(node, `GET ${path}`)).json, path).toEqual(json);
+
+      // changes by other means show as drift, and writing again repairs it
+      const rule = { effect: 'allow', user: 'app', operations: ['write'], resource: 'topic', name: 'amqp-shop.*' };
+      await http(node, 'DELETE v1/rules', rule);
+      expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject({ ...patterns, write: '' });
+      await http(node, 'PUT permissions/shop/app', patterns);
+      expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(patterns);
+      await http(node, 'PUT v1/users/app', { role: 'admin' });
+      expect((await http(node, 'GET users/app')).json.tags).toEqual(['administrator', 'monitoring', 'mine']);
+
+      await http(node, 'DELETE vhosts/shop');
+      await http(node, 'PUT vhosts/shop');
+      expect(await rulesOf(node)).toEqual([]);
+      for (const kind of ['permissions', 'topic-permissions']) expect((await http(node, `GET ${kind}`)).json).toEqual([]);
+    } finally {
+      await node.stop();
+    }
+  }));
+
+test('a permission allows no name that its pattern does not match, and none in another vhost', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    await http(node, 'PUT vhosts/later');
+    const names = ['a', 'amq2', 'amqp-shop.a', 'team_a', 'team_a.x', 'team:a', 'team a', 'x:y', 'b'];
+    const hosts = ['%2F', 'shop', 'a%2Fb', 'later'];
+    for (const vhost of hosts.slice(0, 3)) {
+      for (const pattern of ['.*', '^a', '^amqp-', '^team_a', '^(b|x:y)$', '^$']) {
+        expect(await statusOf(node, `PUT permissions/${vhost}/app`, all(pattern))).toBeLessThan(300);
+        const allowed = [];
+        for (const host of hosts)
+          for (const name of names) {
+            const request = `PUT exchanges/${host}/${encodeURIComponent(name)}`;
+            if ((await statusOf(node, request, { type: 'direct' }, 'app')) < 300) allowed.push(`${host} ${name}`);
+          }
+        const matching = names.filter((name) => new RegExp(pattern).test(name));
+        expect(allowed, pattern).toEqual(matching.map((name) => `${vhost} ${name}`));
+      }
+      expect(await statusOf(node, `DELETE permissions/${vhost}/app`)).toBe(204);
+    }
+    expect(await rulesOf(node)).toEqual([]);
+  }));
+
+test('what cannot be enforced is refused with advice, and changes nothing', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    await http(node, 'PUT permissions/shop/app', all('^orders'));
+    await http(node, 'PUT users/boss', { tags: 'administrator' });
+    await http(node, 'PUT v1/users/writer', { role: 'write' });
+    const state = () => Promise.all(['users', 'permissions', 'v1/rules'].map((path) => http(node, `GET ${path}`)));
+    const before = await state();
+    for (const [path, body, advice] of [
+      ['permissions/shop/app', { ...all('.*'), read: 'orders$' }, 'use a pattern such as'],
+      ['permissions/shop/app', all('^a:'), 'use whole names'],
+      ['permissions/shop/app', all(`^(${'a|'.repeat(50)}b)`), '50 alternatives'],
+      ['permissions/shop/app', { read: '.*' }, 'configure must be'],
+      ['permissions/shop/nobody', all('.*'), 'does not exist'],
+      ['permissions/shop/boss', all('^orders'), 'remove the tag administrator'],
+      ['permissions/shop/writer', all('^orders'), 'set its role to none'],
+      ['users/app', { tags: 'administrator', password: PASSWORD }, 'remove the tag administrator'],
+      ['topic-permissions/shop/app', { exchange: 'x', write: '^eu', read: '.*' }, 'limit the queues'],
+      ['users/app', { password: 'other' }, 'tags is required'],
+      ['users/app', { tags: '', password_hash: 'AAAAAAAA' }, 'truncated'],
+      ['users/app', { tags: '', ...hashed('sha1') }, 'hashing_algorithm must be'],
+      ['users/anonymous', { tags: '' }, 'reserved'],
+      ['users/guest', { tags: 'administrator', password: 'guest' }, 'use another name'],
+    ])
+      expect(await http(node, `PUT ${path}`, body)).toMatchObject({
+        status: 400,
+        json: { reason: expect.stringContaining(advice) },
+      });
+    expect(await statusOf(node, 'PUT users/app', { tags: 'administrator', password: PASSWORD }, 'app')).toBe(401);
+    expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'), 'app')).toBe(401);
+    expect(await state()).toEqual(before);
+    await channelOn(node, { user: 'app', vhost: 'shop' });
+  }));
+
+test('concurrent changes of a permission leave no rule behind, and narrowing it closes a consumer', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    await Promise.all(['.*', '^a', '^b', '^c'].map((each) => http(node, 'PUT permissions/shop/app', all(each))));
+    await http(node, 'DELETE permissions/shop/app');
+    expect(await rulesOf(node)).toEqual([]);
+
+    await http(node, 'PUT permissions/shop/app', all('.*'));
+    const channel = await channelOn(node, { user: 'app', vhost: 'shop' });
+    await channel.assertQueue('orders');
+    await channel.consume('orders', () => {});
+    await http(node, 'PUT permissions/shop/app', { ...all('.*'), read: '^other' });
+    expect(await channel.failed).toContain('ACCESS_REFUSED');
+    await http(node, 'DELETE users/app');
+    await channel.closed;
+    expect(await rulesOf(node)).toEqual([]);
+  }));
+
+test.each(['sha256', 'sha512', 'md5'])('a %s hash that is put or imported admits its password, and is never shown', (digest) =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/put', { tags: '', password: 'the-earlier-one' });
+    await http(node, 'PUT users/put', { tags: 'administrator', ...hashed(digest) });
+    const { json } = await http(node, 'POST definitions', {
+      users: [
+        { name: 'imported', tags: ['management'], ...hashed(digest) },
+        { name: 'wrong', tags: 'administrator', ...hashed(digest, 'another') },
+        { name: 'put', tags: [], ...hashed(digest, 'another') },
+      ],
+      permissions: [{ user: 'imported', vhost: '/', ...all('.*') }],
+      topic_permissions: [{ user: 'imported', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
+    });
+    expect(json.skipped).toMatchObject([{ name: 'put' }, { section: 'topic_permissions' }]);
+    await channelOn(node, { user: 'put' });
+    const channel = await channelOn(node, { user: 'imported' });
+    await send(channel, 'amq.direct', 'us', 'allowed');
+    channel.publish('amq.topic', 'us', Buffer.from('refused, as by RabbitMQ'));
+    expect(await channel.failed).toContain('ACCESS_REFUSED');
+    expect(await statusOf(node, 'GET whoami', undefined, 'wrong')).toBe(401);
+    const { hashing_algorithm } = hashed(digest);
+    expect((await http(node, 'GET users/imported')).json).toEqual({ name: 'imported', tags: ['management'], limits: {}, hashing_algorithm });
+
+    // RabbitMQ's tools send guest/guest by default
+    const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+    expect(await (await fetch(`${urlOf(node)}/api/whoami`, { headers })).json()).toMatchObject({ name: 'anonymous' });
+    await http(node, 'PUT users/put', { tags: 'administrator' });
+    await expect.poll(() => statusOf(node, 'GET whoami', undefined, 'put'), POLL_OPTIONS).toBe(401);
+  }),
+);
+
+test('guest/guest is refused where anonymous clients are', () =>
+  withNode({ sets: [...sets, 'access.anonymous=refused'] }, async (node) => {
+    const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+    expect((await fetch(`${urlOf(node)}/api/whoami`, { headers })).status).toBe(401);
+  }));
