@@ -19,7 +19,9 @@ function managementRoute(way, needs, { names = [], ...options } = {}) {
 
 async function openConnection(a) {
   const client = await a.site.connect(amqp091, undefined, { name: a.id });
-  await client.run(async (channel) => channel.consume((await channel.assertQueue('', { exclusive: true })).queue, () => {}));
+  await client.run(async (channel) =>
+    channel.consume((await channel.assertQueue('', { exclusive: true })).queue, () => {}),
+  );
   const all = JSON.parse(await a.site.api('GET', '/api/connections'));
   a.connection = all.find(({ client_properties }) => client_properties.connection_name === a.id).name;
 }

@@ -22,7 +22,6 @@ beforeAll(async () => {
     const config = await configIn(folder, [`node.id=${id}`, `data=./${id}`, 'brokers.amqp.port=0']);
     nodes.push(await startNode(config, { logger: silentLogger, wrapMeta: () => meta }));
   }
-  await expect.poll(async () => (await get('nodes')).filter(({ running }) => running).length, POLL_OPTIONS).toBe(3);
 });
 
 afterAll(async () => {
@@ -31,6 +30,7 @@ afterAll(async () => {
 });
 
 test('any node lists and closes the connections, channels and consumers of all nodes', async () => {
+  await expect.poll(async () => (await get('nodes')).filter(({ running }) => running).length, POLL_OPTIONS).toBe(3);
   await http(nodes[0], 'PUT users/app', { tags: '', password: PASSWORD });
   await http(nodes[1], 'PUT permissions/%2F/app', { configure: '.*', write: '.*', read: '.*' });
   const patterns = async () => (await http(nodes[2], 'GET permissions/%2F/app')).json;
@@ -40,7 +40,9 @@ test('any node lists and closes the connections, channels and consumers of all n
   await channel.prefetch(7);
   await send(channel, '', 'work', 'held');
   await new Promise((resolve) => channel.consume('work', resolve, { consumerTag: 'worker' }));
-  const other = rhea.create_container().connect({ host: '127.0.0.1', port: portOf(nodes[2], 'amqp'), reconnect: false });
+  const other = rhea
+    .create_container()
+    .connect({ host: '127.0.0.1', port: portOf(nodes[2], 'amqp'), reconnect: false });
   onTestFinished(() => other.close());
   other.on('disconnected', () => {});
   await once(other.open_receiver({ name: 'link', source: '/queues/work' }), 'receiver_open');

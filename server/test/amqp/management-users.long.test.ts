@@ -56,7 +56,8 @@ test('users, permissions and vhosts read back as written, also after a restart a
       await http(node, 'DELETE vhosts/shop');
       await http(node, 'PUT vhosts/shop');
       expect(await rulesOf(node)).toEqual([]);
-      for (const kind of ['permissions', 'topic-permissions']) expect((await http(node, `GET ${kind}`)).json).toEqual([]);
+      for (const kind of ['permissions', 'topic-permissions'])
+        expect((await http(node, `GET ${kind}`)).json).toEqual([]);
     } finally {
       await node.stop();
     }
@@ -137,35 +138,42 @@ test('concurrent changes of a permission leave no rule behind, and narrowing it 
     expect(await rulesOf(node)).toEqual([]);
   }));
 
-test.each(['sha256', 'sha512', 'md5'])('a %s hash that is put or imported admits its password, and is never shown', (digest) =>
-  withNode({ sets }, async (node) => {
-    await http(node, 'PUT users/put', { tags: '', password: 'the-earlier-one' });
-    await http(node, 'PUT users/put', { tags: 'administrator', ...hashed(digest) });
-    const { json } = await http(node, 'POST definitions', {
-      users: [
-        { name: 'imported', tags: ['management'], ...hashed(digest) },
-        { name: 'wrong', tags: 'administrator', ...hashed(digest, 'another') },
-        { name: 'put', tags: [], ...hashed(digest, 'another') },
-      ],
-      permissions: [{ user: 'imported', vhost: '/', ...all('.*') }],
-      topic_permissions: [{ user: 'imported', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
-    });
-    expect(json.skipped).toMatchObject([{ name: 'put' }, { section: 'topic_permissions' }]);
-    await channelOn(node, { user: 'put' });
-    const channel = await channelOn(node, { user: 'imported' });
-    await send(channel, 'amq.direct', 'us', 'allowed');
-    channel.publish('amq.topic', 'us', Buffer.from('refused, as by RabbitMQ'));
-    expect(await channel.failed).toContain('ACCESS_REFUSED');
-    expect(await statusOf(node, 'GET whoami', undefined, 'wrong')).toBe(401);
-    const { hashing_algorithm } = hashed(digest);
-    expect((await http(node, 'GET users/imported')).json).toEqual({ name: 'imported', tags: ['management'], limits: {}, hashing_algorithm });
+test.each(['sha256', 'sha512', 'md5'])(
+  'a %s hash that is put or imported admits its password, and is never shown',
+  (digest) =>
+    withNode({ sets }, async (node) => {
+      await http(node, 'PUT users/put', { tags: '', password: 'the-earlier-one' });
+      await http(node, 'PUT users/put', { tags: 'administrator', ...hashed(digest) });
+      const { json } = await http(node, 'POST definitions', {
+        users: [
+          { name: 'imported', tags: ['management'], ...hashed(digest) },
+          { name: 'wrong', tags: 'administrator', ...hashed(digest, 'another') },
+          { name: 'put', tags: [], ...hashed(digest, 'another') },
+        ],
+        permissions: [{ user: 'imported', vhost: '/', ...all('.*') }],
+        topic_permissions: [{ user: 'imported', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
+      });
+      expect(json.skipped).toMatchObject([{ name: 'put' }, { section: 'topic_permissions' }]);
+      await channelOn(node, { user: 'put' });
+      const channel = await channelOn(node, { user: 'imported' });
+      await send(channel, 'amq.direct', 'us', 'allowed');
+      channel.publish('amq.topic', 'us', Buffer.from('refused, as by RabbitMQ'));
+      expect(await channel.failed).toContain('ACCESS_REFUSED');
+      expect(await statusOf(node, 'GET whoami', undefined, 'wrong')).toBe(401);
+      const { hashing_algorithm } = hashed(digest);
+      expect((await http(node, 'GET users/imported')).json).toEqual({
+        name: 'imported',
+        tags: ['management'],
+        limits: {},
+        hashing_algorithm,
+      });
 
-    // RabbitMQ's tools send guest/guest by default
-    const headers = { authorization: `Basic ${btoa('guest:guest')}` };
-    expect(await (await fetch(`${urlOf(node)}/api/whoami`, { headers })).json()).toMatchObject({ name: 'anonymous' });
-    await http(node, 'PUT users/put', { tags: 'administrator' });
-    await expect.poll(() => statusOf(node, 'GET whoami', undefined, 'put'), POLL_OPTIONS).toBe(401);
-  }),
+      // RabbitMQ's tools send guest/guest by default
+      const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+      expect(await (await fetch(`${urlOf(node)}/api/whoami`, { headers })).json()).toMatchObject({ name: 'anonymous' });
+      await http(node, 'PUT users/put', { tags: 'administrator' });
+      await expect.poll(() => statusOf(node, 'GET whoami', undefined, 'put'), POLL_OPTIONS).toBe(401);
+    }),
 );
 
 test('guest/guest is refused where anonymous clients are', () =>

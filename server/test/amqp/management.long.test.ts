@@ -17,7 +17,16 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
     let node = await start();
     try {
       const { json } = await http(node, 'POST definitions', DEFINITIONS);
-      expect(json.imported).toEqual({ vhosts: 2, policies: 1, exchanges: 3, queues: 4, bindings: 5, users: 1, topic_permissions: 0, permissions: 4 });
+      expect(json.imported).toEqual({
+        vhosts: 2,
+        policies: 1,
+        exchanges: 3,
+        queues: 4,
+        bindings: 5,
+        users: 1,
+        topic_permissions: 0,
+        permissions: 4,
+      });
       expect(json.skipped.map(({ section, name }) => `${section} ${name}`)).toEqual([
         ...['policies short', 'users guest', 'topic_permissions alice', 'permissions alice'],
         ...['parameters limits', 'global_parameters internal_cluster_id'],
@@ -47,7 +56,11 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
 test('imported permissions apply over AMQP and HTTP, and only in their virtual host', () =>
   withNode({ sets }, async (node) => {
     const bob = { user: 'bob', vhost: '/', configure: '.*', write: '.*', read: '.*' };
-    await http(node, 'POST definitions', { ...DEFINITIONS, topic_permissions: [], permissions: [...DEFINITIONS.permissions, bob] });
+    await http(node, 'POST definitions', {
+      ...DEFINITIONS,
+      topic_permissions: [],
+      permissions: [...DEFINITIONS.permissions, bob],
+    });
     for (const user of ['alice', 'bob', 'eve'])
       await http(node, `PUT v1/users/${user}`, { role: 'none', password: PASSWORD });
     const channelAs = (user, vhost = 'shop') => channelOn(node, { user, vhost });

@@ -101,7 +101,7 @@ export function setTopicPermission(accounts: Accounts, user: string, permission:
   }));
 }
 
-async function permissions(call: Call): Promise<Json[]> {
+async function permissions(call: Call): Promise<object[]> {
   const { accounts, users, isInScope } = await scopeOf(call);
   return (await accounts.permissionsOf(users)).filter(isInScope);
 }

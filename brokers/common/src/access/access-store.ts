@@ -24,6 +24,7 @@ import {
   ruleCodec,
   ruleKey,
   USER_PREFIX,
+  type UserAttributes,
   type UserRow,
   userCodec,
 } from './rows.ts';
@@ -60,7 +61,7 @@ export interface ListedUser {
   readonly scram: UserRow['keys'];
   /** Present while the user has the password that it was imported with. */
   readonly passwordHash?: PasswordHash;
-  readonly attributes?: UserRow['attributes'];
+  readonly attributes?: UserAttributes;
 }
 
 export interface KnownPrincipal extends Principal {
