@@ -23,7 +23,7 @@ import { sleep } from './async/sleep.ts';
 import { settlesWithin } from './async/timeout.ts';
 import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
-import { Cluster } from './cluster/cluster.ts';
+import { Cluster, findNodeWithout } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
 import { checkAllNodesSupport, nodesLacking } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
@@ -462,6 +462,11 @@ class NodeStorage implements Storage {
 
   isIsolated(): boolean {
     return this.#cluster.isIsolated();
+  }
+
+  async findNodeWithout(feature: string): Promise<number | undefined> {
+    const { cluster, meta } = this.#environment;
+    return cluster && (await findNodeWithout(meta, feature));
   }
 
   announce(listeners: readonly Listener[]): Promise<void> {

@@ -66,6 +66,18 @@ function permissionRows(kind) {
 
 const key = (a) => ({ routing_key: a.id });
 
+function policyRows(kind) {
+  const body = { pattern: '^no-such-name$', definition: { 'max-length': 1 } };
+  const pathOf = (a) => `/api/${kind}/%2F/${a.id}`;
+  const [names, prepare] = [(a) => a.id, (a) => a.site.api('PUT', pathOf(a), body)];
+  const [one, reads] = [`${kind}/{vhost}/{name}`, ['describe-configs cluster']];
+  return [
+    ...[kind, `${kind}/{vhost}`, one].map((path) => managementRoute(`GET ${path}`, reads, { names, prepare, shows: names })),
+    managementRoute(`PUT ${one}`, ALTER, { names, body, audit: ' i', effect: (a) => a.exists(pathOf(a)) }),
+    managementRoute(`DELETE ${one}`, ALTER, { names, prepare, audit: ' i', effect: async (a) => !(await a.exists(pathOf(a))) }),
+  ];
+}
+
 export const managementRows = [
   managementRoute('GET overview', QUEUE, { shows: /"queues":[1-9]/ }),
   managementRoute('GET vhosts', QUEUE, { shows: '"/"' }),
@@ -122,6 +134,7 @@ export const managementRows = [
       body: definitions,
     }),
   ]),
+  ...['policies', 'operator-policies'].flatMap(policyRows),
   managementRoute('GET queues/{vhost}/{name}', QUEUE, { names: 't-queue' }),
   managementRoute('GET queues/{vhost}/{name}/bindings', QUEUE_AND_EXCHANGE, { names: 't-queue', shows: 'e-shared' }),
   managementRoute('PUT queues/{vhost}/{name}', ['create topic'], {

@@ -43,7 +43,7 @@ test('"From RabbitMQ": definitions, permissions and waiting messages arrive, and
 
   const { skipped } = JSON.parse(await terminal.run(importDefinitions));
   expect(skipped.map(({ section, name }) => `${section} ${name}`)).toEqual(
-    expect.arrayContaining(['users app', 'policies dead-letters', 'topic_permissions app']),
+    expect.arrayContaining(['users app', 'topic_permissions app']),
   );
   await terminal.run(addUser);
   const whenRabbitHas = (count: number) =>

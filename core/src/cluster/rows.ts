@@ -67,6 +67,8 @@ export const NODE_FEATURES: readonly string[] = [
   'added-engines',
   'password-hashes',
   'rule-exclusions',
+  'amqp-policies',
+  'amqp-consistent-hash',
 ];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {

@@ -28,7 +28,7 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
         permissions: 4,
       });
       expect(json.skipped.map(({ section, name }) => `${section} ${name}`)).toEqual([
-        ...['policies short', 'users guest', 'topic_permissions alice', 'permissions alice'],
+        ...['users guest', 'topic_permissions alice', 'permissions alice'],
         ...['parameters limits', 'global_parameters internal_cluster_id'],
       ]);
       await node.stop();
@@ -37,7 +37,7 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
       const exported = (await http(node, 'GET definitions')).json;
       for (const section of ['vhosts', 'exchanges', 'queues', 'bindings'])
         expect(sorted(exported[section])).toEqual(sorted(DEFINITIONS[section]));
-      expect(exported.policies).toMatchObject([{ pattern: '^(left over)$', definition: { 'max-length': 10 } }]);
+      expect(exported.policies).toEqual(DEFINITIONS.policies);
 
       const channel = await channelOn(node, { vhost: 'shop' });
       await send(channel, 'orders', 'eu.de', 'order', { headers: { kind: 'invoice', version: 2 } });

@@ -26,7 +26,11 @@ export async function startRabbitMq({ withManagement = false, withShovel = false
   const management = ['management.tcp.ip = 127.0.0.1', `management.tcp.port = ${managementPort}`];
   const lines = [`listeners.tcp.1 = 127.0.0.1:${port}`, ...(withManagement ? management : []), ''];
   await writeFile(join(directory, 'rabbitmq.conf'), lines.join('\n'));
-  const plugins = [withManagement && 'rabbitmq_management', withShovel && 'rabbitmq_shovel'].filter(Boolean);
+  const plugins = [
+    'rabbitmq_consistent_hash_exchange',
+    withManagement && 'rabbitmq_management',
+    withShovel && 'rabbitmq_shovel',
+  ].filter(Boolean);
   await writeFile(join(directory, 'plugins'), `[${plugins.join()}].`);
   const env = {
     ...process.env,

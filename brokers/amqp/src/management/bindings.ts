@@ -6,6 +6,7 @@ import { comparableTable } from '../topology/fields.ts';
 import { type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { exchangeNameOf, exchangeOf } from './exchanges.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
+import { listing } from './listing.ts';
 import { queueOf, visibleQueues } from './queues.ts';
 
 type HostBinding = Binding & { readonly vhost: string };
@@ -126,8 +127,10 @@ function defaultBinding({ name, identity: { vhost } }: KnownQueue): HostBinding 
   return { vhost, source: '', destination: name, destinationType: 'queue', routingKey: name, arguments: NO_FIELDS };
 }
 
-async function bindingsResponse({ pace }: Call, bindings: readonly HostBinding[]): Promise<ReturnType<typeof ok>> {
-  return ok(await pace.map(bindings, bindingListEntry));
+async function bindingsResponse(call: Call, bindings: readonly HostBinding[]): Promise<ReturnType<typeof ok>> {
+  if (call.request.query.page === undefined) return ok(await call.pace.map(bindings, bindingListEntry));
+  const named = await call.pace.map(bindings, (binding) => ({ name: binding.destination, binding }));
+  return await listing(call, named, ({ binding }) => bindingListEntry(binding));
 }
 
 function bindingListEntry(binding: HostBinding): Json {

@@ -19,18 +19,7 @@ const exportAll: Endpoint['handle'] = async (call) => {
     rabbit_version: RABBITMQ_VERSION,
     rabbitmq_version: RABBITMQ_VERSION,
     vhosts: call.hosts.map(({ name }) => ({ name })),
-    policies: call.hosts.flatMap(({ name }) => [
-      ...exportPolicies(
-        name,
-        'queues',
-        queues.filter(({ identity }) => identity.vhost === name),
-      ),
-      ...exportPolicies(
-        name,
-        'exchanges',
-        exchanges.filter(({ vhost }) => vhost === name),
-      ),
-    ]),
+    ...exportPolicies(call.hosts, [...queues, ...exchanges]),
     queues: await call.pace.map(queues, queueDeclarationToJson),
     exchanges: await call.pace.map(exchanges, exchangeToJson),
     bindings: await call.pace.map(await visibleBindings(call, bindings), bindingToJson),

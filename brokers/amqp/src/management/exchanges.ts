@@ -2,13 +2,14 @@ import type { KnownExchange } from '../topology/catalog.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
 import { type Json, parseExchange, parseObject, tableToJson } from './json.ts';
 import { listing, visibleIn } from './listing.ts';
+import { appliedPoliciesToJson } from './policies.ts';
 
-const list: Endpoint['handle'] = async (call) => listing(call, await visibleExchanges(call), exchangeToJson);
+const list: Endpoint['handle'] = async (call) => listing(call, await visibleExchanges(call), exchangeWithPolicy);
 
 export const exchangeEndpoints: readonly Endpoint[] = [
   endpoint('GET exchanges', 'Exchanges', list),
   endpoint('GET exchanges/{vhost}', 'Exchanges of a virtual host', list),
-  endpoint('GET exchanges/{vhost}/{name}', 'One exchange', async (call) => ok(exchangeToJson(exchangeOf(call)))),
+  endpoint('GET exchanges/{vhost}/{name}', 'One exchange', async (call) => ok(exchangeWithPolicy(exchangeOf(call)))),
   endpoint('PUT exchanges/{vhost}/{name}', 'Declares an exchange', async (call) => {
     const declared = parseExchange(exchangeNameOf(call), parseObject(call.request.body));
     const isNew = !call.host.exchanges.has(declared.name);
@@ -45,4 +46,8 @@ export function exchangeToJson({
   arguments: table,
 }: KnownExchange): Json {
   return { name, vhost, type, durable, auto_delete: autoDelete, internal, arguments: tableToJson(table) };
+}
+
+function exchangeWithPolicy(known: KnownExchange): Json {
+  return { ...exchangeToJson(known), ...appliedPoliciesToJson(known) };
 }

@@ -1,12 +1,10 @@
 import { isStorageError, RobustError } from '@robustmq/core';
-import type { FieldTable } from '../model/message.ts';
-import { comparableTable } from '../topology/fields.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue } from './json.ts';
 import { mapInBatches } from './listing.ts';
-import { applyPolicy, type PolicyTarget } from './policies.ts';
+import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
 
 export interface ImportReport {
@@ -23,7 +21,7 @@ export interface ImportReport {
 const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions', 'topic_permissions'];
 /** Bindings are imported concurrently so that they share metadata commits. */
 const BINDING_CONCURRENCY = 400;
-/** Policies are imported one at a time, because each is matched against all names in one synchronous step. */
+/** Policies are imported one at a time, in order of priority, so that no queue gets the wrong one meanwhile. */
 const POLICY_CONCURRENCY = 1;
 
 /**
@@ -54,16 +52,12 @@ export class Import {
   async run(): Promise<ImportReport> {
     const call = this.#call;
     if (this.#targetVhost === undefined) await this.#importSection('vhosts', (item) => this.#addHost(item));
-    const policyOf = await this.#applyPolicies();
+    await this.#addPolicies();
     await this.#importSection('exchanges', async (item) => {
-      const [vhost, declared] = [this.#vhostOf(item), { ...parseExchange(item['name'], item), ...policyOf(item) }];
-      await (await call.session(vhost)).declareExchange(declared);
-      this.#checkPolicy(item, declared.policy, call.topology.catalog.host(vhost)?.exchanges.get(declared.name)?.policy);
+      await (await call.session(this.#vhostOf(item))).declareExchange(parseExchange(item['name'], item));
     });
     await this.#importSection('queues', async (item) => {
-      const declared = { ...parseQueue(item['name'], item), ...policyOf(item) };
-      const { policy } = await (await call.session(this.#vhostOf(item))).ensureQueue(declared, true);
-      this.#checkPolicy(item, declared.policy, policy);
+      await (await call.session(this.#vhostOf(item))).ensureQueue(parseQueue(item['name'], item), true);
     });
     await this.#importSection('bindings', async (item) => {
       const { source, destination, destination_type: destinationType } = item;
@@ -95,46 +89,22 @@ export class Import {
       this.#skip('vhosts', item, 'created, but without its default_queue_type');
   }
 
-  async #applyPolicies(): Promise<(item: Json) => { readonly policy?: FieldTable }> {
-    const subjects = new Map<Json, PolicyTarget>();
-    const add = (item: Json, type: unknown): unknown =>
-      subjects.set(item, {
-        vhost: this.#targetVhost ?? String(item['vhost']),
-        name: String(item['name']),
-        type: String(type),
-      });
-    for (const item of this.#items('exchanges')) add(item, 'exchange');
-    for (const item of this.#items('queues')) add(item, Object(item['arguments'])['x-queue-type'] ?? 'classic');
-    const applied = new Map<PolicyTarget, FieldTable>();
-    const priorityOf = (policy: Json): number => Number(policy['priority'] ?? 0);
+  async #addPolicies(): Promise<void> {
+    const parameters = this.#items('parameters');
+    const priorityOf = (policy: Json): number => Number(Object(policy['value'] ?? policy)['priority'] ?? 0);
+    const policies = [...this.#items('policies'), ...parameters.filter(isOperatorPolicy)];
     this.#sections.set(
       'policies',
-      this.#items('policies').toSorted((a, b) => priorityOf(b) - priorityOf(a)),
+      policies.sort((a, b) => priorityOf(b) - priorityOf(a)),
+    );
+    this.#sections.set(
+      'parameters',
+      parameters.filter((each) => !isOperatorPolicy(each)),
     );
     await this.#importSection('policies', async (policy) => {
-      const vhost = this.#vhostOf(policy);
-      const unknown = applyPolicy(
-        policy,
-        [...subjects.values()].filter((each) => each.vhost === vhost),
-        applied,
-      );
-      const without = unknown.length === 0 ? '' : `, and without ${unknown.join(', ')}`;
-      this.#skip('policies', policy, `applied only to the queues and exchanges in this file${without}`);
+      const omitted = await importPolicy(this.#call, this.#vhostOf(policy), policy);
+      if (omitted !== undefined) this.#skip('policies', policy, omitted);
     });
-    return (item) => {
-      const subject = subjects.get(item);
-      const policy = subject && applied.get(subject);
-      return policy?.size ? { policy } : {};
-    };
-  }
-
-  #checkPolicy(item: Json, wanted: FieldTable | undefined, has: FieldTable | undefined): void {
-    if (wanted !== undefined && has !== undefined && comparableTable(wanted) !== comparableTable(has))
-      this.#skip(
-        'policies',
-        item,
-        'a queue or exchange with this name already exists, so the policy was not applied to it',
-      );
   }
 
   async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {

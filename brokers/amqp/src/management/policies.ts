@@ -1,95 +1,196 @@
-/**
- * The node does not support policies. Policies in a definitions file are applied once, to the queues and exchanges in
- * that file.
- */
+/** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
+import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
-import { comparableTable } from '../topology/fields.ts';
-import { badRequest } from './call.ts';
-import { type Json, parseObject, parseTable, tableToJson } from './json.ts';
-import { matches } from './patterns.ts';
+import { type KnownExchange, type KnownHost, type KnownQueue, policiesOf } from '../topology/catalog.ts';
+import { ClientContext } from '../topology/client-context.ts';
+import { digestOf, type PolicyEntry } from '../topology/entries.ts';
+import { comparableTable, loadTable, saveTable, textOf } from '../topology/fields.ts';
+import {
+  ALTERNATE_KEY,
+  argumentOf,
+  checkDefinition,
+  definitionFrom,
+  isKnownKey,
+  isSupportedKey,
+  conflictingKeys,
+} from '../topology/policies/definition.ts';
+import { typeOf } from '../topology/policies/applied.ts';
+import { patternFor } from '../topology/policies/pattern.ts';
+import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
+import { deadLetterRights } from '../topology/rights.ts';
+import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
+import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
+import { listing, sortByName } from './listing.ts';
 
-/** Policy keys that have an equivalent queue argument, which is the key prefixed with `x-`. */
-const QUEUE_KEYS = [
-  'message-ttl',
-  'expires',
-  'max-length',
-  'max-length-bytes',
-  'overflow',
-  'delivery-limit',
-  'dead-letter-exchange',
-  'dead-letter-routing-key',
-  'max-age',
-  'queue-mode',
-  'consumer-timeout',
-];
-const ALTERNATE_EXCHANGE_KEY = 'alternate-exchange';
-/** Timeout for matching one pattern against all names. */
-const MATCH_TIMEOUT_MS = 1000;
+/** In definitions, operator policies are parameters of this component. */
+const OPERATOR_COMPONENT = 'operator_policy';
 
-export interface PolicyTarget {
-  readonly vhost: string;
-  readonly name: string;
-  /** `exchange`, or the type of a queue. */
-  readonly type: string;
+export const policyEndpoints: readonly Endpoint[] = [...endpointsFor(false), ...endpointsFor(true)];
+
+/** The members of a queue or exchange that describe its policies. */
+export function appliedPoliciesToJson(known: KnownQueue | KnownExchange): Json {
+  const { applied } = known;
+  const skipped = [...applied.regular.skipped, ...applied.operator.skipped].map(({ name, definition }) => ({
+    name,
+    conflicting_keys: conflictingKeys(definition, typeOf(known)),
+  }));
+  const [policy, operator] = [applied.regular.policy, applied.operator.policy];
+  const unapplied = [policy, operator]
+    .flatMap((each) => [...(each?.definition.keys() ?? [])])
+    .filter((key) => !applied.arguments.has(argumentOf(key)));
+  return {
+    policy: policy?.name ?? null,
+    operator_policy: operator?.name ?? null,
+    effective_policy_definition: tableToJson(definitionFrom(applied.arguments)),
+    ...(unapplied.length > 0 && { unapplied_policy_keys: [...new Set(unapplied)] }),
+    ...(skipped.length > 0 && { skipped_policies: skipped }),
+  };
 }
 
-const APPLY_TO_FILTERS: ReadonlyMap<unknown, (type: string) => boolean> = new Map<unknown, (type: string) => boolean>([
-  ['all', () => true],
-  ['exchanges', (type) => type === 'exchange'],
-  ['queues', (type) => type !== 'exchange'],
-  ['classic_queues', (type) => type === 'classic'],
-  ['quorum_queues', (type) => type === 'quorum'],
-  ['streams', (type) => type === 'stream'],
-]);
+/** The policies in a definitions file. `targets` are the exported queues and exchanges. */
+export function exportPolicies(
+  hosts: readonly KnownHost[],
+  targets: readonly (KnownQueue | KnownExchange)[],
+): { readonly policies: Json[]; readonly parameters: Json[] } {
+  return {
+    policies: [...hosts.flatMap(({ policies }) => policies.all.map(policyToJson)), ...importedAsPolicies(targets)],
+    parameters: hosts
+      .flatMap(({ operatorPolicies }) => operatorPolicies.all.map(policyToJson))
+      .map(({ vhost, name, ...value }) => ({ vhost, component: OPERATOR_COMPONENT, name, value })),
+  };
+}
+
+export function isOperatorPolicy(parameter: Json): boolean {
+  return parameter['component'] === OPERATOR_COMPONENT;
+}
 
 /**
- * Applies the policy's arguments to each matching queue or exchange that has no policy yet, so call it in descending
- * order of priority.
- * @returns the policy's unsupported keys
+ * Adds a policy, or a parameter that is an operator policy, from a definitions file. Unknown keys do not prevent the
+ * others from applying.
+ * @returns what was not imported, if anything
+ * @throws PRECONDITION_FAILED, also if a different policy of this name exists
  */
-export function applyPolicy(
-  policy: Json,
-  targets: readonly PolicyTarget[],
-  applied: Map<PolicyTarget, FieldTable>,
-): string[] {
-  const applies = APPLY_TO_FILTERS.get(policy['apply-to'] ?? 'all');
-  if (applies === undefined) throw badRequest('its apply-to value is unknown');
-  const definition = parseTable(parseObject(policy['definition'], 'definition'));
-  const ofExchanges = new Map([...definition].filter(([key]) => key === ALTERNATE_EXCHANGE_KEY));
-  const ofQueues = new Map(
-    [...definition].filter(([key]) => QUEUE_KEYS.includes(key)).map(([key, field]) => [`x-${key}`, field]),
-  );
-  const open = targets.filter((target) => applies(target.type) && !applied.has(target));
-  const fits = matches(
-    String(policy['pattern']),
-    '',
-    open.map(({ name }) => name),
-    MATCH_TIMEOUT_MS,
-  );
-  for (const [i, target] of open.entries())
-    if (fits[i]) applied.set(target, target.type === 'exchange' ? ofExchanges : ofQueues);
-  return [...definition.keys()].filter((key) => key !== ALTERNATE_EXCHANGE_KEY && !QUEUE_KEYS.includes(key));
+export async function importPolicy(call: Call, vhost: string, item: Json): Promise<string | undefined> {
+  const isOperator = isOperatorPolicy(item);
+  const json = isOperator ? parseObject(item['value'], 'value') : item;
+  // earlier releases did not need a name
+  const name = item['name'] ?? `imported-${digestOf([JSON.stringify(item)])}`;
+  const entry = parsePolicy(call, { vhost, name, isOperator }, json);
+  const host = call.topology.catalog.host(vhost);
+  if (host === undefined) throw badRequest(`vhost ${vhost} not found`);
+  const existing = policiesOf(host, { isOperator }).get(entry.name);
+  if (existing === undefined) await putPolicy(call, entry);
+  else if (describe({ ...existing, definition: saveTable(existing.definition) }) !== describe(entry))
+    throw badRequest('a different policy with this name exists; change it with PUT, or delete it first');
+  const keys = unappliedKeys(loadTable(entry.definition), isOperator);
+  return keys.length === 0 ? undefined : `imported, but these keys have no effect: ${keys.join(', ')}`;
 }
 
-/** Builds policies that, when imported, give the same arguments to the same names. */
-export function exportPolicies(
-  vhost: string,
-  kind: 'queues' | 'exchanges',
-  all: Iterable<{ readonly name: string; readonly policy: FieldTable }>,
-): Json[] {
-  const groups = new Map<string, { readonly policy: FieldTable; readonly names: string[] }>();
-  for (const { name, policy } of all) {
-    if (policy.size === 0) continue;
-    const group = groups.get(comparableTable(policy)) ?? { policy, names: [] };
-    groups.set(comparableTable(policy), group);
-    group.names.push(name.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+function endpointsFor(isOperator: boolean): Endpoint[] {
+  const [path, what] = isOperator ? ['operator-policies', 'operator policy'] : ['policies', 'policy'];
+  const list: Endpoint['handle'] = (call) => {
+    call.allow('describe-configs', 'list policies');
+    const all = call.hosts.flatMap((host) => sortByName(policiesOf(host, { isOperator }).all));
+    return listing(call, all, policyWithUnappliedKeys);
+  };
+  const find = (call: Call): KnownPolicy => requireFound(policiesOf(call.host, { isOperator }).get(call.param('name')));
+  return [
+    endpoint(`GET ${path}`, `Every ${what}`, list),
+    endpoint(`GET ${path}/{vhost}`, `Every ${what} of a virtual host`, list),
+    endpoint(`GET ${path}/{vhost}/{name}`, `One ${what}`, async (call) => {
+      call.allow('describe-configs', 'read policies');
+      return ok(policyWithUnappliedKeys(find(call)));
+    }),
+    endpoint(`PUT ${path}/{vhost}/{name}`, `Creates or replaces one ${what}`, async (call) => {
+      call.allow('alter', 'set policies');
+      const key = { vhost: call.host.name, name: call.param('name'), isOperator };
+      const entry = parsePolicy(call, key, parseObject(call.request.body));
+      const unapplied = unappliedKeys(loadTable(entry.definition), isOperator);
+      // RabbitMQ's storage keys are accepted and reported, so that tools can apply a configuration written for it
+      const unknown = unapplied.filter((each) => !isKnownKey(each) || isSupportedKey(each));
+      if (unknown.length > 0)
+        throw badRequest(
+          `no ${what} can set ${unknown.join(', ')}. Priorities, the queue type and single active consumers are fixed by a queue's arguments, and federation is not supported`,
+        );
+      const isNew = policiesOf(call.host, { isOperator }).get(entry.name) === undefined;
+      await putPolicy(call, entry);
+      return isNew ? { status: 201 } : NO_CONTENT;
+    }),
+    endpoint(`DELETE ${path}/{vhost}/{name}`, `Deletes one ${what}`, async (call) => {
+      call.allow('alter', 'delete policies');
+      await call.topology.catchUp();
+      const policy = find(call);
+      await call.topology.deletePolicy(policy);
+      call.changed(`delete the ${what} ${policy.name} in the vhost ${policy.vhost}`);
+      return NO_CONTENT;
+    }),
+  ];
+}
+
+/** @throws PRECONDITION_FAILED */
+function parsePolicy(call: Call, key: { vhost: string; name: unknown; isOperator: boolean }, json: Json): PolicyEntry {
+  const name = parseName(key.name, 'name');
+  const { pattern } = json;
+  const [applyTo, priority] = [json['apply-to'] ?? 'all', json['priority'] ?? 0];
+  if (name === '') throw badRequest('a policy needs a name');
+  if (typeof pattern !== 'string') throw badRequest('pattern must be a regular expression, such as "^orders"');
+  if (typeof applyTo !== 'string' || !APPLY_TO.has(applyTo))
+    throw badRequest(`apply-to must be one of ${[...APPLY_TO.keys()].join(', ')}`);
+  if (typeof priority !== 'number' || !Number.isFinite(priority)) throw badRequest('priority must be a number');
+  const definition = parseTable(parseObject(json['definition'], 'definition'));
+  if (definition.size === 0) throw badRequest('definition must have at least one key, such as {"max-length": 1000}');
+  checkDefinition(name, definition);
+  const user = storedPrincipal(call.request.principal);
+  return { ...key, kind: 'policy', name, pattern, applyTo, priority, definition: saveTable(definition), user };
+}
+
+async function putPolicy(call: Call, entry: PolicyEntry): Promise<void> {
+  const { vhost, name, isOperator } = entry;
+  const { ctx } = call.managed;
+  const definition = loadTable(entry.definition);
+  const { principal } = call.request;
+  const client = new ClientContext(ctx, call.topology, vhost, principal, principal.name);
+  const table = new Map([...definition].map(([key, field]) => [argumentOf(key), field]));
+  // `read` on each matching queue is checked when that queue has a dead letter
+  for (const right of deadLetterRights({ name, arguments: table })) if (right[0] === 'write') client.allow(...right);
+  const alternate = textOf(definition.get(ALTERNATE_KEY));
+  if (alternate !== undefined) client.allow('write', 'exchange', alternate || 'amq.default');
+  await call.topology.putPolicy(entry);
+  call.changed(`set the ${isOperator ? 'operator ' : ''}policy ${name} in the vhost ${vhost}: ${describe(entry)}`);
+  const keys = unappliedKeys(definition, isOperator);
+  if (keys.length > 0) ctx.logger.warn({ vhost, policy: name, keys }, 'some keys of a policy have no effect');
+}
+
+function describe({ pattern, applyTo, priority, definition }: PolicyEntry): string {
+  return JSON.stringify({ pattern, 'apply-to': applyTo, priority, definition: tableToJson(loadTable(definition)) });
+}
+
+function unappliedKeys(definition: FieldTable, isOperator: boolean): string[] {
+  return [...definition.keys()].filter((key) => !isSupportedKey(key, isOperator));
+}
+
+function policyToJson({ vhost, name, pattern, applyTo, definition, priority }: KnownPolicy): Json {
+  return { vhost, name, pattern, 'apply-to': applyTo, definition: tableToJson(definition), priority };
+}
+
+function policyWithUnappliedKeys(policy: KnownPolicy): Json {
+  const keys = unappliedKeys(policy.definition, policy.isOperator);
+  return { ...policyToJson(policy), ...(keys.length > 0 && { unapplied_keys: keys }) };
+}
+
+/** Builds policies that give the same names the arguments that an import under an earlier release gave them. */
+function importedAsPolicies(targets: readonly (KnownQueue | KnownExchange)[]): Json[] {
+  const groups = new Map<string, { readonly json: Json; readonly names: string[] }>();
+  for (const target of targets) {
+    const { kind, name, imported, applied } = target;
+    if (imported.size === 0 || applied.regular.policy !== undefined) continue;
+    const vhost = target.kind === 'queue' ? target.identity.vhost : target.vhost;
+    const id = digestOf([vhost, kind, comparableTable(imported)]);
+    const definition = tableToJson(definitionFrom(imported));
+    const json = { vhost, name: `imported-${id}`, 'apply-to': `${kind}s`, priority: 0, definition };
+    const group = groups.get(id) ?? { json, names: new Array<string>() };
+    groups.set(id, group);
+    group.names.push(name);
   }
-  return [...groups.values()].map(({ policy, names }, i) => ({
-    vhost,
-    name: `${kind}-${i + 1}`,
-    pattern: `^(${names.join('|')})$`,
-    'apply-to': kind,
-    priority: 0,
-    definition: tableToJson(new Map([...policy].map(([name, field]) => [name.replace(/^x-/, ''), field]))),
-  }));
+  return [...groups.values()].map(({ json, names }) => ({ ...json, pattern: patternFor(names) }));
 }

@@ -5,6 +5,7 @@ import { textOf } from '../topology/fields.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
 import { columnSelector, listing, visibleIn } from './listing.ts';
+import { appliedPoliciesToJson } from './policies.ts';
 
 /** RabbitMQ's default sample interval. */
 const RATE_WINDOW_MS = 5000;
@@ -53,6 +54,7 @@ export async function queueToJson(known: KnownQueue): Promise<Json> {
   return {
     ...queueDeclarationToJson(known),
     exclusive: identity.exclusive,
+    ...appliedPoliciesToJson(known),
     type: textOf(identity.arguments.get('x-queue-type')) ?? 'classic',
     state: counts === undefined ? 'down' : 'running',
     ...(identity.node === undefined && { topic: resource.name }),

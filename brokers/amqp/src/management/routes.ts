@@ -16,6 +16,7 @@ import { NameFilter } from './name-filter.ts';
 import { nodeEndpoints } from './node.ts';
 import { NodeReports } from './node-reports.ts';
 import { permissionEndpoints } from './permissions.ts';
+import { policyEndpoints } from './policies.ts';
 import { queueEndpoints } from './queues.ts';
 import { userEndpoints } from './users.ts';
 import { vhostEndpoints } from './vhosts.ts';
@@ -53,6 +54,7 @@ function managementRoutes(managed: ManagementContext): HttpRoute[] {
     exchangeEndpoints,
     bindingEndpoints,
     messageEndpoints,
+    policyEndpoints,
     definitionEndpoints,
   ];
   return endpoints.flat().map(({ handle, ...described }) => ({

@@ -4,7 +4,7 @@
  */
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { QueueSource, RecordToWrite } from '@robustmq/core';
-import type { Message } from './message.ts';
+import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
 
 export interface QueueIdentity extends QueueDeclaration {
@@ -18,6 +18,10 @@ export interface QueueIdentity extends QueueDeclaration {
    * Earlier releases did not store this field.
    */
   deadLetterUser?: StoredPrincipal | undefined;
+  /** The user who set the queue's policy, if the dead-letter exchange comes from that policy. */
+  policyUser?: StoredPrincipal | undefined;
+  /** The declared arguments, merged with those of the queue's policies. Replaced when a policy changes. */
+  arguments: FieldTable;
 }
 
 export interface QueueStore {
@@ -58,6 +62,8 @@ export interface StoredQueue extends Queue {
    * and delayed delivery.
    */
   recordOf?(message: Message, delayMs: number): { readonly shard: number; readonly record: RecordToWrite };
+  /** Called when a policy has replaced the arguments in the queue's identity. */
+  argumentsChanged(): void;
   /** Called when the queue is gone. Cancels its consumers on this node. */
   close(): void;
 }

@@ -9,7 +9,7 @@ import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from 
 import type { Backing, QueueServices } from './backing.ts';
 import { Consumers } from './consumers.ts';
 import type { Item, ReadyList } from './ready-list.ts';
-import { NEVER } from './rules.ts';
+import { NEVER, type QueueRules } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
@@ -135,6 +135,15 @@ export class QueueDispatcher {
     this.#usedAt = this.#shared.clock.monotonic();
   }
 
+  rulesChanged(before: QueueRules): void {
+    // as in RabbitMQ, the time for which the queue was unused before does not count
+    if (before.expiresMs !== this.#spec.rules.expiresMs) this.renew();
+    this.backing.demand();
+    // a new length limit needs a count. If this fails, the backing retries by itself
+    this.backing.sync(false)?.catch(() => {});
+    this.#schedule();
+  }
+
   async purge(): Promise<number> {
     await this.settled();
     return await this.backing.purge();
@@ -154,14 +163,14 @@ export class QueueDispatcher {
           `queue '${this.#spec.identity.name}' has too many unacknowledged messages`,
         );
       // the first message has expired and is waiting to be dead-lettered
-      if ((readyList?.first?.expiresAt ?? 0) <= this.#shared.clock.wall()) return undefined;
-      const item = readyList?.shift();
+      if (readyList === undefined || this.#expiryOf(readyList.first) <= this.#shared.clock.wall()) return undefined;
+      const item = readyList.shift();
       this.#schedule();
       if (item === undefined) return undefined;
       const delivery = this.#createDelivery(item, noAck);
       // drop the expired messages that follow, so that `left` does not count them. If that read fails, the message
       // already taken must not be lost
-      if (readyList?.isStarved) await this.settled().catch(() => {});
+      if (readyList.isStarved) await this.settled().catch(() => {});
       else this.work();
       return { delivery, left: this.ready.count };
     }
@@ -233,7 +242,7 @@ export class QueueDispatcher {
     if (this.#isStopped) return;
     let dueAt = NEVER;
     if (!backing.hasDeadLetterBacklog)
-      for (const { first } of backing.readyLists) dueAt = Math.min(dueAt, first?.expiresAt ?? NEVER);
+      for (const { first } of backing.readyLists) dueAt = Math.min(dueAt, this.#expiryOf(first));
     const isWaiting = this.#consumers.next(false) !== undefined && !backing.isFull;
     this.#waitingSince = isWaiting ? Math.min(this.#waitingSince, now) : NEVER;
     backing.refill(this.#consumers.size > 0);
@@ -246,9 +255,9 @@ export class QueueDispatcher {
     const readyList = this.#nextReadyList();
     const item = readyList?.first;
     if (readyList !== undefined && item !== undefined) {
-      const isAwaited =
-        item.timestamp >= this.#waitingSince && item.returns === 0 && now < item.expiresAt + EXPIRY_GRACE_MS;
-      const isDeliverable = (item.expiresAt > now || isAwaited) && (readyList.hasReturned || !backing.isFull);
+      const expiresAt = this.#expiryOf(item);
+      const isAwaited = item.timestamp >= this.#waitingSince && item.returns === 0 && now < expiresAt + EXPIRY_GRACE_MS;
+      const isDeliverable = (expiresAt > now || isAwaited) && (readyList.hasReturned || !backing.isFull);
       const consumer = isDeliverable ? this.#consumers.next(true) : undefined;
       if (consumer !== undefined) {
         readyList.shift();
@@ -257,8 +266,7 @@ export class QueueDispatcher {
       }
     }
     if (backing.hasDeadLetterBacklog) return false;
-    for (const each of backing.readyLists)
-      if ((each.first?.expiresAt ?? NEVER) <= now) return this.#drop(each, 'expired');
+    for (const each of backing.readyLists) if (this.#expiryOf(each.first) <= now) return this.#drop(each, 'expired');
     const { overflow, maxLength, maxBytes } = this.#spec.rules;
     if (readyList === undefined || overflow !== 'drop-head' || this.#isBeingDeleted) return false;
     const { count, bytes } = this.ready;
@@ -281,6 +289,12 @@ export class QueueDispatcher {
       if (first !== undefined && first.timestamp <= (oldest?.first?.timestamp ?? NEVER)) oldest = readyList;
     }
     return oldest;
+  }
+
+  /** The queue's TTL is not stored in the item, because a policy can change it. */
+  #expiryOf(item: Item | undefined): number {
+    if (item === undefined) return NEVER;
+    return Math.min(item.expiresAt, item.timestamp < 0 ? NEVER : item.timestamp + this.#spec.rules.messageTtlMs);
   }
 
   #drop(readyList: ReadyList, reason: 'expired' | 'maxlen'): true {

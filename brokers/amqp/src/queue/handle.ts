@@ -18,7 +18,7 @@ import { MemoryBacking } from './memory-backing.ts';
 import { QueueGuard } from './queue-guard.ts';
 import { Relay } from './relay.ts';
 import { countsAt } from './remote-counts.ts';
-import { consumerTimeoutIn, refusesWhenFull } from './rules.ts';
+import { consumerTimeoutIn, refusesWhenFull, rulesOf } from './rules.ts';
 import { ServedQueue } from './served.ts';
 import type { QueueSpec } from './spec.ts';
 import { Stream } from './stream.ts';
@@ -42,7 +42,6 @@ interface AttachedConsumer {
 
 export class QueueHandle implements StoredQueue {
   readonly topicName: string;
-  readonly consumerTimeoutMs: number | undefined;
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #onClosed: (stopped: Promise<void>) => void;
@@ -63,7 +62,6 @@ export class QueueHandle implements StoredQueue {
     this.#shared = shared;
     this.#spec = spec;
     this.#onClosed = closed;
-    this.consumerTimeoutMs = consumerTimeoutIn(identity.arguments);
     this.topicName = identity.node === undefined ? topicNameOf(identity.vhost, identity.name) : '';
     if (identity.node === undefined) this.#writer = new LogWriter(shared, spec);
     if (identity.node === shared.node.id) this.#server = new ServedQueue(shared, spec, new MemoryBacking(shared, spec));
@@ -81,6 +79,20 @@ export class QueueHandle implements StoredQueue {
 
   get identity(): QueueIdentity {
     return this.#spec.identity;
+  }
+
+  get consumerTimeoutMs(): number | undefined {
+    return consumerTimeoutIn(this.#spec.identity.arguments);
+  }
+
+  argumentsChanged(): void {
+    const { storage, claims, node } = this.#shared;
+    const before = this.#spec.rules;
+    this.#spec.rules = rulesOf(this.#spec.identity);
+    this.served?.rulesChanged(before);
+    const topic = this.#topic && storage.topicById(this.#topic.id);
+    if (topic !== undefined && storage.ownerOf(topic, 0).node === node.id)
+      claims.ensure(topic, this.#spec, () => !this.#isClosed);
   }
 
   /** Call this when a topic with the queue's topic name is created or deleted. */
@@ -183,10 +195,10 @@ export class QueueHandle implements StoredQueue {
     this.#onClosed(this.#stopping.then(() => {}));
   }
 
+  /** Every queue has a guard, because a policy can set a limit at any time. It runs only if the topic asks for it. */
   #installGuard(topic: Topic | undefined): void {
-    const { rules } = this.#spec;
     this.#removeGuard?.();
-    if (topic === undefined || (rules.maxPriority === 0 && !refusesWhenFull(rules))) return;
+    if (topic === undefined) return;
     const guard = new QueueGuard(this.#shared, this.#spec, () => this.#countsForGuard());
     this.#removeGuard = this.#shared.storage.guardAppends?.(topic, guard);
   }

@@ -3,7 +3,6 @@ import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type Store
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
 import { ITEM_OVERHEAD_BYTES, type Item } from './ready-list.ts';
-import { NEVER } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
 /** Everything in a record except its value. */
@@ -55,7 +54,6 @@ export class ItemReader {
     { offset, timestamp }: Pick<StoredRecord, 'offset' | 'timestamp'>,
     body: Uint8Array,
   ): Item {
-    const queueExpiresAt = timestamp < 0 ? NEVER : timestamp + this.#spec.rules.messageTtlMs;
     return {
       listIndex: this.#shard.index,
       offset,
@@ -63,7 +61,7 @@ export class ItemReader {
       weight: weight + body.length,
       timestamp,
       // the topic's messageTtlMs applies only to its other readers
-      expiresAt: Math.min(expiresAt({ timestamp, headers }, undefined), queueExpiresAt),
+      expiresAt: expiresAt({ timestamp, headers }, undefined),
       returns: 0,
       isRedelivered: false,
     };

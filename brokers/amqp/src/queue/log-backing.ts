@@ -54,10 +54,6 @@ export class LogBacking implements Backing {
   readonly #ownership: Ownership;
   readonly #writer: LogWriter;
   readonly #progressWriter: ProgressWriter;
-  /**
-   * True if the queue has a length limit. Its length then decides what is dropped, and so must be known at all times.
-   */
-  readonly #isLimited: boolean;
   #changed = (): void => {};
   #tasks: Task[] = [];
   /** The dispatcher epoch, and for each shard the first offset that no earlier dispatcher can have delivered. */
@@ -85,7 +81,13 @@ export class LogBacking implements Backing {
     this.#ownership = new Ownership(this.#firstShard, shared.clock);
     this.#writer = writer;
     this.#progressWriter = new ProgressWriter(shared, spec, this.readyLists, () => this.#changed());
-    this.#isLimited = Math.min(spec.rules.maxLength, spec.rules.maxBytes) < NEVER;
+  }
+
+  /**
+   * True if the queue has a length limit. Its length then decides what is dropped, and so must be known at all times.
+   */
+  get #isLimited(): boolean {
+    return Math.min(this.#spec.rules.maxLength, this.#spec.rules.maxBytes) < NEVER;
   }
 
   get isFull(): boolean {

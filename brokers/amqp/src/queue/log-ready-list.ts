@@ -166,7 +166,8 @@ export class LogReadyList extends ReadyList {
       weight += item.weight;
       return true;
     });
-    this.isHeadOnDisk = !isBusy && !isLimited && weight > MAX_IDLE_WEIGHT && items[0]?.expiresAt === NEVER;
+    const neverExpires = items[0]?.expiresAt === NEVER && this.#spec.rules.messageTtlMs === NEVER;
+    this.isHeadOnDisk = !isBusy && !isLimited && weight > MAX_IDLE_WEIGHT && neverExpires;
     if (this.isHeadOnDisk) return;
     if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {
       if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end ?? 0);

@@ -87,7 +87,7 @@ export class MemoryBacking implements Backing {
       message: detached(message),
       weight,
       timestamp,
-      expiresAt: timestamp + Math.min(ttlOf(properties) ?? NEVER, this.#spec.rules.messageTtlMs),
+      expiresAt: timestamp + (ttlOf(properties) ?? NEVER),
       returns: 0,
       isRedelivered: false,
     });

@@ -11,6 +11,7 @@ export interface Item {
   readonly weight: number;
   /** Wall times in ms. */
   readonly timestamp: number;
+  /** By the message's own TTL. The dispatcher applies the queue's. */
   readonly expiresAt: number;
   /** How many times consumers have requeued the message. */
   returns: number;

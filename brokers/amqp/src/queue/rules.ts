@@ -78,6 +78,10 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
   };
 }
 
+export function supportsArgument(type: QueueRules['type'], name: string): boolean {
+  return !UNSUPPORTED_ARGUMENTS[type].includes(name);
+}
+
 /**
  * Whether the queue rejects messages when full. Only the serving node can then decide whether a message is accepted.
  */

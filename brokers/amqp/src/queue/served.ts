@@ -44,7 +44,9 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
-    if (!refusesWhenFull(this.#spec.rules)) return this.backing.enqueue(message, sink, token);
+    // after a policy has removed the limit, new messages must not overtake those that are waiting for admission
+    if (!refusesWhenFull(this.#spec.rules) && this.#admitting === undefined)
+      return this.backing.enqueue(message, sink, token);
     this.#waiting.push({ message, sink, token });
     this.#waitingBytes += ITEM_OVERHEAD_BYTES + message.body.length;
     this.#admitting ??= this.#admit();
@@ -63,6 +65,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
       () => false,
     );
     const { maxLength, maxBytes } = this.#spec.rules;
+    const isLimited = refusesWhenFull(this.#spec.rules);
     let { count, bytes } = this.ready;
     const stored: Promise<void>[] = [];
     const overflowed: Message[] = [];
@@ -70,7 +73,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
     let at = 0;
     for (const candidate of candidates) {
       const { message, sink, token } = candidate;
-      const fits = count < maxLength && bytes + message.body.length <= maxBytes;
+      const fits = !isLimited || (count < maxLength && bytes + message.body.length <= maxBytes);
       // end the round: consumers may immediately take what it admitted, which frees capacity
       if (!fits && stored.length > 0) break;
       at++;

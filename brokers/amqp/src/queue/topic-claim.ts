@@ -71,8 +71,27 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
   return holdOn(topic)?.id === id;
 }
 
-/** Claims the topic for the queue. Idempotent. */
+/** The changes that a claimed topic needs after a policy has changed the queue's rules. Undefined if there are none. */
+export function claimChanges(topic: Topic, { identity, rules }: QueueSpec): TopicOverrides | undefined {
+  const hold = holdOn(topic);
+  if (hold?.id !== identity.id) return undefined;
+  if (rules.type === 'stream') {
+    const retention = retentionOf(rules);
+    if (LIMITS.every((limit) => hold.retention?.[limit] === retention[limit])) return undefined;
+    return {
+      annotations: holdAnnotations({ ...hold, retention }),
+      ...(isCreatedFor(topic, identity) && { retention }),
+    };
+  }
+  const needsGuard = refusesWhenFull(rules) || topic.annotations?.[MAX_PRIORITY_ANNOTATION] !== undefined;
+  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return undefined;
+  return { annotations: { [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
+}
+
+/** Claims the topic for the queue, or brings the claim up to date. Idempotent. */
 export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
+  const changes = claimChanges(topic, spec);
+  if (changes !== undefined) await storage.alterTopic(topic.name, changes);
   if (isClaimedBy(topic, spec.identity)) return;
   const { retention, suspended } = await retentionChange(storage, topic, spec, isNew);
   const annotations = {

@@ -1,8 +1,19 @@
 import type { Resource } from '@robustmq/core';
 import type { FieldTable } from '../model/message.ts';
 import type { QueueIdentity, QueueStore, StoredQueue } from '../model/stored-queue.ts';
-import type { BindingEntry, Entry, ExchangeEntry, QueueEntry, Routing, WithPolicy } from './entries.ts';
-import { integerOf, loadTable, textOf } from './fields.ts';
+import {
+  type BindingEntry,
+  CONSISTENT_HASH,
+  type Entry,
+  type ExchangeEntry,
+  type PolicyEntry,
+  type QueueEntry,
+  type Routing,
+} from './entries.ts';
+import { loadTable, textOf } from './fields.ts';
+import { type AppliedPolicies, applyPolicies, type HostPolicies } from './policies/applied.ts';
+import { PolicySet } from './policies/policy-set.ts';
+import { ConsistentHashRouter } from './routers/consistent-hash.ts';
 import { DirectRouter } from './routers/direct.ts';
 import { FanoutRouter } from './routers/fanout.ts';
 import { HeadersRouter } from './routers/headers.ts';
@@ -13,8 +24,10 @@ export const DEFAULT_HOST = '/';
 
 export interface KnownExchange extends Omit<ExchangeEntry, 'arguments' | 'policy'> {
   readonly arguments: FieldTable;
-  readonly policy: FieldTable;
-  readonly alternate: string | undefined;
+  /** See `PolicyTarget`. */
+  readonly imported: FieldTable;
+  applied: AppliedPolicies;
+  alternate: string | undefined;
   /** The resource that access rules refer to. */
   readonly resource: Resource;
 }
@@ -25,7 +38,9 @@ export interface KnownQueue {
   readonly name: string;
   /** The arguments as declared. `identity` has the effective ones. */
   readonly arguments: FieldTable;
-  readonly policy: FieldTable;
+  /** See `PolicyTarget`. */
+  readonly imported: FieldTable;
+  applied: AppliedPolicies;
   readonly identity: QueueIdentity;
   readonly queue: StoredQueue;
   readonly resource: Resource & { readonly type: 'topic' };
@@ -35,13 +50,14 @@ export interface KnownBinding extends Route, Omit<BindingEntry, 'arguments'> {
   readonly key: string;
 }
 
-export interface KnownHost {
+export interface KnownHost extends HostPolicies {
   readonly name: string;
   readonly exchanges: Map<string, KnownExchange>;
   readonly queues: Map<string, KnownQueue>;
 }
 
-const ROUTERS: Readonly<Record<Routing, new () => Router>> = {
+const ROUTERS: Readonly<Record<Routing, new (nameOf: (id: string) => string | undefined) => Router>> = {
+  [CONSISTENT_HASH]: ConsistentHashRouter,
   direct: DirectRouter,
   fanout: FanoutRouter,
   topic: TopicRouter,
@@ -103,6 +119,30 @@ export class Catalog {
     return this.#byId.get(id);
   }
 
+  /** The queue with its effective arguments. */
+  identityOf(entry: QueueEntry): QueueIdentity {
+    return identityOf(entry, applyPolicies(this.#contentsOf(entry.vhost), { ...entry, ...tablesOf(entry) }));
+  }
+
+  /** Applies the current policies to the existing queues and exchanges of a virtual host, one per step. */
+  *reapplyPolicies(vhost: string): Generator<undefined, void> {
+    const host = this.#contentsOf(vhost);
+    const shadowed = [...this.#shadowed].filter(({ identity }) => identity.vhost === vhost);
+    for (const known of [...host.exchanges.values(), ...host.queues.values(), ...shadowed]) {
+      yield;
+      const before = known.applied;
+      known.applied = applyPolicies(host, known, before);
+      const { effective } = known.applied;
+      if (effective === before.effective || this.#byId.get(known.id) !== known) continue;
+      if (known.kind === 'exchange') known.alternate = textOf(effective.get('alternate-exchange'));
+      else {
+        known.identity.arguments = effective;
+        known.identity.policyUser = known.applied.deadLetterUser;
+        known.queue.argumentsChanged();
+      }
+    }
+  }
+
   /** The resource that access rules use for a queue or an exchange. */
   resourceOf(vhost: string, name: string): Resource & { readonly type: 'topic' } {
     return { type: 'topic', name: this.#store.topicOf(vhost, name) };
@@ -133,24 +173,27 @@ export class Catalog {
     return this.#routers.get(id);
   }
 
-  set(key: string, entry: Entry | undefined): void {
+  /** After a policy has changed, the caller runs {@link reapplyPolicies}. @returns the previous entry */
+  set(key: string, entry: Entry | undefined): Entry | undefined {
     const before = this.#entries.get(key);
-    if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return;
+    if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return before;
     const known = entry?.kind === 'queue' ? this.#byId.get(entry.id) : undefined;
     // if only the dead-letter user has changed, update the queue in place so that it keeps its consumers
     if (known?.kind === 'queue' && entry?.kind === 'queue' && before !== undefined && isSameExceptUser(before, entry)) {
       known.identity.deadLetterUser = entry.deadLetterUser;
       this.#entries.set(key, entry);
-      return;
+      return before;
     }
     if (before !== undefined) this.#remove(key, before);
     if (entry !== undefined) this.#add(key, entry);
+    return before;
   }
 
   #add(key: string, entry: Entry): void {
     this.#entries.set(key, entry);
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.add(entry.vhost);
+    else if (entry.kind === 'policy') policiesOf(host, entry).add(entry);
     else if (entry.kind === 'exchange') this.#addExchange(host, entry);
     else if (entry.kind === 'binding') this.#addBinding({ ...entry, key, arguments: loadTable(entry.arguments) });
     else if (entry.unfinished === undefined) this.#addQueue(host, entry);
@@ -160,6 +203,7 @@ export class Catalog {
     this.#entries.delete(key);
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.delete(entry.vhost);
+    else if (entry.kind === 'policy') policiesOf(host, entry).delete(entry.name);
     else if (entry.kind === 'binding') this.#removeBinding(key);
     else if (entry.kind === 'queue') this.#removeQueue(host, entry.id);
     else {
@@ -171,7 +215,13 @@ export class Catalog {
   #contentsOf(vhost: string): KnownHost {
     let host = this.#hosts.get(vhost);
     if (host !== undefined) return host;
-    host = { name: vhost, exchanges: new Map(), queues: new Map() };
+    host = {
+      name: vhost,
+      exchanges: new Map(),
+      queues: new Map(),
+      policies: new PolicySet(),
+      operatorPolicies: new PolicySet(),
+    };
     this.#hosts.set(vhost, host);
     for (const [name, type] of Object.entries(PREDECLARED))
       this.#addExchange(host, {
@@ -191,10 +241,12 @@ export class Catalog {
 
   #addExchange(host: KnownHost, entry: ExchangeEntry): void {
     const tables = tablesOf(entry);
+    const applied = applyPolicies(host, { ...entry, ...tables });
     const exchange: KnownExchange = {
       ...entry,
       ...tables,
-      alternate: textOf(effectiveArguments(tables).get('alternate-exchange')),
+      applied,
+      alternate: textOf(applied.effective.get('alternate-exchange')),
       resource: this.resourceOf(entry.vhost, entry.name || 'amq.default'),
     };
     host.exchanges.set(entry.name, exchange);
@@ -203,10 +255,12 @@ export class Catalog {
 
   #addQueue(host: KnownHost, entry: QueueEntry): void {
     const { id, name, vhost } = entry;
-    const identity = identityOf(entry);
+    const tables = tablesOf(entry);
+    const applied = applyPolicies(host, { ...entry, ...tables });
+    const identity = identityOf(entry, applied);
     const resource = this.resourceOf(vhost, name);
     const queue = this.#store.open(identity);
-    const known: KnownQueue = { kind: 'queue', id, name, ...tablesOf(entry), identity, resource, queue };
+    const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue };
     this.#byId.set(id, known);
     if (host.queues.has(name)) this.#shadowed.add(known);
     else host.queues.set(name, known);
@@ -230,7 +284,7 @@ export class Catalog {
     this.#bindings.set(binding.key, binding);
     this.#bySource.add(binding.source, binding);
     this.#byDestination.add(binding.destination, binding);
-    const router = this.#routers.get(binding.source) ?? new ROUTERS[binding.routing]();
+    const router = this.#routers.get(binding.source) ?? new ROUTERS[binding.routing]((id) => this.#byId.get(id)?.name);
     this.#routers.set(binding.source, router);
     router.add(binding);
   }
@@ -246,31 +300,19 @@ export class Catalog {
   }
 }
 
-export function identityOf(entry: QueueEntry): QueueIdentity {
-  const { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser } = entry;
-  const table = effectiveArguments(tablesOf(entry));
-  return { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser, arguments: table };
+export function policiesOf(host: HostPolicies, { isOperator }: Pick<PolicyEntry, 'isOperator'>): PolicySet {
+  return isOperator ? host.operatorPolicies : host.policies;
 }
 
-/**
- * Merges declared arguments with a policy's, as RabbitMQ does. If both set a numeric limit, the lower one wins; for
- * other arguments the declared one wins.
- */
-export function effectiveArguments({
-  arguments: declared,
-  policy,
-}: WithPolicy & { arguments: FieldTable }): FieldTable {
-  if (!policy?.size) return declared;
-  const merged = new Map([...policy, ...declared]);
-  for (const [name, field] of policy)
-    if (Number(integerOf(field)) < Number(integerOf(declared.get(name)))) merged.set(name, field);
-  return merged;
+function identityOf(entry: QueueEntry, { effective, deadLetterUser: policyUser }: AppliedPolicies): QueueIdentity {
+  const { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser } = entry;
+  return { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser, policyUser, arguments: effective };
 }
 
 function isSameExceptUser(a: Entry, b: Entry): boolean {
   return JSON.stringify({ ...a, deadLetterUser: undefined }) === JSON.stringify({ ...b, deadLetterUser: undefined });
 }
 
-function tablesOf(entry: ExchangeEntry | QueueEntry): { arguments: FieldTable; policy: FieldTable } {
-  return { arguments: loadTable(entry.arguments), policy: loadTable(entry.policy ?? []) };
+function tablesOf(entry: ExchangeEntry | QueueEntry): { arguments: FieldTable; imported: FieldTable } {
+  return { arguments: loadTable(entry.arguments), imported: loadTable(entry.policy ?? []) };
 }

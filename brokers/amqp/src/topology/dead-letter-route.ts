@@ -30,10 +30,22 @@ export function* routeDeadLetter(
   return queues;
 }
 
+/**
+ * The user whose permissions apply to a queue's dead letters. A route from a policy belongs to the user who set the
+ * policy. While that user lacks the permissions, a user who has taken the route over stands in.
+ */
 export function deadLetterUserOf(
   ctx: BrokerContext,
   topology: Topology,
-  { vhost, deadLetterUser: user }: QueueIdentity,
+  queue: QueueIdentity,
 ): ClientContext | undefined {
-  return user && new ClientContext(ctx, topology, vhost, user, user.name);
+  const [ofPolicy, ofQueue] = [queue.policyUser, queue.deadLetterUser].map(
+    (user) => user && new ClientContext(ctx, topology, queue.vhost, user, user.name),
+  );
+  if (ofPolicy === undefined || ofQueue === undefined) return ofPolicy ?? ofQueue;
+  return maySetUpDeadLetters(ofPolicy, queue) ? ofPolicy : ofQueue;
+}
+
+export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {
+  return deadLetterRights(queue).every(([operation, , name]) => user.may(operation, name));
 }

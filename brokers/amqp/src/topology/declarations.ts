@@ -2,9 +2,10 @@
 import { AmqpError } from '../errors.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
-import { ROUTINGS, type Routing } from './entries.ts';
+import { CONSISTENT_HASH, ROUTINGS, type Routing } from './entries.ts';
 import { comparable, textOf } from './fields.ts';
 import { describeResource } from './refusals.ts';
+import { HASH_PROPERTIES, MAX_WEIGHT } from './routers/consistent-hash.ts';
 import { MATCH_MODES } from './routers/headers.ts';
 
 export const DELAYED_EXCHANGE = 'x-delayed-message';
@@ -58,7 +59,20 @@ export function checkAlternate(vhost: string, { name, arguments: table }: Exchan
   throw preconditionFailed(`invalid type '${typeNameOf(field)}' for arg 'alternate-exchange' in ${what}`);
 }
 
-export function checkBinding(routing: Routing, table: FieldTable): void {
+export function checkHashArguments(routing: Routing, table: FieldTable): void {
+  if (routing !== CONSISTENT_HASH) return;
+  const [header, property] = [table.get('hash-header'), table.get('hash-property')];
+  if (header !== undefined && property !== undefined)
+    throw preconditionFailed('hash-header and hash-property are mutually exclusive');
+  if (header !== undefined && header.type !== 'S') throw preconditionFailed('hash-header must be a string');
+  if (property !== undefined && !HASH_PROPERTIES.has(textOf(property) ?? ''))
+    throw preconditionFailed(
+      `Unsupported property: ${formatField(property)}; use ${[...HASH_PROPERTIES.keys()].join(', ')}`,
+    );
+}
+
+export function checkBinding(routing: Routing, routingKey: string, table: FieldTable): void {
+  if (routing === CONSISTENT_HASH) checkWeight(routingKey);
   const field = table.get('x-match');
   if (routing !== 'headers' || field === undefined || MATCH_MODES.includes(textOf(field) ?? '')) return;
   throw preconditionFailed(
@@ -83,6 +97,12 @@ export function checkSameQueue(vhost: string, received: QueueDeclaration, curren
   if (!current.exclusive) checkSame(what, 'durable', received.durable, current.durable);
   checkSame(what, 'auto_delete', received.autoDelete, current.autoDelete);
   checkSameArguments(what, QUEUE_ARGUMENTS, received.arguments, current.arguments);
+}
+
+function checkWeight(key: string): void {
+  if (!/^[+-]?\d+$/.test(key)) throw preconditionFailed(`The binding key must be an integer: <<"${key}">>`);
+  if (Number(key) < 1) throw preconditionFailed('The binding key must be greater than 0');
+  if (Number(key) > MAX_WEIGHT) throw preconditionFailed(`The binding key must be at most ${MAX_WEIGHT}`);
 }
 
 function checkSame<T>(what: string, name: string, received: T, current: T): void {

@@ -4,7 +4,7 @@ import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
 import { comparableTable, type SavedTable } from './fields.ts';
 
-export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry;
+export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry;
 
 export interface HostMetadata {
   readonly description?: string;
@@ -16,13 +16,9 @@ export interface HostEntry extends HostMetadata {
   readonly vhost: string;
 }
 
-/** Arguments added by an imported policy. They take effect, but clients do not declare them. */
-export interface WithPolicy {
-  readonly policy?: FieldTable;
-}
-
-export const ROUTINGS = ['direct', 'fanout', 'topic', 'headers'] as const;
-export type Routing = (typeof ROUTINGS)[number];
+export const CONSISTENT_HASH = 'x-consistent-hash';
+export const ROUTINGS: readonly Routing[] = ['direct', 'fanout', 'topic', 'headers', CONSISTENT_HASH];
+export type Routing = 'direct' | 'fanout' | 'topic' | 'headers' | typeof CONSISTENT_HASH;
 
 interface DeclaredEntry {
   readonly vhost: string;
@@ -35,6 +31,7 @@ interface DeclaredEntry {
   readonly durable: boolean;
   readonly autoDelete: boolean;
   readonly arguments: SavedTable;
+  /** Arguments that an import under an earlier release took from a policy. No longer written. */
   readonly policy?: SavedTable;
 }
 
@@ -71,9 +68,33 @@ export interface BindingEntry {
   readonly arguments: SavedTable;
 }
 
+export interface PolicyEntry {
+  readonly kind: 'policy';
+  readonly vhost: string;
+  readonly name: string;
+  readonly isOperator: boolean;
+  readonly pattern: string;
+  readonly applyTo: string;
+  readonly priority: number;
+  readonly definition: SavedTable;
+  /** The user who set the policy. Its dead-letter route uses this user's permissions. */
+  readonly user: StoredPrincipal;
+}
+
+/** The node feature that a release needs to understand the entry. Undefined if all releases do. */
+export function featureOf(entry: Entry): string | undefined {
+  if (entry.kind === 'policy') return 'amqp-policies';
+  return 'routing' in entry && entry.routing === CONSISTENT_HASH ? 'amqp-consistent-hash' : undefined;
+}
+
 /** The key of an entry. Names are hashed, because two 255-byte names do not fit in a Meta key. */
 export function keyOf(kind: 'vhost' | 'exchange' | 'queue', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;
+}
+
+/** These keys sort before those of queues, so a starting node never serves a queue without its policy. */
+export function policyKeyOf({ vhost, name, isOperator }: Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>): string {
+  return `0-${isOperator ? 'operator-policy' : 'policy'}/${digestOf([vhost, name])}`;
 }
 
 export function bindingKeyOf(source: string, destination: string, routingKey: string, table: FieldTable): string {

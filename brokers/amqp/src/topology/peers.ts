@@ -20,6 +20,8 @@ export interface PeerRequests {
   hello(body: null, from: number): Promise<void>;
   /** Resolves when the node has caught up with this Meta revision. */
   reach(revision: number): Promise<void>;
+  /** Resolves when the node has applied the policies that it knows of. */
+  applied(body: null): Promise<void>;
   /** Whether the node is currently declaring or deleting a queue with this key. */
   isBusy(key: string): boolean;
   /** Sent to the node that holds an in-memory queue: sets or removes one of its bindings, or removes the queue. */
@@ -62,8 +64,8 @@ export class Peers {
 
   async call<Name extends keyof PeerRequests>(node: number, name: Name, body: Body<Name>): Promise<PeerResponse<Name>> {
     try {
-      // `change` gets a longer timeout, because its handler itself waits for the other nodes
-      const timeoutMs = name === 'change' ? 4 * TIMEOUT_MS : TIMEOUT_MS;
+      // the handler of `change` itself waits for the other nodes, and that of `applied` for every queue
+      const timeoutMs = name === 'change' || name === 'applied' ? 4 * TIMEOUT_MS : TIMEOUT_MS;
       const [response] = await this.#service.call(node, [name, body], { timeoutMs });
       this.#unresponsive.delete(node);
       return response as PeerResponse<Name>; // the result of the handler with this name

@@ -4,7 +4,9 @@ import { STEPS_PER_YIELD } from '../limits.ts';
 import { type FieldTable, type Message, NO_FIELDS } from '../model/message.ts';
 import type { Catalog, KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
 import { isReplyQueue } from './direct-replies.ts';
+import { CONSISTENT_HASH } from './entries.ts';
 import { textOf } from './fields.ts';
+import { hashKeyOf } from './routers/consistent-hash.ts';
 
 /** Headers that carry additional routing keys. */
 export const KEY_HEADERS = ['CC', 'BCC'] as const;
@@ -49,7 +51,8 @@ export function* route(
   for (const exchange of exchanges) {
     if (exchange !== first) yield;
     const found = new Set<string>();
-    if (exchange.name !== '') yield* catalog.routerOf(exchange.id)?.match(keys, headers, found) ?? [];
+    const routingKeys = exchange.routing === CONSISTENT_HASH ? [hashKeyOf(exchange.arguments, message)] : keys;
+    if (exchange.name !== '') yield* catalog.routerOf(exchange.id)?.match(routingKeys, headers, found) ?? [];
     else for (const key of keys) found.add(host.queues.get(key)?.id ?? '');
     let isRouted = false;
     for (const id of found) {

@@ -10,7 +10,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { HeadRow, settlesWithin } from '@robustmq/core/internal';
-import type { Entry } from './entries.ts';
+import { type Entry, featureOf } from './entries.ts';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
@@ -27,7 +27,11 @@ export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
 const TIMEOUT_MS = 15_000;
 
-type Row = Entry | { readonly kind: 'head' };
+/**
+ * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer entries
+ * are therefore wrapped in such a row, so that a node can be rolled back.
+ */
+type Row = Entry | { readonly kind: 'head'; readonly entry?: Entry };
 
 const codec = rowCodec<Row>('a', 1, (json) => {
   if (typeof json['kind'] !== 'string') throw new Error('a field is missing');
@@ -64,7 +68,7 @@ export class TopologyRows {
       random,
       logger,
       took: (key, known) => {
-        if (known?.row.kind !== 'head') took(key, known?.row);
+        if (key !== HEAD_KEY) took(key, entryOf(known?.row));
       },
     });
   }
@@ -74,8 +78,7 @@ export class TopologyRows {
   }
 
   get(key: string): Entry | undefined {
-    const row = this.#rows?.get(key);
-    return row?.kind === 'head' ? undefined : row;
+    return entryOf(this.#rows?.get(key));
   }
 
   /** True if a listing in progress has delivered this row, but possibly not yet the rows it refers to. */
@@ -84,7 +87,10 @@ export class TopologyRows {
   }
 
   *entries(): IterableIterator<[string, Entry]> {
-    for (const [key, row] of this.#rows?.entries() ?? []) if (row.kind !== 'head') yield [key, row];
+    for (const [key, row] of this.#rows?.entries() ?? []) {
+      const entry = entryOf(row);
+      if (entry !== undefined) yield [key, entry];
+    }
   }
 
   /**
@@ -106,7 +112,7 @@ export class TopologyRows {
    */
   async commit({ unchanged = [], puts: entries = [], deletes = [] }: Change): Promise<boolean> {
     const guards = unchanged.map((key): MetaGuard => ({ key, revision: this.#rows?.revisionOf(key) ?? 0 }));
-    const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(entry) }))];
+    const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(rowOf(entry)) }))];
     const result = await this.#withTimeout(this.#meta.commit({ id: this.#deps.random.uuid(), guards, puts, deletes }));
     await (result.ok ? this.reach(result.revision) : this.catchUp());
     return result.ok;
@@ -131,6 +137,14 @@ export class TopologyRows {
     if (!(await settlesWithin(this.#deps.clock, TIMEOUT_MS, work))) throw metaTimeoutError();
     return work;
   }
+}
+
+function rowOf(entry: Entry): Row {
+  return featureOf(entry) === undefined ? entry : { kind: 'head', entry };
+}
+
+function entryOf(row: Row | undefined): Entry | undefined {
+  return row?.kind === 'head' ? row.entry : row;
 }
 
 function metaTimeoutError(): StorageError {

@@ -1,7 +1,7 @@
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import { Pace, type Principal } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import type { Message } from '../model/message.ts';
+import { type Message, NO_FIELDS } from '../model/message.ts';
 import type {
   Binding,
   ExchangeDeclaration,
@@ -11,13 +11,21 @@ import type {
   QueueCounts,
   QueueDeclaration,
 } from '../model/port.ts';
-import { effectiveArguments, type KnownExchange, type KnownQueue } from './catalog.ts';
+import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
-import { deadLetterUserOf } from './dead-letter-route.ts';
-import { checkAlternate, checkBinding, checkSameExchange, checkSameQueue, routingOf } from './declarations.ts';
+import { deadLetterUserOf, maySetUpDeadLetters } from './dead-letter-route.ts';
+import {
+  checkAlternate,
+  checkBinding,
+  checkHashArguments,
+  checkSameExchange,
+  checkSameQueue,
+  routingOf,
+} from './declarations.ts';
 import { DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
-import { bindingKeyOf, digestOf, isInMemory, type WithPolicy } from './entries.ts';
+import { bindingKeyOf, digestOf, isInMemory } from './entries.ts';
 import { textOf } from './fields.ts';
+import { applyPolicies } from './policies/applied.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { deadLetterRights } from './rights.ts';
@@ -45,7 +53,7 @@ export class Session implements HostSession {
     this.#publishing = new Publishing(client, this.#replies);
   }
 
-  async declareExchange(given: ExchangeDeclaration & WithPolicy): Promise<void> {
+  async declareExchange(given: ExchangeDeclaration): Promise<void> {
     const client = this.#client;
     const declared = { ...given, name: stripLineBreaks(given.name) };
     const { name } = declared;
@@ -56,7 +64,8 @@ export class Session implements HostSession {
     if (known === undefined) {
       if (name.startsWith(RESERVED_PREFIX)) throw reservedName('exchange', name);
       checkAlternate(client.vhost, declared);
-      const alternate = textOf(effectiveArguments(declared).get('alternate-exchange'));
+      checkHashArguments(routing, declared.arguments);
+      const alternate = textOf(declared.arguments.get('alternate-exchange'));
       if (alternate !== undefined) {
         client.allow('read', 'exchange', name);
         client.allow('write', 'exchange', alternate || 'amq.default');
@@ -101,7 +110,7 @@ export class Session implements HostSession {
    * Like {@link declareQueue}, but without the counts. `mayBeReserved` allows a name with the reserved prefix, for
    * importing a queue whose name another broker generated.
    */
-  async ensureQueue(given: QueueDeclaration & WithPolicy, mayBeReserved = false): Promise<KnownQueue> {
+  async ensureQueue(given: QueueDeclaration, mayBeReserved = false): Promise<KnownQueue> {
     const client = this.#client;
     const isUnique = stripLineBreaks(given.name) === '';
     const declared = { ...given, name: isUnique ? this.#uniqueName('amq.gen-') : stripLineBreaks(given.name) };
@@ -111,11 +120,13 @@ export class Session implements HostSession {
     let known = client.host.queues.get(name);
     client.allow(known === undefined ? 'create' : 'describe', 'queue', name);
     if (known === undefined) {
-      const effective = { ...declared, arguments: effectiveArguments(declared) };
-      client.topology.store.check(effective);
+      client.topology.store.check(declared);
+      const applied = applyPolicies(client.host, { ...declared, kind: 'queue', imported: NO_FIELDS });
+      const effective = { ...declared, arguments: applied.effective };
       if (!isInMemory(declared) && (await client.topology.store.restrictsTopic(client.vhost, effective)))
         client.allowRestricting(name);
-      const rights = deadLetterRights(effective);
+      // a route that comes from a policy uses the permissions of the policy's user
+      const rights = deadLetterRights(declared);
       for (const right of rights) client.allow(...right);
       const user = rights.length > 0 && { deadLetterUser: storedPrincipal(client.principal) };
       known = await this.#addQueue({ ...declared, ...user }, isUnique);
@@ -154,7 +165,7 @@ export class Session implements HostSession {
       const resolved = await this.#resolveBinding(binding);
       if (resolved instanceof AmqpError) throw resolved;
       if (resolved.destination.kind === 'queue') this.#checkOwner(resolved.destination);
-      checkBinding(resolved.source.routing, resolved.arguments);
+      checkBinding(resolved.source.routing, resolved.routingKey, resolved.arguments);
       if (await this.#client.topology.bind(resolved)) return;
     }
   }
@@ -242,10 +253,9 @@ export class Session implements HostSession {
    */
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
-    const maySetUp = (user: ClientContext): boolean =>
-      deadLetterRights(identity).every(([operation, , what]) => user.may(operation, what));
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
-    if (current === undefined || maySetUp(current) || !maySetUp(client) || !client.may('create', name)) return;
+    if (current === undefined || identity.node !== undefined || maySetUpDeadLetters(current, identity)) return;
+    if (!maySetUpDeadLetters(client, identity) || !client.may('create', name)) return;
     await client.topology.setDeadLetterUser(identity, storedPrincipal(client.principal));
     client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
   }

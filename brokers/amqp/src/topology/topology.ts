@@ -7,11 +7,11 @@ import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
 import {
   Catalog,
   DEFAULT_HOST,
-  identityOf,
   isPredeclared,
   type KnownBinding,
   type KnownExchange,
   type KnownQueue,
+  policiesOf,
 } from './catalog.ts';
 import { Delays } from './delays.ts';
 import {
@@ -21,20 +21,23 @@ import {
   type HostMetadata,
   isInMemory,
   keyOf,
+  type PolicyEntry,
+  policyKeyOf,
   type QueueEntry,
   type Routing,
-  type WithPolicy,
 } from './entries.ts';
 import { checkLimits } from './entry-limits.ts';
 import { saveTable } from './fields.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
+import { PolicyUpdates } from './policies/updates.ts';
 import { inUse, vhostDeletedError } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { UnfinishedQueues } from './unfinished-queues.ts';
+import { checkAllNodesUnderstand } from './upgrade.ts';
 
 const COMMIT_CONCURRENCY = 10;
 const PEER_CHECK_INTERVAL_MS = 1000;
@@ -45,7 +48,7 @@ const REPAIR_INTERVAL_MS = 60_000;
  */
 const MAX_STRICT_ATTEMPTS = 5;
 
-export type NewQueue = QueueDeclaration & WithPolicy & Pick<QueueEntry, 'deadLetterUser'>;
+export type NewQueue = QueueDeclaration & Pick<QueueEntry, 'deadLetterUser'>;
 
 export interface ResolvedBinding {
   readonly source: KnownExchange;
@@ -71,6 +74,7 @@ export class Topology {
   readonly #memory: MemoryEntries;
   readonly #locks: NameLocks;
   readonly #unfinished: UnfinishedQueues;
+  readonly #policyUpdates: PolicyUpdates;
   readonly #binds = new SharedCommits((change) => this.#commit(change));
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
@@ -82,6 +86,7 @@ export class Topology {
     this.#meta = meta;
     this.store = store;
     this.catalog = new Catalog(store);
+    this.#policyUpdates = new PolicyUpdates(ctx, this.catalog);
     this.delays = new Delays(ctx, this.catalog);
     this.#rows = new TopologyRows(meta, ctx);
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
@@ -90,6 +95,7 @@ export class Topology {
     this.#unfinished = new UnfinishedQueues(this.#rows, store, {
       commit: (change) => this.#commit(change),
       dropBindingsOf: (id) => this.#dropBindingsOf(id),
+      identityOf: (entry) => this.catalog.identityOf(entry),
       isClosed: () => this.#isClosed,
     });
     this.#peerCheck = this.#maintenance('amqp-peer-check', PEER_CHECK_INTERVAL_MS, () => this.#memory.check());
@@ -97,11 +103,15 @@ export class Topology {
   }
 
   async open(): Promise<void> {
-    await this.#rows.follow(this.#meta, (key, entry) => this.catalog.set(key, entry));
+    await this.#rows.follow(this.#meta, (key, entry) => {
+      const changed = this.catalog.set(key, entry) ?? entry;
+      if (changed?.kind === 'policy') this.#policyUpdates.start(changed.vhost);
+    });
     this.#unregisterService = this.#peers?.serve({
       news: (body, from) => this.#memory.receive(body, from),
       hello: (_, from) => this.#memory.resync(from),
       reach: (revision) => this.#rows.reach(revision),
+      applied: () => this.#policyUpdates.finished(),
       isBusy: (key) => this.#locks.isBusy(key),
       change: ({ key, entry }) => this.#changeLocal(key, entry ?? undefined),
     });
@@ -161,6 +171,7 @@ export class Topology {
       for (const exchange of [...host.exchanges.values()])
         if (isPredeclared(exchange.name)) await this.#dropBindingsOf(exchange.id);
         else await this.deleteExchange(exchange);
+      for (const policy of [...host.policies.all, ...host.operatorPolicies.all]) await this.deletePolicy(policy);
     };
     // delete the vhost's row after its contents, so that a crash leaves no unreachable queue; then delete what clients
     // declared meanwhile
@@ -169,15 +180,29 @@ export class Topology {
     await deleteContents();
   }
 
+  /** Creates or replaces a policy. @throws PRECONDITION_FAILED */
+  async putPolicy(entry: PolicyEntry): Promise<void> {
+    const { vhost } = entry;
+    await checkAllNodesUnderstand(this.#ctx.storage, entry);
+    do {
+      const host = this.catalog.host(vhost);
+      if (host === undefined) throw vhostDeletedError(vhost);
+      checkLimits(this.catalog, entry.definition);
+      policiesOf(host, entry).checkLimits(entry);
+    } while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
+    await this.#policiesApplied();
+  }
+
+  async deletePolicy(policy: Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>): Promise<void> {
+    await this.#commit({ deletes: [policyKeyOf(policy)] });
+    await this.#policiesApplied();
+  }
+
   /** @returns the exchange of this name, which another client may have declared first */
-  async addExchange(
-    vhost: string,
-    declared: ExchangeDeclaration & WithPolicy,
-    routing: Routing,
-  ): Promise<KnownExchange> {
+  async addExchange(vhost: string, declared: ExchangeDeclaration, routing: Routing): Promise<KnownExchange> {
     const { name, type, durable, autoDelete, internal } = declared;
     const key = keyOf('exchange', vhost, name);
-    const tables = savedTables(declared);
+    const tables = { arguments: saveTable(declared.arguments) };
     for (;;) {
       const host = this.catalog.host(vhost);
       if (host === undefined) throw vhostDeletedError(vhost);
@@ -185,10 +210,22 @@ export class Topology {
       if (known !== undefined) return known;
       checkLimits(this.catalog, tables.arguments);
       const id = this.#ctx.random.uuid();
-      await this.#commit({
-        unchanged: [key, ...hostKeys(vhost)],
-        puts: [[key, { kind: 'exchange', vhost, name, id, type, routing, durable, autoDelete, internal, ...tables }]],
-      });
+      const entry: Entry = {
+        kind: 'exchange',
+        vhost,
+        name,
+        id,
+        type,
+        routing,
+        durable,
+        autoDelete,
+        internal,
+        ...tables,
+      };
+      await checkAllNodesUnderstand(this.#ctx.storage, entry);
+      // another client may have declared it meanwhile
+      if (this.catalog.host(vhost)?.exchanges.has(name) === false)
+        await this.#commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, entry]] });
     }
   }
 
@@ -204,7 +241,7 @@ export class Topology {
   async addQueue(vhost: string, declared: NewQueue, id: string, isUnique: boolean): Promise<KnownQueue> {
     const { name, durable, exclusive, autoDelete, deadLetterUser } = declared;
     const key = keyOf('queue', vhost, name);
-    const tables = savedTables(declared);
+    const tables = { arguments: saveTable(declared.arguments) };
     const entry: QueueEntry = {
       kind: 'queue',
       vhost,
@@ -347,7 +384,7 @@ export class Topology {
   }
 
   async #addLocal(entry: QueueEntry): Promise<void> {
-    await this.store.create(identityOf(entry));
+    await this.store.create(this.catalog.identityOf(entry));
     this.#memory.set(entry.id, entry);
     await this.#memory.broadcast();
   }
@@ -367,13 +404,21 @@ export class Topology {
     if (binding !== undefined) return await this.#dropBindings([binding]);
     if (before?.kind !== 'queue') return;
     this.#memory.set(key, undefined);
-    await Promise.all([this.#dropBindingsOf(key), this.#memory.broadcast(), this.store.destroy(identityOf(before))]);
+    await Promise.all([
+      this.#dropBindingsOf(key),
+      this.#memory.broadcast(),
+      this.store.destroy(this.catalog.identityOf(before)),
+    ]);
   }
 
   async #commit(change: Change): Promise<boolean> {
     if (!(await this.#rows.commit(change))) return false;
     await this.#peers?.callAll('reach', this.#rows.revision);
     return true;
+  }
+
+  async #policiesApplied(): Promise<void> {
+    await Promise.all([this.#policyUpdates.finished(), this.#peers?.callAll('applied', null)]);
   }
 
   #hasBothEnds({ source, destination }: Pick<BindingEntry, 'source' | 'destination'>): boolean {
@@ -388,10 +433,6 @@ export class Topology {
       });
     return new Loop({ name, intervalMs, clock, logger, round });
   }
-}
-
-function savedTables(declared: WithPolicy & { arguments: FieldTable }): Pick<QueueEntry, 'arguments' | 'policy'> {
-  return { arguments: saveTable(declared.arguments), ...(declared.policy && { policy: saveTable(declared.policy) }) };
 }
 
 function hostKeys(vhost: string): string[] {

@@ -1,12 +1,13 @@
 import { RobustError } from '@robustmq/core';
-import type { QueueStore } from '../model/stored-queue.ts';
-import { identityOf } from './catalog.ts';
+import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
+import type { QueueEntry } from './entries.ts';
 import type { Change, TopologyRows } from './rows.ts';
 
 /** What finishing a queue needs from the topology. */
 interface TopologyChanges {
   commit(change: Change): Promise<boolean>;
   dropBindingsOf(id: string): Promise<void>;
+  identityOf(entry: QueueEntry): QueueIdentity;
   isClosed(): boolean;
 }
 
@@ -34,13 +35,13 @@ export class UnfinishedQueues {
     const commit = async (change: Change): Promise<boolean> =>
       this.#rows.get(key) === row && (await topology.commit({ ...change, unchanged: [key] }));
     if (unfinished === 'deleting') {
-      await this.#store.destroy(identityOf(row));
+      await this.#store.destroy(topology.identityOf(row));
       await topology.dropBindingsOf(row.id);
       await commit({ deletes: [key] });
       return;
     }
     try {
-      await this.#store.create(identityOf(row));
+      await this.#store.create(topology.identityOf(row));
     } catch (error) {
       // a queue that can never be created must release its name
       const isFinal = error instanceof RobustError && !error.retryable && !topology.isClosed();
