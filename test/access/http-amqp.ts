@@ -72,9 +72,16 @@ function policyRows(kind) {
   const [names, prepare] = [(a) => a.id, (a) => a.site.api('PUT', pathOf(a), body)];
   const [one, reads] = [`${kind}/{vhost}/{name}`, ['describe-configs cluster']];
   return [
-    ...[kind, `${kind}/{vhost}`, one].map((path) => managementRoute(`GET ${path}`, reads, { names, prepare, shows: names })),
+    ...[kind, `${kind}/{vhost}`, one].map((path) =>
+      managementRoute(`GET ${path}`, reads, { names, prepare, shows: names }),
+    ),
     managementRoute(`PUT ${one}`, ALTER, { names, body, audit: ' i', effect: (a) => a.exists(pathOf(a)) }),
-    managementRoute(`DELETE ${one}`, ALTER, { names, prepare, audit: ' i', effect: async (a) => !(await a.exists(pathOf(a))) }),
+    managementRoute(`DELETE ${one}`, ALTER, {
+      names,
+      prepare,
+      audit: ' i',
+      effect: async (a) => !(await a.exists(pathOf(a))),
+    }),
   ];
 }
 

@@ -36,7 +36,14 @@ test('a policy reads back as written, and invalid ones are refused', async () =>
   expect([await put('crud', '^crud', definition), await put('crud', '^crud', definition)]).toEqual([201, 204]);
   const expected = { vhost: '/', name: 'crud', pattern: '^crud', 'apply-to': 'all', priority: 0, definition };
   await shown('policies/%2F/crud').toMatchObject(expected);
-  for (const bad of [{}, { unknown: 1 }, { 'max-priority': 1 }, { 'max-length': '1' }, { expires: 0 }, { overflow: 'x' }])
+  for (const bad of [
+    {},
+    { unknown: 1 },
+    { 'max-priority': 1 },
+    { 'max-length': '1' },
+    { expires: 0 },
+    { overflow: 'x' },
+  ])
     expect(await put('bad', '^bad', bad), JSON.stringify(bad)).toBe(400);
   for (const bad of [{ pattern: '(' }, { pattern: undefined }, { priority: '1' }, { 'apply-to': 'x' }])
     expect(await put('bad', '^bad', definition, bad), JSON.stringify(bad)).toBe(400);
@@ -79,7 +86,8 @@ test('a policy with a key for another type of queue is passed over', async () =>
   const expected = { classic: 'not-streams', quorum: 'quorum-only', stream: 'any' };
   for (const type of Object.keys(expected))
     await channel.assertQueue(`typed.${type}`, { arguments: { 'x-queue-type': type } });
-  for (const [type, policy] of Object.entries(expected)) await shown(`queues/%2F/typed.${type}`).toMatchObject({ policy });
+  for (const [type, policy] of Object.entries(expected))
+    await shown(`queues/%2F/typed.${type}`).toMatchObject({ policy });
 });
 
 test('a policy gives an existing exchange an alternate exchange', async () => {
@@ -121,5 +129,7 @@ test('a consistent hash exchange refuses invalid weights and arguments', async (
   for (const weight of ['x', '0', '-1'])
     await expect((await connect()).channel.bindQueue('hash.bad', 'hash.bad', weight)).rejects.toThrow('406');
   for (const table of [{ 'hash-property': 'x' }, { 'hash-property': 'message_id', 'hash-header': 'id' }])
-    await expect((await connect()).channel.assertExchange('hash.worse', 'x-consistent-hash', { arguments: table })).rejects.toThrow('406');
+    await expect(
+      (await connect()).channel.assertExchange('hash.worse', 'x-consistent-hash', { arguments: table }),
+    ).rejects.toThrow('406');
 });

@@ -5,16 +5,16 @@ import { type KnownExchange, type KnownHost, type KnownQueue, policiesOf } from 
 import { ClientContext } from '../topology/client-context.ts';
 import { digestOf, type PolicyEntry } from '../topology/entries.ts';
 import { comparableTable, loadTable, saveTable, textOf } from '../topology/fields.ts';
+import { typeOf } from '../topology/policies/applied.ts';
 import {
   ALTERNATE_KEY,
   argumentOf,
   checkDefinition,
+  conflictingKeys,
   definitionFrom,
   isKnownKey,
   isSupportedKey,
-  conflictingKeys,
 } from '../topology/policies/definition.ts';
-import { typeOf } from '../topology/policies/applied.ts';
 import { patternFor } from '../topology/policies/pattern.ts';
 import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
 import { deadLetterRights } from '../topology/rights.ts';
@@ -188,7 +188,7 @@ function importedAsPolicies(targets: readonly (KnownQueue | KnownExchange)[]): J
     const id = digestOf([vhost, kind, comparableTable(imported)]);
     const definition = tableToJson(definitionFrom(imported));
     const json = { vhost, name: `imported-${id}`, 'apply-to': `${kind}s`, priority: 0, definition };
-    const group = groups.get(id) ?? { json, names: new Array<string>() };
+    const group = groups.get(id) ?? { json, names: [] as string[] };
     groups.set(id, group);
     group.names.push(name);
   }

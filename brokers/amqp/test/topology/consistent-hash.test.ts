@@ -32,5 +32,5 @@ test('neither the order of the bindings nor a binding to a deleted queue matters
 });
 
 test('the assignment is the same in every release', () => {
-  expect(assign({ a: 1, b: 2, c: 3 }, KEYS.slice(0, 40)).join('')).toBe('PINNED');
+  expect(assign({ a: 1, b: 2, c: 3 }, KEYS.slice(0, 40)).join('')).toBe('cccbbccacbaaccaabccccbcabbcbcccccccbbcbc');
 });

@@ -19,7 +19,15 @@ const policy = (name, pattern, definition = { expires: 1 }, more = {}) => ({
   user: { name: 'admin' },
   ...more,
 });
-const queue = (name, more = {}) => ({ kind: 'queue', vhost: '/', name, id: name, durable: true, arguments: [], ...more });
+const queue = (name, more = {}) => ({
+  kind: 'queue',
+  vhost: '/',
+  name,
+  id: name,
+  durable: true,
+  arguments: [],
+  ...more,
+});
 
 function seeded(seed) {
   let state = seed;
@@ -42,19 +50,43 @@ function newCatalog() {
 
 test('a random pattern is either refused, or matches the same names as in JavaScript', () => {
   const pick = seeded(1);
-  const parts = ['a', 'b', '.', '.*', '\\.', '|', '$', '(a|b)', '[)|]', '\\)', '(?!a)', '(?=b)', 'b+', '(', ')', '(?<!a)'];
+  const parts = [
+    'a',
+    'b',
+    '.',
+    '.*',
+    '\\.',
+    '|',
+    '$',
+    '(a|b)',
+    '[)|]',
+    '\\)',
+    '(?!a)',
+    '(?=b)',
+    'b+',
+    '(',
+    ')',
+    '(?<!a)',
+  ];
   const text = (from, most) => Array.from({ length: pick([0, 1, 2, 3].slice(0, most + 1)) }, () => pick(from)).join('');
-  const forms = [(x, y) => x + y, (x, y) => `^(?!${x})${y}`, (x, y) => `^(?=${x})${y}`, (x) => `^((?!${x}).)*$`, (x, y) => `^(${x}|${y})$`];
+  const forms = [
+    (x, y) => x + y,
+    (x, y) => `^(?!${x})${y}`,
+    (x, y) => `^(?=${x})${y}`,
+    (x) => `^((?!${x}).)*$`,
+    (x, y) => `^(${x}|${y})$`,
+  ];
   let compared = 0;
   for (let round = 0; round < 3000; round++) {
     const source = pick(forms)(text(parts, 3), text(parts, 3));
-    let pattern, expected;
     try {
-      [pattern, expected] = [compilePattern(source), new RegExp(source)];
+      compilePattern(source);
+      RegExp(source);
     } catch (error) {
       expect(error.message).toMatch(/the pattern is invalid|Invalid regular expression/);
       continue;
     }
+    const [pattern, expected] = [compilePattern(source), new RegExp(source)];
     compared++;
     for (const name of ['a', 'b', 'ab', 'ba', 'a.b', 'bb', ')', 'b|', 'c'])
       expect(pattern.test(name), `${source} on ${name}`).toBe(expected.test(name));
@@ -72,7 +104,8 @@ test("RabbitMQ's usual ways to exclude names work, and a pattern that would back
 
 test('patterns and policies beyond the limits are refused', () => {
   expect(() => compilePattern('a'.repeat(1025))).toThrow('longer than 1024');
-  for (const source of ['a{1000}'.repeat(100), '(a{30}){33}b{200}']) expect(() => compilePattern(source)).toThrow('too complex');
+  for (const source of ['a{1000}'.repeat(100), '(a{30}){33}b{200}'])
+    expect(() => compilePattern(source)).toThrow('too complex');
   const [many, complex] = [new PolicySet(), new PolicySet()];
   for (let at = 0; at < 1000; at++) many.add(policy(`p${at}`, `^(q${at})$`));
   many.checkLimits(policy('p0', 'x'));
@@ -94,7 +127,9 @@ test('after any sequence of changes, a node that followed them agrees with one t
   for (let round = 1; round <= 500; round++) {
     const key = pick(['p', 'q', 'r', 's']);
     const definition = pick([{ expires: round }, { expires: round }, { 'delivery-limit': 1 }]);
-    const entry = pick([0, 1, 1]) ? policy(key, pick(['^a', 'b', '']), definition, { priority: pick([0, 1]) }) : undefined;
+    const entry = pick([0, 1, 1])
+      ? policy(key, pick(['^a', 'b', '']), definition, { priority: pick([0, 1]) })
+      : undefined;
     rows.set(key, entry);
     running.catalog.set(key, entry);
     if (pick([true, false])) continue;

@@ -15,16 +15,38 @@ const LIMIT_KEYS = [...OPERATOR_KEYS, 'max-age', 'consumer-timeout'];
 /** Each acts like the queue argument of the same name with the prefix `x-`. */
 const QUEUE_KEYS = [...LIMIT_KEYS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key'];
 
-const MIRRORING_KEYS = ['ha-mode', 'ha-params', 'ha-sync-mode', 'ha-sync-batch-size', 'ha-promote-on-shutdown', 'ha-promote-on-failure'];
+const MIRRORING_KEYS = [
+  'ha-mode',
+  'ha-params',
+  'ha-sync-mode',
+  'ha-sync-batch-size',
+  'ha-promote-on-shutdown',
+  'ha-promote-on-failure',
+];
 const CLASSIC_ONLY_KEYS = [...MIRRORING_KEYS, 'queue-mode', 'queue-version', 'queue-master-locator'];
-const QUORUM_ONLY_KEYS = ['delivery-limit', 'dead-letter-strategy', 'max-in-memory-length', 'max-in-memory-bytes'];
-const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'stream-filter-size-bytes', 'initial-cluster-size'];
+const QUORUM_ONLY_KEYS = ['delivery-limit', 'dead-letter-strategy'];
+const STREAM_ONLY_KEYS = [
+  'max-age',
+  'stream-max-segment-size-bytes',
+  'stream-filter-size-bytes',
+  'initial-cluster-size',
+];
+const OTHER_STORAGE_KEYS = ['queue-leader-locator', 'target-group-size', 'max-in-memory-length', 'max-in-memory-bytes'];
 /** As in RabbitMQ, a policy with one of these keys does not apply at all to a queue of that type. */
 const CONFLICTING_KEYS: Readonly<Record<TargetType, readonly string[]>> = {
   exchange: [],
   classic: [...QUORUM_ONLY_KEYS, ...STREAM_ONLY_KEYS],
   quorum: [...CLASSIC_ONLY_KEYS, ...STREAM_ONLY_KEYS],
-  stream: [...CLASSIC_ONLY_KEYS, ...QUORUM_ONLY_KEYS, 'message-ttl', 'expires', 'max-length', 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key'],
+  stream: [
+    ...CLASSIC_ONLY_KEYS,
+    ...QUORUM_ONLY_KEYS,
+    'message-ttl',
+    'expires',
+    'max-length',
+    'overflow',
+    'dead-letter-exchange',
+    'dead-letter-routing-key',
+  ],
 };
 
 export function conflictingKeys(definition: FieldTable, type: TargetType): string[] {
@@ -36,7 +58,7 @@ export function conflictingKeys(definition: FieldTable, type: TargetType): strin
  * stored, which here depends on the engine of the queue's topic.
  */
 export function isKnownKey(key: string): boolean {
-  const lists = [CLASSIC_ONLY_KEYS, QUORUM_ONLY_KEYS, STREAM_ONLY_KEYS, ['queue-leader-locator', 'target-group-size']];
+  const lists = [CLASSIC_ONLY_KEYS, QUORUM_ONLY_KEYS, STREAM_ONLY_KEYS, OTHER_STORAGE_KEYS];
   return isSupportedKey(key) || lists.some((keys) => keys.includes(key));
 }
 
