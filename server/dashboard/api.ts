@@ -23,9 +23,12 @@ export async function request(address: string, init: RequestInit = {}): Promise<
     throw new Error('The node is not responding');
   });
   if (answer.ok) return answer;
-  const errorBody: ErrorBody = await answer
+  // RabbitMQ's management API has `error` and `reason` instead
+  const errorBody: ErrorBody & { readonly reason?: string } = await answer
     .json()
     .catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
+  if (errorBody.reason !== undefined)
+    throw Object.assign(new Error(errorBody.reason), answer.status === 401 && { name: 'NOT_AUTHORIZED' });
   throw Object.assign(new Error([errorBody.message, errorBody.hint].filter(Boolean).join('. ')), {
     name: errorBody.code,
   });
@@ -34,7 +37,8 @@ export async function request(address: string, init: RequestInit = {}): Promise<
 export async function call<T>(method: string, address: string, body?: object): Promise<T> {
   const sent = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   const answer = await request(address, { method, ...sent });
-  return answer.status === 204 ? (undefined as T) : await answer.json(); // callers of such routes ignore the result
+  const text = await answer.text();
+  return text === '' ? (undefined as T) : JSON.parse(text); // callers of such routes ignore the result
 }
 
 export interface Loaded<T> {

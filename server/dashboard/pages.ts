@@ -9,6 +9,7 @@ import { DeadLetter } from './dead-letter.ts';
 import { DeadLetters, DeadLetterTopics } from './dead-letters.ts';
 import { Delayed } from './delayed.ts';
 import { Engines } from './engines.ts';
+import { showExchanges } from './exchanges.ts';
 import { Group, Groups } from './groups.ts';
 import type { View } from './layout.ts';
 import { Overview } from './overview.ts';
@@ -44,6 +45,7 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],
+  ['exchanges', { title: 'Exchanges', show: showExchanges }],
   ['clients', { title: 'Clients', section: 'Operations', show: ([id]) => (id ? h(Client, { id }) : h(Clients, null)) }],
   ['engines', { title: 'Engines', show: only(Engines) }],
   ['cluster', { title: 'Cluster', show: only(Cluster) }],

@@ -104,7 +104,8 @@ test("dead letters use the permissions of the policy's user, and are held until 
     await lengthOf(admin, 'dead').toBe(1);
     expect((await http(node, 'DELETE v1/users/operator', {})).status).toBeLessThan(300);
     await send(app, '', 'jobs', 'held');
-    const metrics = async () => (await (await fetch(`${urlOf(node)}/metrics`)).text()).match(/^robust_amqp_dead.*/gm).join('\n');
+    const metrics = async () =>
+      (await (await fetch(`${urlOf(node)}/metrics`)).text()).match(/^robust_amqp_dead.*/gm).join('\n');
     await expect.poll(metrics, POLL_OPTIONS).toMatch(/^robust_amqp_dead_letters_refused_total\S* 1$/m);
     await lengthOf(admin, 'dead').toBe(1);
     await put(node, 'p', '^jobs', { ...TO_DEAD, 'message-ttl': 0 });

@@ -3,6 +3,7 @@ import type { Binding } from '../model/port.ts';
 import type { KnownBinding, KnownQueue } from '../topology/catalog.ts';
 import { digestOf } from '../topology/entries.ts';
 import { comparableTable } from '../topology/fields.ts';
+import { typeOf } from '../topology/policies/applied.ts';
 import { type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { exchangeNameOf, exchangeOf } from './exchanges.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
@@ -130,7 +131,11 @@ function defaultBinding({ name, identity: { vhost } }: KnownQueue): HostBinding 
 async function bindingsResponse(call: Call, bindings: readonly HostBinding[]): Promise<ReturnType<typeof ok>> {
   if (call.request.query.page === undefined) return ok(await call.pace.map(bindings, bindingListEntry));
   const named = await call.pace.map(bindings, (binding) => ({ name: binding.destination, binding }));
-  return await listing(call, named, ({ binding }) => bindingListEntry(binding));
+  return await listing(call, named, ({ binding }) => {
+    const queues = binding.destinationType === 'queue' ? call.topology.catalog.host(binding.vhost)?.queues : undefined;
+    const queue = queues?.get(binding.destination);
+    return { ...bindingListEntry(binding), ...(queue && { queue_type: typeOf(queue) }) };
+  });
 }
 
 function bindingListEntry(binding: HostBinding): Json {

@@ -62,7 +62,7 @@ function withLookahead(source: string): NamePattern {
   const [, prefix] = /^(\^\((?:\?:)?)\(\?!/.exec(source) ?? [];
   if (prefix !== undefined) {
     const end = indexOutsideGroups(source, ')', prefix.length + 3);
-    if (end >= 0 && source.slice(end) === ').)*$') return not(compile(source.slice(prefix.length + 3, end)));
+    if (end >= 0 && source.slice(end) === ').)*$') return not(compile(source.slice(prefix.length + 3, end), false));
   }
   const end = /^\^\(\?[!=]/.test(source) ? indexOutsideGroups(source, ')', 4) : -1;
   if (end < 0 || indexOutsideGroups(source, '|', end + 1) >= 0) return compile(source);
@@ -88,18 +88,26 @@ function indexOutsideGroups(source: string, wanted: string, from: number): numbe
 
 interface Re2 {
   readonly LOOKBEHINDS: number;
-  compile(pattern: string, flags: number): { programSize(): number; matcher(text: string): { find(): boolean } };
+  compile(
+    pattern: string,
+    flags: number,
+  ): { programSize(): number; matcher(text: string): { find(): boolean; start(): number } };
 }
 
 let re2: Re2 | undefined;
 
-function compile(source: string): NamePattern {
+/** `mayStartAtEnd`: whether an empty match at the end of the name counts. */
+function compile(source: string, mayStartAtEnd = true): NamePattern {
   // loaded on first use, so that a node without policies does not pay for it
   const library: Re2 = re2 ?? createRequire(import.meta.url)('re2js').RE2JS;
   re2 = library;
   try {
     const compiled = library.compile(source, /\(\?<[!=]/.test(source) ? library.LOOKBEHINDS : 0);
-    return { cost: compiled.programSize(), test: (name) => compiled.matcher(name).find() };
+    const test = (name: string): boolean => {
+      const matcher = compiled.matcher(name);
+      return matcher.find() && (mayStartAtEnd || matcher.start() < name.length);
+    };
+    return { cost: compiled.programSize(), test };
   } catch (error) {
     throw invalid(`${errorMessage(error)}. Use RE2 syntax; a lookahead must directly follow a leading ^`);
   }
