@@ -40,6 +40,16 @@ export { errorToJson } from './errors.ts';
 export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { openDirectoryMarker } from './fs/directory-marker.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
+export { ageOfBucket } from './layout/ages.ts';
+export {
+  addInstanceLayout,
+  emptyInstanceLayout,
+  type InstanceLayout,
+  type LayoutQuery,
+  type LayoutReport,
+  type NextStep,
+  type ShardLayout,
+} from './layout/report.ts';
 export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';

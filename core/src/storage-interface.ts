@@ -3,6 +3,7 @@ import type { ArchiveStatus } from './archive/status.ts';
 import type { Listener } from './broker.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import type { Peer } from './cluster/peer.ts';
+import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
 import type { Appended, StorageStatus } from './storage-options.ts';
 import type { TopicPolicy } from './topics/policy.ts';
@@ -17,6 +18,8 @@ export interface Storage extends StorageAdapter, Peer {
    * @throws TOPIC_UNKNOWN
    */
   archiveStatus(topicName?: string): Promise<ArchiveStatus>;
+  /** Where the records of this node's shards of the topic are, by tier and age. Opens the shards if necessary. */
+  layout?(topic: Topic, query: LayoutQuery): Promise<LayoutReport>;
   /**
    * Opens a topic's unrecoverable shards by giving up lost or damaged data. Call it only on an operator's explicit
    * request.

@@ -33,6 +33,8 @@ import { topicReplication } from './cluster/topic-replication.ts';
 import { localNodeProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
+import { layoutOf } from './layout/layout-of.ts';
+import type { LayoutQuery, LayoutReport } from './layout/report.ts';
 import { liveKey } from './shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
@@ -437,11 +439,19 @@ class NodeStorage implements Storage {
         for (let index = 0; index < one.shards; index++) if (this.#owns({ topic: one, index })) all++;
       return { shards: archiveStatusOf(logs), shardsNotOpen: all - logs.length, manifests };
     }
+    return { shards: archiveStatusOf(await this.#openOwnShards(topic)), shardsNotOpen: 0, manifests };
+  }
+
+  async layout(topic: Topic, query: LayoutQuery): Promise<LayoutReport> {
+    return await layoutOf(await this.#openOwnShards(topic), query, this.#pace());
+  }
+
+  async #openOwnShards(topic: Topic): Promise<ShardLog[]> {
     const logs = this.shards(topic)
       .map(({ index }) => this.#shards.shard(topic, index).log)
       .filter((log) => this.#owns(log));
     await this.#open(logs);
-    return { shards: archiveStatusOf(logs), shardsNotOpen: 0, manifests };
+    return logs;
   }
 
   async acceptLosses(topicName: string): Promise<readonly { shard: number; base: number; end: number }[]> {

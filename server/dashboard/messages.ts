@@ -6,8 +6,8 @@ import type { TopicJson } from '../src/admin/topic-routes.ts';
 import { call, type Loaded, type Query, request, url } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
-import { card, note, row, table, type View, whenLoaded } from './layout.ts';
-import { type FormattedPayload, formatPayload, inOneLine } from './payload.ts';
+import { card, link, note, row, table, type View, whenLoaded } from './layout.ts';
+import { bytesOf, type FormattedPayload, formatPayload, inOneLine } from './payload.ts';
 
 const PAGE_SIZE = 50;
 
@@ -16,7 +16,10 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
   const newest = (shards: number): number => -Math.max(1, Math.floor(PAGE_SIZE / shards));
   const [query, setQuery] = useState<Query>({ from: newest(shardCount) });
   const [schema, setSchema] = useState(localStorage.getItem(`avro ${name}`) ?? '');
-  const found = useLoaded(() => call<SearchJson>('GET', url(['topics', name, 'search'], query)), query);
+  const found = useLoaded(
+    () => call<SearchJson>('GET', url(['topics', name, 'search'], { ...query, decode: 1 })),
+    query,
+  );
   const submit = async ({ key, part: contains, shard = '', from = '' }: Values): Promise<string> => {
     const otherwise = key || contains ? 'start' : newest(shard ? 1 : shardCount);
     // strip thousands separators, since the user may paste an offset as it is displayed
@@ -33,7 +36,7 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
     h(Field, { label: 'Shard', name: 'shard', placeholder: 'all' }),
     h(Field, { label: 'From offset or time', name: 'from', placeholder: 'start, 42, 2h ago' }),
   );
-  const help = 'For values without an embedded schema. It is stored only in this browser.';
+  const help = 'For values whose schema is not in the registry. It is stored only in this browser.';
   const avro = h(Field, { label: 'Schema as JSON', rows: 4, initial: schema, changed, help });
   const results = whenLoaded(found, ({ records, scanned, skipped, next }) => [
     skipped
@@ -60,8 +63,8 @@ function recordTable(topic: string, records: readonly FoundRecord[], schema: str
     '#Shard': ({ shard }) => shard,
     '#Offset': ({ offset }) => count(offset),
     '#Time (UTC)': ({ timestamp }) => time(timestamp),
-    Key: ({ key, keyBase64 }) => h('code', null, inOneLine(key, keyBase64)),
-    Value: (record) => h(Value, { topic, record, schema }),
+    Key: ({ key, keyBase64, decodedKey }) => h('code', null, inOneLine(key, keyBase64, decodedKey)),
+    Value: (record) => h(Value, { key: `${record.shard}:${record.offset}`, topic, record, schema }),
     '#Size': ({ valueBytes }) => size(valueBytes),
   });
 }
@@ -74,19 +77,31 @@ interface ValueProps {
 
 function Value(props: ValueProps): View {
   const [isOpen, setOpen] = useState(false);
-  const { value, valueBase64 } = props.record;
-  const summary = h('summary', null, h('code', null, inOneLine(value, valueBase64)));
+  const { value, valueBase64, decodedValue } = props.record;
+  const summary = h('summary', null, h('code', null, inOneLine(value, valueBase64, decodedValue)));
+  const reason = decodedValue !== undefined && 'error' in decodedValue && decodedValue.error;
   const onToggle = (event: ToggleEvent): void => setOpen(event.newState === 'open');
-  return h('details', { onToggle }, summary, isOpen && h(FullValue, props));
+  return [
+    h('details', { class: 'payload', onToggle }, summary, isOpen && h(FullValue, props)),
+    reason && !isOpen && h('small', null, `Not decoded: ${reason}`),
+  ];
 }
 
-function FullValue({ topic, record: { shard, offset, headers = [] }, schema }: ValueProps): View {
+function FullValue({ topic, record, schema }: ValueProps): View {
+  const { shard, offset, key, keyBase64, decodedKey, decodedValue, headers = [] } = record;
   const address = url(['topics', topic, 'value'], { shard, offset });
   const load = async (): Promise<FormattedPayload> =>
-    formatPayload(new Uint8Array(await (await request(address)).arrayBuffer()), schema);
+    formatPayload(
+      new Uint8Array(await (await request(address)).arrayBuffer()),
+      schema,
+      decodedValue && { topic, headers },
+    );
+  const loadKey = (): Promise<FormattedPayload> =>
+    formatPayload(bytesOf(key, keyBase64), '', { topic, headers, side: 'key' });
   const rest = url(['topics', topic, 'records'], { shard, from: offset });
   return [
-    whenLoaded(useLoaded(load, schema), ({ kind, text }) => [note(kind), h('pre', { tabIndex: 0 }, text)]),
+    h(Payload, { load, input: schema }),
+    decodedKey && h(Payload, { load: loadKey, input: '', title: 'Key: ' }),
     headers
       .slice(0, PAGE_SIZE)
       .map(({ key, value, valueBase64 }) =>
@@ -98,6 +113,20 @@ function FullValue({ topic, record: { shard, offset, headers = [] }, schema }: V
       h('a', { href: rest, download: `${topic}-${shard}.jsonl` }, 'Download the shard from here'),
     ),
   ];
+}
+
+interface PayloadProps {
+  /** Called again when `input` changes. */
+  load(): Promise<FormattedPayload>;
+  readonly input: string;
+  readonly title?: string;
+}
+
+function Payload({ load, input, title }: PayloadProps): View {
+  return whenLoaded(useLoaded(load, input), ({ kind, text, schema }) => [
+    note([title, schema ? link(kind, 'schemas', schema.subject, `${schema.version}`) : kind]),
+    h('pre', { tabIndex: 0 }, text),
+  ]);
 }
 
 /** Calls `load` once for each `input`. */

@@ -14,6 +14,7 @@ import { Group, Groups } from './groups.ts';
 import type { View } from './layout.ts';
 import { Overview } from './overview.ts';
 import { RetainedMessage, RetainedTree } from './retained.ts';
+import { Schemas, Subject } from './schemas.ts';
 import { Topic } from './topic.ts';
 import { NewTopic } from './topic-settings.ts';
 import { Topics } from './topics.ts';
@@ -46,6 +47,10 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],
   ['exchanges', { title: 'Exchanges', show: showExchanges }],
+  [
+    'schemas',
+    { title: 'Schemas', show: ([name, version]) => (name ? h(Subject, { name, version }) : h(Schemas, null)) },
+  ],
   ['clients', { title: 'Clients', section: 'Operations', show: ([id]) => (id ? h(Client, { id }) : h(Clients, null)) }],
   ['engines', { title: 'Engines', show: only(Engines) }],
   ['cluster', { title: 'Cluster', show: only(Cluster) }],

@@ -8,7 +8,7 @@ import { Publish } from './publish.ts';
 import { Segments } from './segments.ts';
 import { TopicSettings } from './topic-settings.ts';
 
-const TABS = { '': 'Segments', messages: 'Messages', publish: 'Publish', settings: 'Settings' };
+const TABS = { '': 'Storage', messages: 'Messages', publish: 'Publish', settings: 'Settings' };
 
 export function Topic({ name, tab }: { readonly name: string; readonly tab: string }): View {
   const [version, setVersion] = useState(0);

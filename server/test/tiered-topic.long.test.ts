@@ -50,7 +50,7 @@ async function fillTiers(url: string) {
     .map(({ instance, bytes }) => ({ instance, bytes, perMonth: expect.closeTo((bytes * PRICES[instance]) / 1e9, 7) }));
 }
 
-/** Checks the metrics, summed over these nodes, and then the cost route of each. Neither reads the topic. */
+/** Checks the metrics, summed over these nodes, and then the cost and layout routes of each. */
 async function expectCost(urls: readonly string[], tiers: readonly object[]): Promise<void> {
   const scraped = async () => {
     const text = (await Promise.all(urls.map(async (url) => (await fetch(`${url}/metrics`)).text()))).join('\n');
@@ -68,6 +68,8 @@ async function expectCost(urls: readonly string[], tiers: readonly object[]): Pr
   await expect.poll(scraped, POLL_OPTIONS).toEqual(tiers);
   for (const url of urls)
     await expect.poll(async () => (await get(url, 'topics/t/cost')).stored, POLL_OPTIONS).toMatchObject(tiers);
+  for (const url of urls)
+    await expect.poll(async () => (await get(url, 'topics/t/layout')).tiers, POLL_OPTIONS).toMatchObject(tiers);
 }
 
 test('a topic in three tiers has the same cost after a restart, and is restored whole from a snapshot', async () => {

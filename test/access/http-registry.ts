@@ -64,6 +64,12 @@ export const registryRows = [
     ...removal,
     params: (a) => [subject(a), 1],
   }),
+  route('GET /api/v1/subjects', DESCRIBE, { query: `?search=${SHARED_SUBJECT}`, shows: SHARED_SUBJECT }),
+  route('GET /api/v1/subjects/{name}', DESCRIBE, { params: SHARED_SUBJECT }),
+  route('POST /api/v1/decode', DESCRIBE, {
+    body: () => ({ valueBase64: Buffer.from([0, 0, 0, 0, schemaIds.id, 2, 0x41]).toString('base64') }),
+    shows: '"json"',
+  }),
   route('GET /config', ['describe-configs cluster']),
   ...settingRows('config', CONFIG, 'BACKWARD'),
   ...settingRows('mode', MODE, 'READWRITE'),

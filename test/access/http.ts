@@ -118,6 +118,7 @@ const access = [
 const topics = [
   route('GET /api/v1/topics', ['describe topic t-shared'], { shows: topic }),
   route('GET /api/v1/topics/{name}', ['describe topic'], { params: topic }),
+  route('GET /api/v1/topics/{name}/layout', ['describe topic'], { params: topic }),
   route('GET /api/v1/topics/{name}/cost', ['describe topic'], { params: topic }),
   route('GET /api/v1/topics/{name}/cost, of other settings', ['describe topic'], {
     params: topic,

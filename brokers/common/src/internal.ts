@@ -38,6 +38,8 @@ export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';
 export { capMessageBytes, requestedMessageBytes } from './requested-message-limit.ts';
+export { frameOf } from './schemas/framing.ts';
+export type { DecodedPayload, EncodedPayload } from './schemas/record-decoder.ts';
 export { SCHEMA_MODES } from './schemas/schema.ts';
 export { CoordinatorHost } from './state/coordinator-host.ts';
 export { openWhenUsed } from './state/open-when-used.ts';

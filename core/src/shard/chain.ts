@@ -230,3 +230,17 @@ function requireInteger(json: Record<string, unknown>, key: string): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) throw new Error(`${key} is not a whole number`);
   return value;
 }
+
+export function segmentInfoOf(row: SegmentRow): SegmentInfo {
+  return {
+    id: row.id,
+    instance: row.instance,
+    state: row.state,
+    base: row.base,
+    end: row.end >= 0 ? row.end : undefined,
+    epoch: row.epoch,
+    bytes: row.bytes,
+    ...(row.appendMaxTs > 0 && { appendedAt: row.appendMaxTs }),
+    ...(row.kept === true && row.deleteAfter !== undefined ? { keptUntil: row.deleteAfter } : {}),
+  };
+}

@@ -14,7 +14,7 @@ import {
   type Storage,
   type Topic,
 } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, type LayoutQuery, type LayoutReport } from '@robustmq/core/internal';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { Phase } from '../node/readiness.ts';
 import { notReady } from './errors.ts';
@@ -121,6 +121,14 @@ export class OwnReports {
 
   archive(topic: string | undefined): Promise<ArchiveStatus> {
     return this.#storage().archiveStatus(topic);
+  }
+
+  /** @throws if this node does not know the topic yet, so that its shards are not reported as empty */
+  async layout({ topicId, query }: { readonly topicId: string; readonly query: LayoutQuery }): Promise<LayoutReport> {
+    const [topic] = this.#topics([topicId]);
+    const report = topic && (await this.#storage().layout?.(topic, query));
+    if (report === undefined) throw notReady();
+    return report;
   }
 
   /**

@@ -1,10 +1,13 @@
 import { type Clock, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import type { DecodedJson, EncodedPayload, PayloadDecoder } from './decode-records.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { recordsIn } from './record-lines.ts';
 
 /** A search stops after this long, or at this response size, and returns a cursor to continue from. */
 const SEARCH_TIMEOUT_MS = 1000;
 const MAX_RESPONSE_BYTES = 2 * 1024 * 1024;
+/** It also stops once it holds this many bytes to decode. */
+const MAX_ENCODED_BYTES = 8 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** Values are truncated to this size. */
 const MAX_PREVIEW_BYTES = 4096;
@@ -15,11 +18,12 @@ export interface Search {
   readonly key: Buffer | undefined;
   /** Bytes that the value must contain. */
   readonly contains: Buffer | undefined;
+  readonly decoder?: PayloadDecoder | undefined;
   readonly most: number;
   readonly signal: AbortSignal;
 }
 
-export interface FoundRecord extends RecordJson {
+export interface FoundRecord extends RecordJson, DecodedJson {
   /** Size of the full value; the value here may be truncated. */
   readonly valueBytes: number;
 }
@@ -36,10 +40,27 @@ export interface SearchJson {
 
 /** Scans one shard at a time, since there is no key index. */
 export async function searchRecords(search: Search, clock: Clock): Promise<SearchJson> {
+  const encoded: Encoded[] = [];
+  const found = await scanShards(search, clock, encoded);
+  const decoded = (await search.decoder?.decode(encoded)) ?? [];
+  const records = [...found.records];
+  for (const [at, { index, side }] of encoded.entries()) {
+    const record = records[index];
+    if (record !== undefined)
+      records[index] = { ...record, [side === 'key' ? 'decodedKey' : 'decodedValue']: decoded[at] };
+  }
+  return { ...found, records };
+}
+
+/** `index`: of its record among those found. */
+type Encoded = EncodedPayload & { readonly index: number };
+
+/** Adds the keys and values that may have a schema to `encoded`. */
+async function scanShards(search: Search, clock: Clock, encoded: Encoded[]): Promise<SearchJson> {
   const until = clock.monotonic() + SEARCH_TIMEOUT_MS;
   const pace = new Pace(clock, 2);
   const records: FoundRecord[] = [];
-  let [scanned, bytes, steps] = [0, 0, 0];
+  let [scanned, bytes, encodedBytes, steps] = [0, 0, 0, 0];
   const skipped: SearchJson['skipped'][number][] = [];
   const isPastDeadline = (): boolean => clock.monotonic() > until;
   /** @returns the offset to continue from, or undefined at the end of the shard */
@@ -52,9 +73,14 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
       const readAt = clock.monotonic();
       for await (const batch of recordsIn(read, at, pace))
         for (const record of batch) {
-          if (records.length === search.most || bytes > MAX_RESPONSE_BYTES) return record.offset;
+          if (records.length === search.most || bytes > MAX_RESPONSE_BYTES || encodedBytes > MAX_ENCODED_BYTES)
+            return record.offset;
           scanned++;
           if (matches(record, search)) {
+            for (const payload of encodedIn(record, search)) {
+              encoded.push({ ...payload, index: records.length });
+              encodedBytes += payload.bytes.length;
+            }
             records.push(toFoundRecord(record, shard.index));
             bytes += JSON.stringify(records.at(-1)).length;
           }
@@ -86,6 +112,16 @@ function matches({ key, value }: StoredRecord, search: Search): boolean {
   if (search.key !== undefined && (key === null || !search.key.equals(key))) return false;
   if (search.contains === undefined) return true;
   return value !== null && Buffer.from(value.buffer, value.byteOffset, value.length).includes(search.contains);
+}
+
+/** Returns copies, because a view would keep the whole read in memory. */
+function encodedIn(record: StoredRecord, { decoder }: Search): EncodedPayload[] {
+  return (['key', 'value'] as const).flatMap((side) => {
+    const { [side]: bytes, headers } = record;
+    if (bytes === null || !decoder?.applies({ side, bytes, headers })) return [];
+    const copies = headers.map(({ key, value }) => ({ key, value: value && Uint8Array.from(value) }));
+    return { side, bytes: Uint8Array.from(bytes), headers: copies };
+  });
 }
 
 function toFoundRecord(record: StoredRecord, shard: number): FoundRecord {

@@ -20,7 +20,7 @@ export function allowSubject(request: FastifyRequest, operation: Operation, subj
   allow(request, operation, resourceOf(subject));
 }
 
-function maySee(request: FastifyRequest, subject: string): boolean {
+export function maySee(request: FastifyRequest, subject: string): boolean {
   return mayDo(request, 'describe', resourceOf(subject));
 }
 

@@ -2,6 +2,7 @@ import { Pace, RobustError, type Shard } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { decoderFor } from './decode-records.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { TOPICS } from './paths.ts';
@@ -13,9 +14,10 @@ import { clientGoneSignal } from './response-stream.ts';
 import { findTopic } from './topic-routes.ts';
 
 const MAX_RECORDS = 500;
+const MAX_PREVIEW_CHARACTERS = 400;
 
 type TopicRequest<Name extends string> = { Params: { name: string }; Querystring: Partial<Record<Name, string>> };
-type SearchRequest = TopicRequest<'shard' | 'from' | 'key' | 'contains' | 'limit' | 'next'>;
+type SearchRequest = TopicRequest<'shard' | 'from' | 'key' | 'contains' | 'limit' | 'next' | 'decode'>;
 
 /** Routes to search records and to download one value. */
 export function searchRoutes(app: FastifyInstance, context: AdminContext): void {
@@ -30,6 +32,7 @@ export function searchRoutes(app: FastifyInstance, context: AdminContext): void 
         contains: 'Substring of the value',
         limit: '1 to 500; 50 by default',
         next: 'Cursor from the previous response',
+        decode: 'If present, adds the beginning of each key and value that has a schema, as JSON',
       },
       responses: {
         200: 'records with the first 4 KiB of their values, unreadable shards, and a cursor to continue from',
@@ -53,6 +56,8 @@ export function searchRoutes(app: FastifyInstance, context: AdminContext): void 
             : start(shard),
         key: key === undefined ? undefined : Buffer.from(key),
         contains: contains === undefined ? undefined : Buffer.from(contains),
+        decoder:
+          request.query.decode === undefined ? undefined : decoderFor(request, context, topic, MAX_PREVIEW_CHARACTERS),
         most: parseLimit(limit, MAX_RECORDS),
         signal: clientGoneSignal(reply, context.clock),
       };

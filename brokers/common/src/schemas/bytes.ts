@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { PayloadMismatch } from './format.ts';
 
-/** Steps through a binary payload without building its values. Each method throws {@link PayloadMismatch}. */
+/** Steps through a binary payload. Each method throws {@link PayloadMismatch}. */
 export class PayloadReader {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -35,6 +35,14 @@ export class PayloadReader {
     return value;
   }
 
+  /** Reads an unsigned varint exactly. */
+  varint64(): bigint {
+    const from = this.#at;
+    const rounded = this.varint();
+    if (Number.isSafeInteger(rounded)) return BigInt(rounded);
+    return this.#bytes.subarray(from, this.#at).reduceRight((sum, byte) => (sum << 7n) | BigInt(byte & 0x7f), 0n);
+  }
+
   zigzag(): number {
     const value = this.varint();
     return this.#isOdd ? -(value + 1) / 2 : value / 2;
@@ -49,6 +57,11 @@ export class PayloadReader {
   take(length: number): Uint8Array {
     this.skip(length);
     return this.#bytes.subarray(this.#at - length, this.#at);
+  }
+
+  buffer(length: number): Buffer {
+    const { buffer, byteOffset } = this.take(length);
+    return Buffer.from(buffer, byteOffset, length);
   }
 
   text(length: number): void {

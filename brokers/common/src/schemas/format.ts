@@ -3,6 +3,7 @@
  * `worker.ts`.
  */
 import type { SchemaType } from './schema.ts';
+import type { DecodedValue } from './value.ts';
 
 /** A schema with everything that it references. Nothing is ever looked up on disk or over the network. */
 export interface Source {
@@ -25,6 +26,8 @@ export interface Format<Compiled> {
    * {@link PayloadMismatch} instead.
    */
   findMismatch(schema: Compiled, payload: Uint8Array, isFramed: boolean): string | undefined;
+  /** @throws {@link PayloadMismatch} or an Error if the payload cannot be read with the schema */
+  decode(schema: Compiled, payload: Uint8Array, isFramed: boolean): DecodedValue;
   /** Why the reader's schema cannot read everything written with the writer's. Empty if they are compatible. */
   conflicts(schemas: { readonly reader: Compiled; readonly writer: Compiled }): string[];
   /** Converts the schema to the given notation. Only for a schema type that has two notations. */

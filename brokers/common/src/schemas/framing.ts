@@ -13,6 +13,7 @@ export interface Frame {
   /** The schema's numeric id, or its guid as a string. */
   readonly id: number | string;
   readonly body: Uint8Array;
+  readonly isInHeader: boolean;
 }
 
 const HEADERS = { key: '__key_schema_id', value: '__value_schema_id' } as const;
@@ -23,7 +24,8 @@ export function frameOf(payload: Uint8Array, side: Side, headers: CheckedRecord[
   const length = bytes[0] === 0 ? 5 : bytes[0] === 1 ? 17 : Number.POSITIVE_INFINITY;
   if (bytes.length < length) return undefined;
   const head = Buffer.from(bytes.buffer, bytes.byteOffset + 1, length - 1);
-  return { id: length === 5 ? head.readUInt32BE() : guidOf(head.toString('hex')), body: bytes.subarray(length) };
+  const id = length === 5 ? head.readUInt32BE() : guidOf(head.toString('hex'));
+  return { id, body: bytes.subarray(length), isInHeader: bytes !== payload };
 }
 
 /** Formats 32 hexadecimal digits as a guid. */

@@ -10,8 +10,19 @@ export type Job =
   | { readonly kind: 'forms'; readonly key: number }
   | { readonly kind: 'render'; readonly key: number; readonly as: Notation }
   | { readonly kind: 'conflicts'; readonly reader: number; readonly writer: number }
-  /** The payloads are concatenated in `bytes`. */
-  | { readonly kind: 'check'; readonly bytes: Uint8Array; readonly payloads: readonly PackedPayload[] };
+  | (PackedPayloads & { readonly kind: 'check' })
+  | (PackedPayloads & { readonly kind: 'decode'; readonly maxCharacters: number });
+
+/** The payloads are concatenated in `bytes`. */
+export interface PackedPayloads {
+  readonly bytes: Uint8Array;
+  readonly payloads: readonly PackedPayload[];
+}
+
+export interface PrintedPayload {
+  readonly json: string;
+  readonly isTruncated: boolean;
+}
 
 export interface PackedPayload {
   readonly key: number;
@@ -25,6 +36,8 @@ export interface Results {
   readonly conflicts: readonly string[];
   /** For each payload, why it does not match. */
   readonly check: readonly (string | undefined)[];
+  /** For each payload, its JSON or why it does not match. */
+  readonly decode: readonly (PrintedPayload | string)[];
 }
 
 export interface WorkerData {

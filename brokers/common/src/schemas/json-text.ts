@@ -1,11 +1,11 @@
 /** Parses and normalizes JSON from users: payloads, JSON Schemas and Avro schemas. */
-import type { Forms } from './format.ts';
+import { type Forms, PayloadMismatch } from './format.ts';
 import { SCHEMA_LIMITS } from './schema.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** @throws an Error if the text is not valid JSON or exceeds a limit */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, revive?: (key: string, value: unknown) => unknown): unknown {
   let depth = 0;
   let values = 0;
   for (let at = 0; at < text.length; at++) {
@@ -19,8 +19,9 @@ export function parseJson(text: string): unknown {
     }
   }
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, revive);
   } catch (error) {
+    if (error instanceof PayloadMismatch) throw error;
     throw new Error(`not JSON: ${error instanceof Error ? error.message : error}`);
   }
 }

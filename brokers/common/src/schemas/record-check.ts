@@ -9,7 +9,8 @@ import {
 } from '@robustmq/core';
 import { type SchemaCatalog, versionsIn } from './catalog.ts';
 import { frameOf, type Side } from './framing.ts';
-import { SCHEMA_LIMITS, type StoredSchema, type Subject } from './schema.ts';
+import { type Interpretation, JOB_LIMITS, jobsOf, pack } from './payload-jobs.ts';
+import type { StoredSchema, Subject } from './schema.ts';
 import type { SchemaStore } from './store.ts';
 import { JobFailed } from './supervised-worker.ts';
 import { SchemaThread } from './thread.ts';
@@ -24,17 +25,7 @@ interface Part {
   reason: string | undefined;
 }
 
-interface Interpretation {
-  readonly schema: StoredSchema;
-  readonly bytes: Uint8Array;
-  readonly isFramed: boolean;
-  readonly subject: string;
-  readonly version: number;
-}
-
 const SIDES: readonly Side[] = ['key', 'value'];
-/** Limits of one job. A single payload may be larger. */
-const JOB_LIMITS = { bytes: 1_048_576, payloads: 1000 };
 
 /** Validates records against the subjects configured for their topic. */
 export class RecordCheck {
@@ -138,8 +129,7 @@ export class RecordCheck {
         : { readings: plain, reason: undefined };
     const framed = interpretationOf(this.#catalog.find(frame.id), frame.body, true);
     // only a plain Avro payload can begin with bytes that happen to look like a schema id
-    const mayBePlain =
-      schemaFraming === 'any' && plain[0]?.schema.type === 'AVRO' && frame.body.buffer === payload.buffer;
+    const mayBePlain = schemaFraming === 'any' && plain[0]?.schema.type === 'AVRO' && !frame.isInHeader;
     return {
       readings: mayBePlain ? [...framed, ...plain] : framed,
       reason: framed.length > 0 ? undefined : `has the schema id ${frame.id}, which is not a version of ${subject}`,
@@ -158,38 +148,13 @@ export class RecordCheck {
   }
 
   async #run(readings: readonly Interpretation[], client?: SchemaClient): Promise<readonly (string | undefined)[]> {
-    const schemas = [...new Set(readings.map(({ schema }) => schema))];
-    // copy, because sending a view to the thread would send its whole buffer
-    const bytes = new Uint8Array(readings.reduce((sum, one) => sum + one.bytes.length, 0));
-    let at = 0;
-    const payloads = readings.map(({ schema, bytes: payload, isFramed }) => {
-      bytes.set(payload, at);
-      at += payload.length;
-      return { key: schema.id, length: payload.length, isFramed };
-    });
+    const { packed, schemas, limitMs } = pack(readings);
+    const keyed = schemas.map((schema) => this.#catalog.keyed(schema));
     try {
-      return await this.#thread.run(
-        { kind: 'check', bytes, payloads },
-        schemas.map((schema) => this.#catalog.keyed(schema)),
-        SCHEMA_LIMITS.checkMs * Math.max(1, Math.ceil(bytes.length / JOB_LIMITS.bytes)),
-        client,
-      );
+      return await this.#thread.run({ kind: 'check', ...packed }, keyed, limitMs, client);
     } catch (error) {
       if (!(error instanceof JobFailed)) throw error;
       return readings.map(() => `it can't be checked: ${error.message}`);
     }
   }
-}
-
-function* jobsOf(readings: readonly Interpretation[]): Generator<readonly Interpretation[]> {
-  let from = 0;
-  let bytes = 0;
-  for (const [at, reading] of readings.entries()) {
-    if (at > from && (bytes + reading.bytes.length > JOB_LIMITS.bytes || at - from === JOB_LIMITS.payloads)) {
-      yield readings.slice(from, at);
-      [from, bytes] = [at, 0];
-    }
-    bytes += reading.bytes.length;
-  }
-  if (from < readings.length) yield readings.slice(from);
 }

@@ -7,6 +7,7 @@ import { limitExceeded, schemaInvalid, schemaUnknown } from './errors.ts';
 import type { Notation } from './format.ts';
 import { isSerialized } from './protobuf/is-serialized.ts';
 import { RecordCheck } from './record-check.ts';
+import { RecordDecoder } from './record-decoder.ts';
 import {
   type Compatibility,
   SCHEMA_LIMITS,
@@ -46,6 +47,7 @@ const MAX_BACKOFF_MS = 50;
  */
 export class SchemaRegistry {
   readonly records: RecordCheck;
+  readonly decoder: RecordDecoder;
   readonly #options: StoreOptions;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
@@ -66,6 +68,7 @@ export class SchemaRegistry {
     // keep only four schemas compiled, because this thread uses most of them only once
     this.#thread = new SchemaThread(options.clock, 4);
     this.records = new RecordCheck(store, this.#catalog, options.clock);
+    this.decoder = new RecordDecoder(store, this.#catalog, options.clock);
   }
 
   static async open(options: StoreOptions): Promise<SchemaRegistry> {
@@ -178,7 +181,7 @@ export class SchemaRegistry {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#store.close(), this.#thread.close(), this.records.close()]);
+    await Promise.all([this.#store.close(), this.#thread.close(), this.records.close(), this.decoder.close()]);
   }
 
   #candidate(schema: Schema, client: SchemaClient | undefined): Promise<Candidate> {

@@ -83,4 +83,9 @@ export const SCHEMA_LIMITS = {
   compileMs: 10_000,
   /** Timeout for checking up to 1 MiB of payloads. */
   checkMs: 2000,
+  /** The size of a payload that is decoded, and the number of its values. */
+  decodedBytes: 2_097_152,
+  decodedValues: 250_000,
+  /** After this time, a request starts to decode no more payloads. */
+  decodeMs: 5000,
 } as const;

@@ -1,9 +1,10 @@
 /** The worker thread that compiles and runs users' schemas. The library for each schema type is loaded on first use. */
 import { createHash } from 'node:crypto';
 import { receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { printJson } from './decoded.ts';
 import type { Format, Source } from './format.ts';
 import { JobQueue } from './job-queue.ts';
-import type { Answer, Job, JobRequest, Request, Results, WorkerData } from './jobs.ts';
+import type { Answer, Job, JobRequest, PackedPayloads, Request, Results, WorkerData } from './jobs.ts';
 import type { SchemaType } from './schema.ts';
 
 interface LoadedSchema {
@@ -77,7 +78,7 @@ async function serve({ id, job }: JobRequest): Promise<void> {
 }
 
 function keysOf(job: Job): Iterable<number> {
-  if (job.kind === 'check') return new Set(job.payloads.map(({ key }) => key));
+  if ('payloads' in job) return new Set(job.payloads.map(({ key }) => key));
   return job.kind === 'conflicts' ? [job.reader, job.writer] : [job.key];
 }
 
@@ -122,20 +123,32 @@ function run(job: Job): Results[Job['kind']] {
       const conflicts = format.conflicts({ reader, writer: getLoaded(job.writer).schema });
       return conflicts.slice(0, MAX_CONFLICTS).map(messageOf);
     }
-    case 'check': {
-      let at = 0;
-      return job.payloads.map(({ key, length, isFramed }) => {
-        at += length;
-        try {
-          const { format, schema } = getLoaded(key);
-          const misfit = format.findMismatch(schema, job.bytes.subarray(at - length, at), isFramed);
-          return misfit === undefined ? undefined : messageOf(misfit);
-        } catch (thrown) {
-          return messageOf(thrown);
-        }
+    case 'check':
+      return mapPayloads(job, ({ format, schema }, payload, isFramed) => {
+        const misfit = format.findMismatch(schema, payload, isFramed);
+        return misfit === undefined ? undefined : messageOf(misfit);
       });
-    }
+    case 'decode':
+      return mapPayloads(job, ({ format, schema }, payload, isFramed) =>
+        printJson(format.decode(schema, payload, isFramed), job.maxCharacters),
+      );
   }
+}
+
+/** If `handle` throws, the message becomes the payload's result. */
+function mapPayloads<Result>(
+  { bytes, payloads }: PackedPayloads,
+  handle: (schema: LoadedSchema, payload: Uint8Array, isFramed: boolean) => Result,
+): (Result | string)[] {
+  let at = 0;
+  return payloads.map(({ key, length, isFramed }) => {
+    at += length;
+    try {
+      return handle(getLoaded(key), bytes.subarray(at - length, at), isFramed);
+    } catch (thrown) {
+      return messageOf(thrown);
+    }
+  });
 }
 
 function getLoaded(key: number): LoadedSchema {

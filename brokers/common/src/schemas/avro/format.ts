@@ -1,6 +1,7 @@
 import type { Format } from '../format.ts';
 import { jsonForms, parseJson } from '../json-text.ts';
 import { avroConflicts } from './conflicts.ts';
+import { decodeAvro } from './decode.ts';
 import { checkAvro } from './payload.ts';
 import { type AvroType, avroTypeOf } from './types.ts';
 
@@ -19,6 +20,8 @@ export const format: Format<{ readonly text: string; readonly type: AvroType }> 
     if (!(isFramed && type.kind === 'bytes')) checkAvro(type, payload);
     return undefined;
   },
+
+  decode: ({ type }, payload, isFramed) => (isFramed && type.kind === 'bytes' ? payload : decodeAvro(type, payload)),
 
   conflicts: ({ reader, writer }) => avroConflicts(reader.type, writer.type),
 };

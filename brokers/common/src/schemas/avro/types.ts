@@ -3,7 +3,16 @@ import avsc from 'avsc';
 import type { Source } from '../format.ts';
 import { isObject, type JsonObject, parseJson } from '../json-text.ts';
 
-export type AvroType =
+export type AvroType = PlainType & { readonly logical?: LogicalType };
+
+/** It affects only how a value is decoded, not whether it is valid. */
+export interface LogicalType {
+  readonly name: string;
+  /** For a decimal. */
+  readonly scale: number;
+}
+
+type PlainType =
   | { readonly kind: 'null' | 'boolean' | 'int' | 'long' | 'float' | 'double' | 'bytes' | 'string' }
   | { readonly kind: 'array' | 'map'; readonly of: AvroType }
   | { readonly kind: 'union'; readonly branches: readonly AvroType[] }
@@ -43,6 +52,7 @@ const KINDS: ReadonlySet<string> = new Set([
 /** @throws if the schema is invalid */
 export function avroTypeOf({ schema, imports }: Source): AvroType {
   const defaults = new Map<object, unknown>();
+  const logicalTypes = new Map<AvscType, LogicalType>();
   const bare = new WeakSet<object>();
   // avsc requires a union's default to match its first branch, as Avro did before 1.12, and rejects large longs, so
   // defaults are checked here instead
@@ -50,6 +60,12 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
     // avsc resolves a named type only from its bare name
     if (isObject(given) && typeof given.type === 'string' && !KINDS.has(given.type))
       return avsc.Type.forSchema(given.type, options);
+    if (isObject(given) && typeof given.logicalType === 'string' && given.fields === undefined) {
+      const { logicalType: name, ...plain } = given;
+      const type = parse(plain, options);
+      logicalTypes.set(type, { name, scale: typeof given.scale === 'number' ? given.scale : 0 });
+      return type as unknown as avsc.Type; // it is an avsc.Type at run time
+    }
     if (!isObject(given) || !Array.isArray(given.fields) || bare.has(given)) return undefined;
     const fields: readonly JsonObject[] = given.fields;
     const stripped = { ...given, fields: fields.map(({ default: _, ...field }) => field) };
@@ -71,6 +87,11 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
   return root;
 
   function convert(type: AvscType): AvroType {
+    const logical = logicalTypes.get(type);
+    return logical === undefined ? convertPlain(type) : { ...convertPlain(type), logical };
+  }
+
+  function convertPlain(type: AvscType): AvroType {
     const known = converted.get(type);
     if (known !== undefined) return known;
     const { typeName: kind, name, aliases } = type;

@@ -6,6 +6,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import type { Format, Source } from '../format.ts';
 import { isObject, jsonForms, parseJson } from '../json-text.ts';
 import { jsonConflicts } from './conflicts.ts';
+import { decodeJson } from './decode.ts';
 import { KEYWORDS } from './keywords.ts';
 import { patternOf, SchemaNode } from './node.ts';
 
@@ -74,6 +75,8 @@ export const format: Format<JsonSchema> = {
     const which = params.additionalProperty === undefined ? '' : ` (${params.additionalProperty})`;
     return `${instancePath} ${message}${which}`.trim();
   },
+
+  decode: (_schema, payload) => decodeJson(payload),
 
   conflicts: ({ reader, writer }) => jsonConflicts(reader.root, writer.root),
 };

@@ -1,5 +1,6 @@
 import type { Format } from '../format.ts';
 import { type LinkedFile, protobufConflicts } from './conflicts.ts';
+import { decodeProtobuf } from './decode.ts';
 import { decodeDescriptor, encodeDescriptor, type FileDescriptor } from './descriptor.ts';
 import { isSerialized } from './is-serialized.ts';
 import { link } from './link.ts';
@@ -23,6 +24,8 @@ export const format: Format<LinkedFile & { readonly given: string }> = {
     checkProtobuf(file, messages, payload, isFramed);
     return undefined;
   },
+
+  decode: ({ file, messages }, payload, isFramed) => decodeProtobuf(file, messages, payload, isFramed),
 
   conflicts: ({ reader, writer }) => protobufConflicts(reader, writer),
 

@@ -1,9 +1,17 @@
 /** Resolves each field's type name, in its file and that file's imports. */
-import { type FieldDescriptor, type FileDescriptor, type MessageDescriptor, TYPES } from './descriptor.ts';
+import {
+  type EnumDescriptor,
+  type FieldDescriptor,
+  type FileDescriptor,
+  type MessageDescriptor,
+  TYPES,
+} from './descriptor.ts';
 
 export interface LinkedMessage {
   readonly descriptor: MessageDescriptor;
   readonly fields: ReadonlyMap<number, FieldDescriptor>;
+  /** The types of its enum fields, by field number. */
+  readonly enums: Map<number, EnumDescriptor>;
   readonly isProto3: boolean;
 }
 
@@ -21,7 +29,7 @@ const MAX_FIELD_NUMBER = 2 ** 29 - 1;
 /** Fills in `type` and the full `typeName` of all fields. @throws if a definition is missing or invalid */
 export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDescriptor>): Messages {
   const messages = new Map<string, LinkedMessage>();
-  const enums = new Set<string>();
+  const enums = new Map<string, EnumDescriptor>();
   const files = [...imports.values(), root];
   for (const file of files) {
     const missing = file.dependency.find((name) => !imports.has(name) && !BUILT_IN_FILE.test(name));
@@ -37,15 +45,15 @@ export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDesc
       const full = declare(scope, descriptor);
       const fields = new Map(descriptor.field.map((field) => [field.number, field]));
       if (fields.size < descriptor.field.length) throw new Error(`two fields of ${full} have the same number`);
-      messages.set(full, { descriptor, fields, isProto3: file.syntax === 'proto3' });
-      for (const nested of descriptor.enumType) enums.add(declare(full, nested));
+      messages.set(full, { descriptor, fields, enums: new Map(), isProto3: file.syntax === 'proto3' });
+      for (const nested of descriptor.enumType) enums.set(declare(full, nested), nested);
       for (const nested of descriptor.nestedType) add(full, nested);
     };
-    for (const one of file.enumType) enums.add(declare(scopeOf(file), one));
+    for (const one of file.enumType) enums.set(declare(scopeOf(file), one), one);
     for (const one of file.messageType) add(scopeOf(file), one);
   }
   const hasBuiltIns = files.some(({ dependency }) => dependency.some((name) => BUILT_IN_FILE.test(name)));
-  for (const [scope, { descriptor }] of messages)
+  for (const [scope, { descriptor, enums: enumsOfFields }] of messages)
     for (const field of descriptor.field) {
       const { name, number, typeName, type = 0 } = field;
       const invalidField = (what: string): Error => new Error(`the field ${name} of ${scope.slice(1)} ${what}`);
@@ -62,6 +70,8 @@ export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDesc
       field.typeName = found ?? typeName.replace(/^\.?/, '.');
       const isEnum = found === undefined ? BUILT_IN_ENUM.test(typeName) : enums.has(found);
       field.type = TYPES.indexOf(isEnum ? 'enum' : 'message');
+      const symbols = enums.get(field.typeName);
+      if (symbols !== undefined) enumsOfFields.set(number, symbols);
     }
   return messages;
 }

@@ -8,7 +8,7 @@ import { SCHEMA_LIMITS } from '../schema.ts';
 import { type FieldDescriptor, type FileDescriptor, LABEL, type MessageDescriptor, TYPES } from './descriptor.ts';
 import { type Messages, scopeOf } from './link.ts';
 
-const WIRE = { varint: 0, eight: 1, sized: 2, four: 5 } as const;
+export const WIRE = { varint: 0, eight: 1, sized: 2, four: 5 } as const;
 
 const WIRE_OF_TYPE: readonly number[] = TYPES.map((type) => {
   if (['string', 'bytes', 'message'].includes(type)) return WIRE.sized;
@@ -19,7 +19,17 @@ const WIRE_OF_TYPE: readonly number[] = TYPES.map((type) => {
 /** A plain payload is checked against the file's first message. @throws PayloadMismatch */
 export function checkProtobuf(file: FileDescriptor, messages: Messages, payload: Uint8Array, isFramed: boolean): void {
   const bytes = new PayloadReader(payload);
-  walk(messages, messageAt(file, isFramed ? indexesIn(bytes) : [0]), bytes, 0);
+  checkMessage(messages, rootMessage(file, bytes, isFramed), bytes, 0);
+}
+
+/** The full name of the payload's message. Consumes the message indexes. @throws PayloadMismatch */
+export function rootMessage(file: FileDescriptor, bytes: PayloadReader, isFramed: boolean): string {
+  return messageAt(file, isFramed ? indexesIn(bytes) : [0]);
+}
+
+/** The wire type of one value of the field. */
+export function wireOf({ type = 0 }: FieldDescriptor): number {
+  return WIRE_OF_TYPE[type] ?? WIRE.varint;
 }
 
 /**
@@ -46,7 +56,7 @@ function messageAt(file: FileDescriptor, indexes: readonly number[]): string {
 }
 
 /** Validates a message, encoded as: { number << 3 | wire type, as a varint | value }* */
-function walk(messages: Messages, name: string, bytes: PayloadReader, depth: number): void {
+export function checkMessage(messages: Messages, name: string, bytes: PayloadReader, depth: number): void {
   if (depth > SCHEMA_LIMITS.depth) throw new PayloadMismatch(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
   // undefined for a built-in type
   const message = messages.get(name);
@@ -81,12 +91,12 @@ function checkField(
   depth: number,
 ): void {
   const { type = 0, typeName = '', label } = field;
-  const expected = WIRE_OF_TYPE[type] ?? WIRE.varint;
+  const expected = wireOf(field);
   if (wire === WIRE.sized && expected !== WIRE.sized && label === LABEL.repeated)
     for (const packed = new PayloadReader(bytes.take(bytes.varint())); packed.left > 0; ) skip(packed, expected);
   else if (wire !== expected) throw new PayloadMismatch(`wire type ${wire} does not match ${TYPES[type]}`);
   else if (TYPES[type] === 'message')
-    walk(messages, typeName, new PayloadReader(bytes.take(bytes.varint())), depth + 1);
+    checkMessage(messages, typeName, new PayloadReader(bytes.take(bytes.varint())), depth + 1);
   else if (TYPES[type] === 'string') bytes.text(bytes.varint());
   else skip(bytes, wire);
 }

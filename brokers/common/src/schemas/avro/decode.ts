@@ -1,0 +1,82 @@
+/** Decodes Avro's binary encoding. */
+import { PayloadReader } from '../bytes.ts';
+import { decimalOf, ValueBudget } from '../decoded.ts';
+import type { DecodedValue } from '../value.ts';
+import { checkAvro } from './payload.ts';
+import type { AvroType, LogicalType } from './types.ts';
+
+const NANOS_PER_UNIT: Readonly<Record<string, bigint>> = { millis: 1_000_000n, micros: 1000n, nanos: 1n };
+
+/** @throws PayloadMismatch */
+export function decodeAvro(root: AvroType, payload: Uint8Array): DecodedValue {
+  // after this, every length, index and depth is known to be valid
+  checkAvro(root, payload);
+  const bytes = new PayloadReader(payload);
+  const budget = new ValueBudget();
+  return read(root);
+
+  function read(type: AvroType | undefined): DecodedValue {
+    budget.spend();
+    if (type === undefined) return null;
+    const value = readPlain(type);
+    return type.logical === undefined ? value : withLogicalType(value, type.logical);
+  }
+
+  function readPlain(type: AvroType): DecodedValue {
+    switch (type.kind) {
+      case 'null':
+        return null;
+      case 'boolean':
+        return bytes.byte() === 1;
+      case 'int':
+        return bytes.zigzag();
+      case 'long': {
+        const value = bytes.varint64();
+        return (value >> 1n) ^ -(value & 1n);
+      }
+      case 'float':
+        return { kind: 'float', value: bytes.buffer(4).readFloatLE() };
+      case 'double':
+        return bytes.buffer(8).readDoubleLE();
+      case 'bytes':
+        return bytes.take(bytes.zigzag());
+      case 'string':
+        return readText();
+      case 'fixed':
+        return bytes.take(type.size);
+      case 'enum':
+        return type.symbols[bytes.zigzag()] ?? null;
+      case 'union':
+        return read(type.branches[bytes.zigzag()]);
+      case 'array':
+        return readBlocks(() => read(type.of));
+      case 'map':
+        return new Map(readBlocks(() => [readText(), read(type.of)] as const));
+      case 'record':
+        return new Map(type.fields.map((field) => [field.name, read(field.type)]));
+    }
+  }
+
+  function readText(): string {
+    return bytes.buffer(bytes.zigzag()).toString();
+  }
+
+  function readBlocks<Item>(readItem: () => Item): Item[] {
+    const items: Item[] = [];
+    for (let count = bytes.zigzag(); count !== 0; count = bytes.zigzag()) {
+      if (count < 0) bytes.zigzag(); // the block's size in bytes
+      for (let left = Math.abs(count); left > 0; left--) items.push(readItem());
+    }
+    return items;
+  }
+}
+
+/** As the specification requires, an unknown or misplaced logical type is ignored. */
+function withLogicalType(value: DecodedValue, { name, scale }: LogicalType): DecodedValue {
+  if (name === 'decimal' && value instanceof Uint8Array) return decimalOf(value, scale);
+  if (name === 'date' && typeof value === 'number') return { kind: 'date', days: value };
+  const [, local, unit = ''] = /^(local-)?timestamp-(millis|micros|nanos)$/.exec(name) ?? [];
+  const factor = NANOS_PER_UNIT[unit];
+  if (factor === undefined || typeof value !== 'bigint') return value;
+  return { kind: 'timestamp', nanos: value * factor, isLocal: local !== undefined };
+}

@@ -1,0 +1,49 @@
+/** Groups payloads into jobs for a schema worker. */
+import type { PackedPayloads } from './jobs.ts';
+import { SCHEMA_LIMITS, type StoredSchema } from './schema.ts';
+
+/** One way to read a key or value: with this schema, and with or without a preceding schema id. */
+export interface Interpretation {
+  readonly schema: StoredSchema;
+  readonly bytes: Uint8Array;
+  readonly isFramed: boolean;
+  readonly subject: string;
+  readonly version: number;
+}
+
+/** Limits of one job. A single payload may be larger. */
+export const JOB_LIMITS = { bytes: 1_048_576, payloads: 1000 } as const;
+
+export function* jobsOf(readings: readonly Interpretation[]): Generator<readonly Interpretation[]> {
+  let from = 0;
+  let bytes = 0;
+  for (const [at, reading] of readings.entries()) {
+    if (at > from && (bytes + reading.bytes.length > JOB_LIMITS.bytes || at - from === JOB_LIMITS.payloads)) {
+      yield readings.slice(from, at);
+      [from, bytes] = [at, 0];
+    }
+    bytes += reading.bytes.length;
+  }
+  if (from < readings.length) yield readings.slice(from);
+}
+
+/** The payloads of one job, the schemas that it needs, and its time limit. */
+export function pack(readings: readonly Interpretation[]): {
+  readonly packed: PackedPayloads;
+  readonly schemas: readonly StoredSchema[];
+  readonly limitMs: number;
+} {
+  // copy, because sending a view to the thread would send its whole buffer
+  const bytes = new Uint8Array(readings.reduce((sum, one) => sum + one.bytes.length, 0));
+  let at = 0;
+  const payloads = readings.map(({ schema, bytes: payload, isFramed }) => {
+    bytes.set(payload, at);
+    at += payload.length;
+    return { key: schema.id, length: payload.length, isFramed };
+  });
+  return {
+    packed: { bytes, payloads },
+    schemas: [...new Set(readings.map(({ schema }) => schema))],
+    limitMs: SCHEMA_LIMITS.checkMs * Math.max(1, Math.ceil(bytes.length / JOB_LIMITS.bytes)),
+  };
+}

@@ -1,0 +1,148 @@
+/** Decodes Protobuf's encoding. Fields keep the names and the order of the schema. */
+import { PayloadReader } from '../bytes.ts';
+import { ValueBudget } from '../decoded.ts';
+import type { DecodedValue } from '../value.ts';
+import { type FieldDescriptor, type FileDescriptor, LABEL, TYPES } from './descriptor.ts';
+import type { LinkedMessage, Messages } from './link.ts';
+import { checkMessage, rootMessage, WIRE, wireOf } from './payload.ts';
+import { wellKnownValue, withWellKnown } from './well-known.ts';
+
+/** One occurrence of a field: an integer of any width, or the bytes of a string or message. */
+type Raw = bigint | Uint8Array;
+
+const NO_BYTES = new Uint8Array();
+const scratch = new DataView(new ArrayBuffer(8));
+
+/** @throws PayloadMismatch */
+export function decodeProtobuf(
+  file: FileDescriptor,
+  own: Messages,
+  payload: Uint8Array,
+  isFramed: boolean,
+): DecodedValue {
+  const messages = withWellKnown(own);
+  const budget = new ValueBudget();
+  const reader = new PayloadReader(payload);
+  const root = rootMessage(file, reader, isFramed);
+  return checkAndRead(root, reader.take(reader.left), 0);
+
+  function checkAndRead(name: string, bytes: Uint8Array, depth: number): DecodedValue {
+    // after this, every length, wire type and depth is known to be valid
+    checkMessage(messages, name, new PayloadReader(bytes), depth);
+    return readMessage(name, bytes, depth);
+  }
+
+  function readMessage(name: string, bytes: Uint8Array, depth: number): DecodedValue {
+    const message = messages.get(name);
+    if (message === undefined) return bytes;
+    const found = occurrencesIn(message, new PayloadReader(bytes), budget);
+    const fields = new Map<string, DecodedValue>();
+    for (const field of message.descriptor.field) {
+      budget.spend();
+      const value = readField(message, field, found.get(field.number) ?? [], depth + 1);
+      if (value !== undefined) fields.set(field.name, value);
+      found.delete(field.number);
+    }
+    // extensions, whose definitions the registry does not keep
+    for (const [number, raws] of found) fields.set(`[${number}]`, raws);
+    return name === '.google.protobuf.Any' ? unpack(fields, depth + 1) : wellKnownValue(name, fields);
+  }
+
+  /** Undefined for an absent field, except that proto3 does not distinguish an absent scalar from its zero value. */
+  function readField(
+    message: LinkedMessage,
+    field: FieldDescriptor,
+    raws: readonly Raw[],
+    depth: number,
+  ): DecodedValue | undefined {
+    const { typeName = '', label, oneofIndex } = field;
+    const isMessage = TYPES[field.type ?? 0] === 'message';
+    const read = (raw: Raw): DecodedValue =>
+      isMessage && typeof raw !== 'bigint' ? readMessage(typeName, raw, depth) : scalarOf(message, field, raw);
+    if (label === LABEL.repeated)
+      return messages.get(typeName)?.descriptor.options?.mapEntry ? mapOf(raws.map(read)) : raws.map(read);
+    // the occurrences of a message are merged, and of a scalar the last one counts
+    if (isMessage && raws.length > 1) return read(Buffer.concat(raws.filter((raw) => typeof raw !== 'bigint')));
+    const last = raws.at(-1);
+    if (last !== undefined) return read(last);
+    const hasZeroValue = message.descriptor.options?.mapEntry || (message.isProto3 && oneofIndex === undefined);
+    return hasZeroValue && !isMessage ? read(wireOf(field) === WIRE.sized ? NO_BYTES : 0n) : undefined;
+  }
+
+  /** The content of an `Any`, if the schema defines its type. */
+  function unpack(any: Map<string, DecodedValue>, depth: number): DecodedValue {
+    const [url, bytes] = [any.get('type_url'), any.get('value')];
+    if (typeof url !== 'string' || !(bytes instanceof Uint8Array)) return any;
+    const value = checkAndRead(`.${url.slice(url.lastIndexOf('/') + 1)}`, bytes, depth);
+    return new Map([['@type', url], ...(value instanceof Map ? value : [['value', value] as const])]);
+  }
+
+  function mapOf(entries: readonly DecodedValue[]): DecodedValue {
+    const members = entries.filter((entry) => entry instanceof Map);
+    return new Map(members.map((entry) => [`${entry.get('key')}`, entry.get('value') ?? null]));
+  }
+}
+
+/** By field number. Packed values are split, and of a oneof only the last field remains. */
+function occurrencesIn(message: LinkedMessage, bytes: PayloadReader, budget: ValueBudget): Map<number, Raw[]> {
+  const found = new Map<number, Raw[]>();
+  const chosen = new Map<number, number>();
+  while (bytes.left > 0) {
+    const tag = bytes.varint();
+    const [number, wire] = [Math.floor(tag / 8), tag % 8];
+    const field = message.fields.get(number);
+    if (field?.oneofIndex !== undefined && chosen.get(field.oneofIndex) !== number) {
+      found.delete(chosen.get(field.oneofIndex) ?? 0);
+      chosen.set(field.oneofIndex, number);
+    }
+    const raws = found.get(number) ?? [];
+    found.set(number, raws);
+    const add = (from: PayloadReader, as: number): void => {
+      budget.spend();
+      raws.push(readRaw(from, as));
+    };
+    if (field === undefined || wire === wireOf(field)) add(bytes, wire);
+    else
+      for (const packed = new PayloadReader(bytes.take(bytes.varint())); packed.left > 0; ) add(packed, wireOf(field));
+  }
+  return found;
+}
+
+function readRaw(bytes: PayloadReader, wire: number): Raw {
+  if (wire === WIRE.varint) return bytes.varint64();
+  if (wire === WIRE.sized) return bytes.take(bytes.varint());
+  return wire === WIRE.eight ? bytes.buffer(8).readBigUInt64LE() : BigInt(bytes.buffer(4).readUInt32LE());
+}
+
+function scalarOf(message: LinkedMessage, field: FieldDescriptor, raw: Raw): DecodedValue {
+  const type = TYPES[field.type ?? 0];
+  if (typeof raw !== 'bigint') return type === 'string' ? Buffer.from(raw).toString() : raw;
+  const int32 = Number(BigInt.asIntN(32, raw));
+  switch (type) {
+    case 'bool':
+      return raw !== 0n;
+    case 'enum':
+      return message.enums.get(field.number)?.value.find(({ number }) => number === int32)?.name ?? int32;
+    case 'float':
+      scratch.setInt32(0, int32);
+      return { kind: 'float', value: scratch.getFloat32(0) };
+    case 'double':
+      scratch.setBigUint64(0, raw);
+      return scratch.getFloat64(0);
+    case 'uint32':
+    case 'fixed32':
+      return int32 >>> 0;
+    case 'sint32':
+      return (int32 >>> 1) ^ -(int32 & 1);
+    case 'uint64':
+    case 'fixed64':
+      return raw;
+    case 'sint64':
+      return (raw >> 1n) ^ -(raw & 1n);
+    case 'int64':
+    case 'sfixed64':
+      return BigInt.asIntN(64, raw);
+    default:
+      return int32;
+  }
+}

@@ -1,0 +1,188 @@
+import { type CheckedRecord, type Clock, Pace, type SchemaClient, type Topic } from '@robustmq/core';
+import { errorMessage, settlesWithin } from '@robustmq/core/internal';
+import type { SchemaCatalog } from './catalog.ts';
+import { type Frame, frameOf, type Side } from './framing.ts';
+import type { PrintedPayload } from './jobs.ts';
+import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
+import { SCHEMA_LIMITS, type SchemaType, type StoredSchema } from './schema.ts';
+import type { SchemaStore } from './store.ts';
+import { SchemaThread } from './thread.ts';
+import { subjectOf } from './topic-subjects.ts';
+
+/** A record's key or value. */
+export interface EncodedPayload {
+  readonly side: Side;
+  readonly bytes: Uint8Array;
+  readonly headers?: CheckedRecord['headers'];
+}
+
+export interface DecodeOptions {
+  /** Its `keySchema` and `valueSchema` apply to payloads without a schema id. */
+  readonly topic: Topic | undefined;
+  readonly client: SchemaClient | undefined;
+  /** Longer JSON is truncated. */
+  readonly maxCharacters: number;
+  mayDescribe(subject: string): boolean;
+}
+
+export type DecodedPayload =
+  | (PrintedPayload & { readonly type: SchemaType; readonly subject: string; readonly version: number })
+  | { readonly error: string };
+
+/** The interpretations that remain to be tried, and the result so far. */
+interface Attempt {
+  readonly readings: Interpretation[];
+  result: DecodedPayload | undefined;
+}
+
+type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
+
+/** How many of a subject's newest versions are tried on a payload without a schema id. */
+const PLAIN_VERSIONS = 5;
+const CATCH_UP_MS = 1000;
+
+/** Decodes keys and values with the schemas that the reader may see, in a thread that producers do not share. */
+export class RecordDecoder {
+  readonly #store: SchemaStore;
+  readonly #catalog: SchemaCatalog;
+  readonly #thread: SchemaThread;
+  readonly #clock: Clock;
+
+  constructor(store: SchemaStore, catalog: SchemaCatalog, clock: Clock) {
+    this.#store = store;
+    this.#catalog = catalog;
+    this.#thread = new SchemaThread(clock, 100);
+    this.#clock = clock;
+  }
+
+  /** One result for each payload: JSON, the reason why there is none, or undefined if no schema applies. */
+  async decode(payloads: readonly EncodedPayload[], options: DecodeOptions): Promise<(DecodedPayload | undefined)[]> {
+    // the schema may have been registered with another node a moment ago; without Meta, the known schemas still work
+    await settlesWithin(
+      this.#clock,
+      CATCH_UP_MS,
+      this.#store.catchUp().catch(() => {}),
+    );
+    const until = this.#clock.monotonic() + SCHEMA_LIMITS.decodeMs;
+    const attempts = await this.#plan(payloads, options);
+    for (let open = attempts; ; ) {
+      open = open.filter(({ readings }) => readings.length > 0);
+      if (open.length === 0) return attempts.map(({ result }) => result);
+      const results: DecodedPayload[] = [];
+      for (const job of jobsOf(open.flatMap(({ readings }) => readings.shift() ?? [])))
+        results.push(...(await this.#run(job, options, until)));
+      for (const [at, attempt] of open.entries()) {
+        const result = results[at];
+        if (result === undefined || 'error' in result) attempt.result ??= result;
+        else Object.assign(attempt, { result, readings: [] });
+      }
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#thread.close();
+  }
+
+  async #plan(payloads: readonly EncodedPayload[], options: DecodeOptions): Promise<Attempt[]> {
+    const pace = new Pace(this.#clock);
+    const known = new Map<string, Found | string>();
+    const find = async (id: Frame['id'], preferred: string | undefined): Promise<Found | string> => {
+      const found = known.get(`${id} ${preferred}`) ?? (await this.#find(id, preferred, options, pace));
+      known.set(`${id} ${preferred}`, found);
+      return found;
+    };
+    const attempts: Attempt[] = [];
+    for (const payload of payloads) {
+      attempts.push(await this.#attemptFor(payload, options.topic, find));
+      await pace.turn();
+    }
+    return attempts;
+  }
+
+  async #attemptFor(
+    { side, bytes, headers }: EncodedPayload,
+    topic: Topic | undefined,
+    find: (id: Frame['id'], preferred: string | undefined) => Promise<Found | string>,
+  ): Promise<Attempt> {
+    const subject = topic && subjectOf(topic, side);
+    const framing = topic?.settings.schemaFraming;
+    const frame = frameOf(bytes, side, headers);
+    const reasons: string[] = [];
+    const interpret = (found: Found | string, body: Uint8Array, isFramed: boolean): Interpretation[] => {
+      if (typeof found !== 'string' && body.length <= SCHEMA_LIMITS.decodedBytes)
+        return [{ ...found, bytes: body, isFramed }];
+      reasons.push(typeof found === 'string' ? found : `it is larger than ${SCHEMA_LIMITS.decodedBytes} bytes`);
+      return [];
+    };
+    const owner = subject ?? (topic && `${topic.name}-${side}`);
+    const framed = frame === undefined ? [] : interpret(await find(frame.id, owner), frame.body, true);
+    const plain: Interpretation[] = [];
+    // a schema id in a header is never a coincidence
+    if (subject !== undefined && frame?.isInHeader !== true) {
+      const versions = this.#store.subjects.get(subject)?.versions.slice(-PLAIN_VERSIONS) ?? [];
+      // records outlive their version, so soft-deleted versions are tried too, but last
+      const ordered = versions.reverse().sort((a, b) => Number(a.deleted ?? 0) - Number(b.deleted ?? 0));
+      if (ordered.length === 0) reasons.push(`the subject ${subject} has no schema`);
+      for (const { id } of ordered) plain.push(...interpret(await find(id, subject), bytes, false));
+    }
+    // plain Avro can begin with bytes that look like a schema id, so prefer what the topic's check would accept
+    const isFramedFirst = framing === 'confluent' || (framing !== 'plain' && framed[0]?.subject === subject);
+    const [error] = reasons;
+    return {
+      readings: isFramedFirst ? [...framed, ...plain] : [...plain, ...framed],
+      result: error === undefined ? undefined : { error },
+    };
+  }
+
+  /** The schema under a subject that the reader may describe, or the reason why there is none. */
+  async #find(
+    id: Frame['id'],
+    preferred: string | undefined,
+    { mayDescribe }: DecodeOptions,
+    pace: Pace,
+  ): Promise<Found | string> {
+    const schema = this.#catalog.find(id);
+    if (schema === undefined) return `the registry has no schema ${id}`;
+    const holders = this.#catalog.subjectsWith(schema.id);
+    for (const subject of preferred !== undefined && holders.has(preferred) ? [preferred, ...holders] : holders) {
+      await pace.step();
+      if (!mayDescribe(subject)) continue;
+      const hidden = this.#referencedSubjects(schema).find((name) => !mayDescribe(name));
+      if (hidden !== undefined) return `you may not describe every subject that schema ${id} refers to`;
+      const [use] = this.#catalog.usesIn(subject, schema.id, { deleted: true }).slice(-1);
+      if (use !== undefined) return { schema, ...use };
+    }
+    return `you may not describe any subject of schema ${id}`;
+  }
+
+  /** Directly or indirectly. A decoded value shows their field names. */
+  #referencedSubjects(root: StoredSchema): string[] {
+    const schemas = new Set([root]);
+    const subjects = new Set<string>();
+    for (const { references } of schemas)
+      for (const { subject, version } of references) {
+        subjects.add(subject);
+        schemas.add(this.#catalog.find(this.#catalog.findVersion(subject, version)?.id ?? 0) ?? root);
+      }
+    return [...subjects];
+  }
+
+  async #run(readings: readonly Interpretation[], options: DecodeOptions, until: number): Promise<DecodedPayload[]> {
+    if (this.#clock.monotonic() > until)
+      return readings.map(() => ({ error: `the request has used its ${SCHEMA_LIMITS.decodeMs} ms for decoding` }));
+    const { packed, schemas, limitMs } = pack(readings);
+    const job = { kind: 'decode', ...packed, maxCharacters: options.maxCharacters } as const;
+    const keyed = schemas.map((schema) => this.#catalog.keyed(schema));
+    try {
+      const results = await this.#thread.run(job, keyed, limitMs, options.client);
+      return readings.map(({ schema: { type }, subject, version }, at) => {
+        const result = results[at] ?? '';
+        return typeof result === 'string'
+          ? { error: `it does not fit version ${version} of ${subject}: ${result}` }
+          : { type, subject, version, ...result };
+      });
+    } catch (error) {
+      return readings.map(() => ({ error: errorMessage(error) }));
+    }
+  }
+}

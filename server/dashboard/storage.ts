@@ -1,0 +1,99 @@
+/** Where a topic's records are by tier, what each tier costs, and what happens to them next. */
+import { h } from 'preact';
+import type { TopicCostJson } from '../src/admin/cost-routes.ts';
+import type { LayoutJson, TierJson } from '../src/admin/layout-routes.ts';
+import type { TopicJson } from '../src/admin/topic-routes.ts';
+import { url, useJson } from './api.ts';
+import { count, duration, money, size, time } from './format.ts';
+import { EngineName, figures, link, note, table, type View } from './layout.ts';
+import { useRates } from './live.ts';
+import { Timeline } from './timeline.ts';
+
+interface StorageProps {
+  readonly topic: TopicJson;
+  readonly layout: LayoutJson;
+}
+
+export function TopicStorage({ topic, layout }: StorageProps): View {
+  const { tiers, lostOffsets, unavailableShards, silent, now } = layout;
+  const { retention, cleanup } = topic.settings;
+  const retentionMs = cleanup === 'compact' || retention.ms < 0 ? undefined : retention.ms;
+  const isEmpty = tiers.every(({ bytes, copyBytes }) => bytes + copyBytes === 0);
+  const isComplete = silent === undefined && unavailableShards === 0;
+  const empty = ['This topic holds no records. ', link('Publish one', 'topics', topic.name, 'publish'), '.'];
+  return [
+    unavailableShards > 0 && note(`Incomplete. Shards that cannot be opened: ${count(unavailableShards)}.`, 'warn'),
+    lostOffsets > 0 && note(`Offsets in lost segments: ${count(lostOffsets)}.`, 'bad'),
+    isEmpty ? isComplete && note(empty) : h(Timeline, { layout, retentionMs }),
+    table(tiers, {
+      'Stored on': ({ instance }) => h(EngineName, { instance }),
+      Tier: ({ role, afterMs }) =>
+        role === 'archive' ? h('span', { class: 'nowrap' }, `after ${duration(afterMs)}`) : role,
+      '#Oldest': ({ range }) =>
+        h('span', { title: range && `${time(range.oldestAt)} UTC` }, duration(range && now - range.oldestAt)),
+      '#Segments': ({ segments }) => count(segments),
+      // the offsets of different shards have nothing to do with each other
+      '#Offsets': ({ offsets, range }) =>
+        topic.shardCount === 1 && range && offsets > 0 && offsets === range.end - range.start
+          ? `${count(range.start)} to ${count(range.end - 1)}`
+          : count(offsets),
+      '#Size': ({ bytes, copyBytes }) => [
+        size(bytes),
+        copyBytes > 0 && h('div', { class: 'muted' }, `+ ${size(copyBytes)} copies`),
+      ],
+      '#Cost/month': ({ perMonth }) => money(perMonth),
+      Next: (tier) => nextSteps(tier, now),
+    }),
+    note(retentionText(topic, retentionMs)),
+  ];
+}
+
+export function StorageTotals({ topic, layout: { tiers } }: StorageProps): View {
+  const rate = useRates([topic.name]).get(topic.name);
+  const requestCost = useJson<TopicCostJson>(url(['topics', topic.name, 'cost'])).data?.requestCost;
+  const sum = (read: (tier: TierJson) => number): number => tiers.reduce((total, tier) => total + read(tier), 0);
+  const bytes = sum((tier) => tier.bytes);
+  const perMonth = sum((tier) => tier.perMonth ?? 0);
+  const unpriced = tiers.filter((tier) => tier.bytes > 0 && tier.perMonth === undefined);
+  const [engine] = tiers;
+  const onEngine = ((engine?.perGbMonth ?? 0) * bytes) / 1e9;
+  const comparison = onEngine - perMonth >= 0.01 && `${money(onEngine)} if all were on ${engine?.instance}`;
+  const missingPrices = unpriced.length > 0 && `No price for ${unpriced.map(({ instance }) => instance).join(', ')}`;
+  const figure = (value: string, detail: string | false): View => [value, detail && h('small', null, detail)];
+  return figures({
+    Stored: figure(size(bytes + sum((tier) => tier.copyBytes)), `${count(sum((tier) => tier.offsets))} offsets`),
+    'Storage cost/month': figure(
+      money(missingPrices && perMonth === 0 ? undefined : perMonth),
+      missingPrices || comparison,
+    ),
+    'Request cost': figure(money(requestCost), 'since the nodes started'),
+    'Records/s': figure(count(rate?.records), rate !== undefined && `${size(rate.bytes)}/s`),
+  });
+}
+
+function nextSteps({ next, segments }: TierJson, now: number): View {
+  if (next.length === 0) return segments > 0 && h('span', { class: 'muted' }, 'Stays here');
+  return next
+    .toSorted((a, b) => (a.at ?? 0) - (b.at ?? 0))
+    .map(({ kind, to, at = now, bytes }) => {
+      const when = at - now < 1000 ? 'shortly' : `in ${duration(at - now)}`;
+      const text = {
+        move: `Next move to ${to} ${when}`,
+        delete: `Next deletion ${when}`,
+        'waiting-move': `${size(bytes)} waiting to move to ${to}${now - at >= 1000 ? ` for ${duration(now - at)}` : ''}`,
+        'waiting-delete': `${size(bytes)} waiting to be deleted`,
+        held: `${size(bytes)} past retention, kept for a reader`,
+        uncompacted: `${size(bytes)} will move to ${to} once compacted`,
+      }[kind];
+      return h('div', { class: kind === 'move' || kind === 'delete' ? '' : 'warn' }, text);
+    });
+}
+
+function retentionText({ settings: { retention, cleanup } }: TopicJson, retentionMs: number | undefined): string {
+  if (cleanup === 'compact') return 'The topic is compacted: it keeps the newest record of each key.';
+  const rules = [
+    retentionMs !== undefined && `${duration(retentionMs)} after its last append`,
+    retention.bytes >= 0 && `once its shard holds ${size(retention.bytes)} without it`,
+  ].filter(Boolean);
+  return rules.length === 0 ? 'Retention deletes nothing.' : `Retention deletes a segment ${rules.join(', or ')}.`;
+}
