@@ -63,7 +63,10 @@ function Nodes({ mayAlter }: { readonly mayAlter: boolean }): View {
       .filter(({ state }) => state === 'draining')
       .map((node) => h(Drain, { key: node.id, node, mayUndrain: mayAlter, changed })),
     PROBLEMS.map(([name, title, advice]) => problemCard(title, advice, cluster[name])),
-    card('Meta', cluster.meta ? memberTable(cluster.meta) : note('The metadata is stored outside this node.')),
+    card(
+      'Meta',
+      cluster.meta ? memberTable(cluster.meta, cluster.nodes) : note('The metadata is stored outside this node.'),
+    ),
   ]);
 }
 
@@ -100,12 +103,16 @@ function problemCard(title: string, advice: string, affected: AffectedShards | u
   );
 }
 
-function memberTable({ leader, members, silentMs }: Meta): View {
+function memberTable({ leader, members, silentMs }: Meta, nodes: ClusterSummaryJson['nodes']): View {
+  const isDown = (id: number): boolean => nodes.some((node) => node.id === id && node.state === 'down');
   return [
     leader === 0 && note(`No leader for ${duration(silentMs)}.`, 'bad'),
     table(members, {
       Member: ({ id }) => id,
-      Role: ({ id, isVoter }) => (id === leader ? badge('leader', 'good') : badge(isVoter ? 'voter' : 'learner')),
+      Role: ({ id, isVoter }) => [
+        id === leader ? badge('leader', 'good') : badge(isVoter ? 'voter' : 'learner'),
+        isDown(id) && [' ', badge('down', 'bad')],
+      ],
       Address: ({ address }) => address,
       // only the leader knows how far the others are
       ...(members.some(({ lag }) => lag !== undefined) && {

@@ -2,7 +2,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { History } from '../src/metrics/history.ts';
 import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
-import { command, urlOf, withNode } from './node-fixture.ts';
+import { command, inFolder, urlOf, withNode } from './node-fixture.ts';
 
 const get = async (node, path) => (await fetch(`${urlOf(node)}/api/v1/${path}`)).json();
 
@@ -11,6 +11,7 @@ test('the dashboard serves its page and scripts, and no other file', () =>
     const file = (name) => fetch(`${urlOf(node)}/${name}`);
     expect((await file('')).headers.get('content-security-policy')).toMatch(/^default-src 'self'/);
     expect(await (await file('dashboard/app.ts')).text()).toMatch(/function App\(\) +\{/);
+    expect(await (await file('')).text()).toMatch(/importmap.*modulepreload" href="dashboard\/layout\.ts/s);
     expect((await file('dashboard/..%2Fpackage.json')).status).toBe(404);
   }));
 
@@ -72,3 +73,21 @@ test('the history keeps one hour of rates', async () => {
   expect(points).toHaveLength(720);
   expect(points.slice(-3).map(({ writtenBytes }) => writtenBytes)).toEqual([0, 100, 0]);
 });
+
+test('the live status does not name a topic that the user may not describe', () =>
+  inFolder(async (folder) => {
+    const data = `data=${folder}`;
+    await withNode({ sets: [data, 'engines.old.use=local-file'] }, async (node) => {
+      for (const name of ['news', 'salaries']) await command(['topic', 'create', name, '--engine', 'old'], { node });
+      await command(['acl', 'add', 'deny', 'anonymous', 'all', 'topic', 'salaries'], { node });
+    });
+    await withNode({ sets: [data, 'access.anonymous=read'] }, async (node) => {
+      let text = '';
+      for await (const chunk of (await fetch(`${urlOf(node)}/api/v1/events`)).body) {
+        text += Buffer.from(chunk);
+        if (text.includes('\n\n')) break;
+      }
+      expect(text).toMatch(/ENGINE_UNKNOWN.*news/);
+      expect(text).not.toMatch(/salaries/);
+    });
+  }));

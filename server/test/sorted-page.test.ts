@@ -2,6 +2,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterSummary } from '../src/admin/cluster-summary.ts';
+import { withoutHiddenTopics } from '../src/admin/hidden-topics.ts';
 import { compareText, pageRequest, sortedPage } from '../src/admin/sorted-page.ts';
 
 const BY_TEXT = { compare: compareText, textOf: (text) => text };
@@ -34,10 +35,18 @@ test("a cluster's summary counts all shards, and names only 20 topics that the c
     topic: i % 2 ? `t${i}` : `secret${i}`,
     shards: [0, 1],
   }));
-  const nodes = [{ id: 2, state: 'draining', drain: { risks: ['secret0 would stop'] } }];
-  const summaryFor = (mayDrain) =>
-    clusterSummary({ nodes, waiting }, { mayDescribe: (topic) => topic.startsWith('t'), mayDrain });
-  expect(summaryFor(false).waiting).toMatchObject({ shards: 200, topics: { length: 20 } });
-  expect(JSON.stringify(summaryFor(false))).not.toMatch(/secret/);
-  expect(summaryFor(true).nodes).toEqual(nodes);
+  const nodes = [
+    { id: 2, state: 'draining', drain: { risks: ['t1, secret0/1 and secret2. would stop, as would secret4.'] } },
+  ];
+  const mayDescribe = (topic) => topic.startsWith('t');
+  const request = {
+    client: {},
+    server: { access: { wouldAllow: (_client, _operation, { name }) => mayDescribe(name) } },
+  };
+  const storage = { topic: (name) => waiting.find(({ topic }) => topic === name) };
+  const visible = (text) => withoutHiddenTopics(request, storage, text);
+  const summary = clusterSummary({ nodes, waiting }, { mayDescribe, visible });
+  expect(summary.waiting).toMatchObject({ shards: 200, topics: { length: 20 } });
+  expect(summary.nodes[0].drain.risks).toEqual(['t1, (hidden)/1 and (hidden). would stop, as would (hidden).']);
+  expect(JSON.stringify(summary)).not.toMatch(/secret/);
 });

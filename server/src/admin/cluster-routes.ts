@@ -5,6 +5,7 @@ import { allow, mayDo } from './allow.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { withoutHiddenTopics } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { CLUSTER } from './paths.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
@@ -102,7 +103,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
       const { asked, meta, ...status } = await readStatus();
       const summary = clusterSummary(status, {
         mayDescribe: (name) => mayDo(request, 'describe', { type: 'topic', name }),
-        mayDrain: mayDo(request, 'alter', { type: 'cluster' }),
+        visible: (text) => withoutHiddenTopics(request, context.storage(), text),
       });
       return { asked, ...summary, ...(meta && { meta }) };
     },

@@ -1,5 +1,5 @@
 /** The status of a cluster, in a size that does not grow with the number of topics. */
-import type { ClusterStatus, NodeInCluster } from '@robustmq/core';
+import type { ClusterStatus } from '@robustmq/core';
 
 const MAX_TOPICS = 20;
 
@@ -21,13 +21,13 @@ export interface ClusterSummary extends Pick<ClusterStatus, 'controller' | 'node
 
 export interface SummaryReader {
   mayDescribe(topic: string): boolean;
-  /** The risks of a drain name topics, so only those who may drain get their text. */
-  readonly mayDrain: boolean;
+  /** Removes the other topics' names from a text. */
+  visible(text: string): string;
 }
 
 type TopicShards = { readonly topic: string; readonly shards: readonly number[]; readonly node?: number };
 
-export function clusterSummary(status: ClusterStatus, { mayDescribe, mayDrain }: SummaryReader): ClusterSummary {
+export function clusterSummary(status: ClusterStatus, { mayDescribe, visible }: SummaryReader): ClusterSummary {
   const { controller, nodes, moving, disposable, waiting, onlyCopies, replicas } = status;
   const affected = (all: readonly TopicShards[]): AffectedShards => {
     const topics: AffectedShards['topics'][number][] = [];
@@ -39,7 +39,9 @@ export function clusterSummary(status: ClusterStatus, { mayDescribe, mayDrain }:
   };
   return {
     controller,
-    nodes: mayDrain ? nodes : nodes.map(withoutRiskDetails),
+    nodes: nodes.map((node) =>
+      node.drain ? { ...node, drain: { ...node.drain, risks: node.drain.risks.map(visible) } } : node,
+    ),
     moving,
     waiting: affected(waiting),
     ...(disposable && { disposable }),
@@ -50,9 +52,4 @@ export function clusterSummary(status: ClusterStatus, { mayDescribe, mayDrain }:
       lost: affected(replicas.lost),
     }),
   };
-}
-
-function withoutRiskDetails(node: NodeInCluster): NodeInCluster {
-  if (node.drain === undefined || node.drain.risks.length === 0) return node;
-  return { ...node, drain: { ...node.drain, risks: ['Meta or a topic would lose its quorum'] } };
 }

@@ -1,10 +1,11 @@
 import { type Appended, StorageError, sleep } from '@robustmq/core';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { Point } from '../metrics/history.ts';
-import type { NodeStatus } from '../node/readiness.ts';
+import type { NodeStatus, Problem } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { withoutHiddenTopics } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { EVENTS } from './paths.ts';
 import { responseStream } from './response-stream.ts';
@@ -56,7 +57,7 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
       streams++;
       try {
         for (let sent: Point | undefined; !signal.aborted; await sleep({ ...context, signal }, INTERVAL_MS)) {
-          await send('status', statusOf(context));
+          await send('status', statusOf(context, request));
           const fresh = points.slice(sent === undefined ? 0 : points.lastIndexOf(sent) + 1);
           sent = points.at(-1);
           if (fresh.length > 0) await send('points', fresh);
@@ -73,9 +74,12 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
   );
 }
 
-function statusOf({ status, readiness, clock }: AdminContext): Events['status'] {
+function statusOf({ status, readiness, clock }: AdminContext, request: FastifyRequest): Events['status'] {
   const all = status();
-  const [problems, warnings] = [all.problems.slice(0, MAX_PROBLEMS), all.warnings.slice(0, MAX_PROBLEMS)];
+  const visible = (text: string): string => withoutHiddenTopics(request, readiness.storage, text);
+  const shown = (list: readonly Problem[]): Problem[] =>
+    list.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, where: visible(one.where), detail: visible(one.detail) }));
+  const [problems, warnings] = [shown(all.problems), shown(all.warnings)];
   const moreProblems = all.problems.length + all.warnings.length - problems.length - warnings.length;
   const isCluster = readiness.storage?.cluster !== undefined;
   return { ...all, problems, warnings, moreProblems, isCluster, time: clock.wall() };
