@@ -50,7 +50,7 @@ export function Client({ id }: { readonly id: string }): View {
     ];
   });
   return [
-    h('h1', null, link('Client', 'clients'), ` ${id}`),
+    h('h1', null, link('Clients', 'clients'), ` › ${id}`),
     card('Connections', connections),
     card(
       'Persistent MQTT session',

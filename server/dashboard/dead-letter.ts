@@ -20,7 +20,14 @@ interface DeadLetterProps {
 export function DeadLetter({ topic, id }: DeadLetterProps): View {
   const found = useJson<DeadLetterJson>(url(['dead-letters', topic, id]));
   const [outcome, setOutcome] = useState('');
-  const heading = h('h1', null, `Dead letter ${id} in `, link(topic, 'dead-letters', topic));
+  const heading = h(
+    'h1',
+    null,
+    link('Dead letters', 'dead-letters'),
+    ' › ',
+    link(topic, 'dead-letters', topic),
+    ` › ${id}`,
+  );
   if (outcome !== '') return [heading, h('section', null, h('p', { class: 'good', role: 'status' }, outcome))];
   if (found.error?.name === 'DEAD_LETTER_UNKNOWN')
     return [heading, h('section', null, note('This dead letter was retried or dropped, or does not exist.'))];

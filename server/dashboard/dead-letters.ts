@@ -79,7 +79,11 @@ function OtherPlaces(): View {
       '.',
     ),
     h('p', null, 'A topic keeps its dead letters when no setting refers to it any more. Open it by name.'),
-    h(Form, { action: 'Open', submit }, row(h(Field, { label: 'Topic name', name: 'topic', required: true }))),
+    h(
+      'div',
+      { class: 'inline-form' },
+      h(Form, { action: 'Open', submit }, row(h(Field, { label: 'Topic name', name: 'topic', required: true }))),
+    ),
   ];
 }
 
@@ -97,12 +101,12 @@ export function DeadLetters({ topic }: { readonly topic: string }): View {
     (cursor.after !== undefined || Boolean(found.data?.letters.length)) && [
       h(
         Confirm,
-        { action: 'Retry all in', name: topic, run: runner('retry', 'Retried') },
+        { action: 'Retry all', name: topic, run: runner('retry', 'Retried') },
         'Each message is appended to its original topic again, where all consumers receive it.',
       ),
       h(
         Confirm,
-        { action: 'Drop all in', name: topic, run: runner('drop', 'Dropped') },
+        { action: 'Drop all', name: topic, run: runner('drop', 'Dropped') },
         'Dropped dead letters cannot be retried. Their records remain in the topic until retention removes them.',
       ),
     ];
@@ -124,7 +128,7 @@ export function DeadLetters({ topic }: { readonly topic: string }): View {
     cursor.pager(next),
   ]);
   return [
-    h('h1', null, link('Dead letters', 'dead-letters'), ` in ${topic}`),
+    h('h1', null, link('Dead letters', 'dead-letters'), ` › ${topic}`),
     h('section', null, list, row(actions, h('p', { class: 'good', role: 'status' }, result.text))),
   ];
 }

@@ -47,10 +47,12 @@ export function Delayed({ topic }: { readonly topic: string }): View {
     table(
       messages,
       {
-        Id: ({ id }) => id,
-        Topic: (message) => link(message.topic, 'topics', message.topic),
+        '#Id': ({ id }) => id,
+        Topic: ({ topic: name, by, user = by }) => [
+          link(name, 'topics', name),
+          user && h('div', null, h('small', null, `by ${user}`)),
+        ],
         Due: (message) => dueOf(message, now),
-        User: ({ user, by }) => user ?? by,
         Value: (message) => h(Contents, { message }),
         '#Size': ({ bytes }) => size(bytes),
         ...(cancellable.length > 0 && { '#': (one: Message) => cancellable.includes(one.id) && cancelButton(one) }),
@@ -72,7 +74,7 @@ function dueOf({ dueAt, cron, timeZone = 'UTC', held }: Message, now: number): V
     held
       ? note('Held: its user may no longer write to the topic', 'warn')
       : h('div', null, dueAt > now ? `in ${duration(dueAt - now)}` : 'now'),
-    h('small', null, `${time(dueAt).replace(/\.\d+$/, '')} UTC`),
+    h('small', { class: 'due-time' }, `${time(dueAt).replace(/\.\d+$/, '')} UTC`),
     cron !== undefined && h('div', null, h('small', null, 'repeats ', h('code', null, cron), ` (${timeZone})`)),
   ];
 }

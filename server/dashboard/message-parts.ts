@@ -33,21 +33,35 @@ export function recordContents({ key, keyBase64, headers = [], ...value }: Recor
   ];
 }
 
-interface PayloadProps {
+export interface PayloadProps {
   readonly value: string | null | undefined;
   readonly valueBase64: string | undefined;
+  /** The size of the whole value, if this may be only its beginning. */
+  readonly totalBytes?: number;
 }
 
 /** A value from the Admin API as indented JSON, text or a hex dump. */
-export function Payload({ value, valueBase64 }: PayloadProps): View {
-  const [formatted, setFormatted] = useState<FormattedPayload>();
+export function Payload({ value, valueBase64, totalBytes = 0 }: PayloadProps): View {
+  const [shown, setShown] = useState<FormattedPayload & { readonly href: string; readonly bytes: number }>();
   useEffect(() => {
-    const bytes =
-      valueBase64 === undefined
-        ? new TextEncoder().encode(value ?? '')
-        : Uint8Array.from(atob(valueBase64), (one) => one.charCodeAt(0));
-    void formatPayload(bytes, '').then(setFormatted);
+    const bytes = bytesOf({ value, valueBase64 });
+    // with this type, a browser never displays the value as a page of the dashboard's origin
+    const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));
+    void formatPayload(bytes, '').then((formatted) => setShown({ ...formatted, href, bytes: bytes.length }));
+    return () => URL.revokeObjectURL(href);
   }, [value, valueBase64]);
   if (!value && !valueBase64) return note('The message has no value.');
-  return formatted && [note(formatted.kind), h('pre', { tabIndex: 0 }, formatted.text)];
+  if (shown === undefined) return null;
+  return [
+    note(shown.kind),
+    h('pre', { tabIndex: 0 }, shown.text),
+    shown.bytes < totalBytes
+      ? note('This is only the beginning. Subscribe with a client to get the whole value.')
+      : note(h('a', { href: shown.href, download: 'value' }, 'Download the value')),
+  ];
+}
+
+export function bytesOf({ value, valueBase64 }: PayloadProps): Uint8Array<ArrayBuffer> {
+  if (valueBase64 === undefined) return new TextEncoder().encode(value ?? '');
+  return Uint8Array.from(atob(valueBase64), (one) => one.charCodeAt(0));
 }

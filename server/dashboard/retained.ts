@@ -15,7 +15,7 @@ import { Field, Form } from './form.ts';
 import { count, duration, size, time } from './format.ts';
 import { card, hrefOf, link, note, row, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
-import { Payload, properties } from './message-parts.ts';
+import { bytesOf, Payload, type PayloadProps, properties } from './message-parts.ts';
 import { inOneLine } from './payload.ts';
 
 const PAGE_SIZE = 50;
@@ -49,7 +49,7 @@ function heading(name: string): View {
   const parts = levels.map((level, at) =>
     at === levels.length - 1 ? level : link(level, 'retained', levels.slice(0, at + 1).join('')),
   );
-  return h('h1', null, link('Retained', 'retained'), ' ', parts);
+  return h('h1', null, link('Retained', 'retained'), ' › ', parts);
 }
 
 function Level({ prefix, isRoot = false }: { readonly prefix: string; readonly isRoot?: boolean }): View {
@@ -108,7 +108,8 @@ function Branch({ branch, parent }: { readonly branch: RetainedBranch; readonly 
 }
 
 function Leaf({ message, parent }: { readonly message: RetainedInfoJson; readonly parent: string }): View {
-  const { name, value, valueBase64, timestamp } = message;
+  const { name, timestamp } = message;
+  const { value, valueBase64 } = previewOf(message);
   return h(
     'li',
     null,
@@ -120,6 +121,20 @@ function Leaf({ message, parent }: { readonly message: RetainedInfoJson; readonl
       h('small', null, `${duration(useNow() - timestamp)} ago`),
     ),
   );
+}
+
+/** The node cuts a long payload at any byte. Text that was cut inside a character is still text. */
+function previewOf({ value, valueBase64, bytes }: RetainedInfoJson): PayloadProps {
+  const preview = bytesOf({ value, valueBase64 });
+  if (valueBase64 === undefined || preview.length === bytes) return { value, valueBase64 };
+  try {
+    return {
+      value: new TextDecoder('utf-8', { fatal: true }).decode(preview, { stream: true }),
+      valueBase64: undefined,
+    };
+  } catch {
+    return { value, valueBase64 };
+  }
 }
 
 export function RetainedMessage({ name }: { readonly name: string }): View {
@@ -135,11 +150,11 @@ export function RetainedMessage({ name }: { readonly name: string }): View {
           null,
           note(['This name has no retained message. ', link('See the names below it.', 'retained', `${name}/`)]),
         );
-      const { value, valueBase64, bytes, qos, timestamp } = message;
+      const { bytes, qos, timestamp } = message;
       return card(
         'Retained message',
         properties({ Published: `${time(timestamp)} UTC`, QoS: qos, Size: size(bytes) }),
-        h(Payload, { value, valueBase64 }),
+        h(Payload, { ...previewOf(message), totalBytes: bytes }),
         mayDelete && row(h(Confirm, { action: 'Delete', name, run }, DELETION_EFFECT)),
       );
     }),

@@ -1,4 +1,5 @@
 /** The routes behind the dashboard's views of dead letters, delayed and retained messages, and clients. */
+import { EXPIRY_HEADERS } from '@robustmq/core';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { TLS } from '../../test/support/dial.ts';
@@ -42,6 +43,28 @@ test('a branch is counted up to 1,000 messages, and its neighbours are still lis
   const branch = (name, length) => Array.from({ length }, (_, at) => [`big/${name}/${at}`, 'on']);
   await node.retain([...branch('a', 1001), ['big/a0', 'on'], ...branch('b', 1000), ...branch('c', 1)]);
   expect(await treeOf('big/')).toEqual(['big/a/ 1000+', 'big/a0=on', 'big/b/ 1000', 'big/c/ 1']);
+});
+
+test('the tree follows a name that moved between shards, a deleted topic and an expired message', async () => {
+  await api('POST', 'topics', { name: 'lamps', settings: { shards: 2 } });
+  const write = (shard, timestamp, value, ...headers) =>
+    api('POST', 'topics/lamps/records', {
+      records: [{ shard, timestamp, value, headers: [{ key: 'robust.mqtt.retain', value: '1' }, ...headers] }],
+    });
+  await node.retain([['lamps', 'first']]);
+  const lamps = async () => (await treeOf('')).filter((child) => child.startsWith('lamps'));
+  const now = Date.now();
+  await write(0, now + 1000, 'old');
+  await write(1, now + 2000, 'new');
+  expect(await lamps()).toEqual(['lamps=new']);
+  await write(0, now + 3000, '');
+  expect(await lamps()).toEqual([]);
+  await write(1, now + 4000, 'expired', { key: EXPIRY_HEADERS.at, value: `${now - 1000}` });
+  expect(await lamps()).toEqual([]);
+  await write(1, now + 5000, 'last');
+  expect(await lamps()).toEqual(['lamps=last']);
+  await api('DELETE', 'topics/lamps');
+  expect(await lamps()).toEqual([]);
 });
 
 test('the tree and the value leave out what the user may not read', async () => {

@@ -1,4 +1,5 @@
 /** Dead letters, delayed and retained messages, sessions and clients, in a real browser. */
+import { readFile } from 'node:fs/promises';
 import amqp from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
@@ -59,10 +60,10 @@ test('dead letters are paged, and dropped all at once only if the name is right'
   await open('dead-letters/mails.failed');
   await press('Next');
   await expect.poll(() => page.locator('tbody tr').count(), POLL_OPTIONS).toBe(10);
-  await confirm('Drop all in', 'mails.failed', 'mails');
+  await confirm('Drop all', 'mails.failed', 'mails');
   await expectText('does not match');
   await press('Cancel');
-  await confirm('Drop all in', 'mails.failed');
+  await confirm('Drop all', 'mails.failed');
   await expectText('Dropped 60.');
   expect((await api('GET', 'dead-letters/mails.failed')).letters).toEqual([]);
 });
@@ -72,7 +73,7 @@ test("a RocketMQ group's dead letters are found and retried", async () => {
   await open('dead-letters');
   await expectText(/RocketMQ group billing\s+1/);
   await follow('.DLQ.billing');
-  await confirm('Retry all in', '.DLQ.billing');
+  await confirm('Retry all', '.DLQ.billing');
   await expectText('Retried 1.');
 });
 
@@ -102,22 +103,25 @@ test('retained messages are browsed by keyboard, and deleted one by one or below
     ['plant', 'running'],
     ['plant/line-1/oven', '{"celsius":212.5,"door":"closed"}'],
     ['plant/line-1/camera', Buffer.from([255, 216, 0])],
+    ['plant/line-1/log', '温'.repeat(1000)],
     ['plant/line-2/oven', '{"celsius":20}'],
     ['office/lamp', 'on'],
     [MARKUP, MARKUP],
   ]);
   await open('retained');
-  await expectText(/plant\/\s+3 messages/);
+  await expectText(/plant\/\s+4 messages/);
   for (const name of ['plant/', 'plant/line-1/']) await page.getByRole('button', { name, exact: true }).press('Enter');
-  await expectText(/camera\s+ff d8 00/);
+  await expectText(/camera\s+ff d8 00.*log\s+温温/s);
   await follow('oven');
   await expectText('"celsius": 212.5');
+  const [download] = await Promise.all([page.waitForEvent('download'), follow('Download the value')]);
+  expect(await readFile(await download.path(), 'utf8')).toBe('{"celsius":212.5,"door":"closed"}');
   await confirm('Delete', 'plant/line-1/oven');
   await expectText('has no retained message');
   await expectAudit('plant/line-1/oven');
   await follow('plant/');
   await confirm('Delete all below', 'plant/');
-  await expectText('Deleted 2.');
+  await expectText('Deleted 3.');
   expect((await api('GET', 'retained')).messages.map(({ name }) => name)).toEqual([MARKUP, 'office/lamp', 'plant']);
   await open(`retained/${encodeURIComponent(MARKUP)}/value`);
   await expectText(MARKUP, page.locator('pre'));

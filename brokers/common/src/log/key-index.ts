@@ -144,12 +144,18 @@ export class KeyIndex {
    * Yields, in sorted slices, the names that match a topic filter and are not below `first`, each with its sources. It
    * reads no records.
    */
-  async *namesFrom(filter: string, first: string, pace: Pace): AsyncGenerator<ReadonlyMap<string, readonly string[]>> {
+  async *namesFrom(
+    filter: string,
+    first: string,
+    pace: Pace,
+  ): AsyncGenerator<readonly { readonly name: string; readonly sources: readonly string[] }[]> {
     for await (const { entries } of this.#names.match(keyToName(Buffer.from(filter)), 1, pace, first)) {
-      const names = new Map<string, string[]>();
+      const names: { name: string; sources: string[] }[] = [];
       for (const entry of entries) {
         const name = entry.slice(0, endOfName(entry));
-        names.set(name, [...(names.get(name) ?? []), this.#sourceOfEntry(entry).id]);
+        const [last, source] = [names.at(-1), this.#sourceOfEntry(entry).id];
+        if (last?.name === name) last.sources.push(source);
+        else names.push({ name, sources: [source] });
       }
       yield names;
     }

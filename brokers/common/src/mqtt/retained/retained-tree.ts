@@ -14,6 +14,7 @@ import { parseSource, type RetainedMessage, retainedMessage, type SourceId } fro
 /** The rest of a larger branch is skipped, so that the time for a page does not depend on the size of its branches. */
 const MAX_COUNTED = 1000;
 const TIME_SLICE_MS = 2;
+const NOT_ASCII = /[\x80-\xff]/;
 
 export type TreeQuery = Pick<RetainedQuery, 'after' | 'isShown'>;
 
@@ -35,29 +36,32 @@ export async function* childrenOf(
   const pace = new Pace(parts.clock, TIME_SLICE_MS);
   let first: string | undefined = after === undefined ? '' : positionAfter(after, prefix);
   while (first !== undefined) {
-    const names = namesBelow(parts, prefix, first, pace);
+    const slices = namesBelow(parts, prefix, first, pace);
     let branch: { prefix: string; count: number; hasMore: boolean } | undefined;
     first = undefined;
-    for await (const name of names) {
-      if (!isShown(name)) continue;
-      if (branch !== undefined && !name.startsWith(branch.prefix)) {
-        yield branch;
-        branch = undefined;
+    scan: for await (const names of slices)
+      for (const name of names) {
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+        if (!isShown(name)) continue;
+        if (branch !== undefined && !name.startsWith(branch.prefix)) {
+          yield branch;
+          branch = undefined;
+        }
+        const end = name.indexOf('/', prefix.length);
+        if (end < 0) {
+          const message = await messageOf(parts, keyToName(Buffer.from(name)));
+          if (message !== undefined) yield message;
+          continue;
+        }
+        branch ??= { prefix: name.slice(0, end + 1), count: 0, hasMore: false };
+        if (branch.count === MAX_COUNTED) {
+          branch.hasMore = true;
+          first = positionAfter(branch.prefix, prefix);
+          break scan;
+        }
+        branch.count++;
       }
-      const end = name.indexOf('/', prefix.length);
-      if (end < 0) {
-        const message = await messageOf(parts, keyToName(Buffer.from(name)));
-        if (message !== undefined) yield message;
-        continue;
-      }
-      branch ??= { prefix: name.slice(0, end + 1), count: 0, hasMore: false };
-      if (branch.count === MAX_COUNTED) {
-        branch.hasMore = true;
-        first = positionAfter(branch.prefix, prefix);
-        break;
-      }
-      branch.count++;
-    }
     if (branch !== undefined) yield branch;
   }
 }
@@ -69,22 +73,26 @@ function positionAfter(child: string, prefix: string): string {
   return keyToName(Buffer.from(isBranch ? `${child.slice(0, -1)}0` : `${child}\u0001`));
 }
 
-/** The names that have a message, which may have expired. */
-async function* namesBelow(parts: TreeParts, prefix: string, first: string, pace: Pace): AsyncGenerator<string> {
+/** Yields, in slices, the names that have a message, which may have expired. */
+async function* namesBelow(parts: TreeParts, prefix: string, first: string, pace: Pace): AsyncGenerator<string[]> {
   const { index, deleted, storage } = parts;
-  for await (const slice of index.namesFrom(`${prefix}#`, first, pace))
-    for (const [key, sources] of slice) {
-      const turn = pace.step();
-      if (turn !== undefined) await turn;
-      const live = sources.filter(
-        (source) => !deleted.has(`n\0${key}\0${source}`) && storage.topicById(parseSource(source).topicId),
-      );
+  const topicExists = new Map<string, boolean>();
+  const isLive = (key: string, source: string): boolean => {
+    if (!topicExists.has(source)) topicExists.set(source, storage.topicById(parseSource(source).topicId) !== undefined);
+    return topicExists.get(source) === true && (deleted.size === 0 || !deleted.has(`n\0${key}\0${source}`));
+  };
+  for await (const slice of index.namesFrom(`${prefix}#`, first, pace)) {
+    const names: string[] = [];
+    for (const { name: key, sources } of slice) {
+      const live = sources.filter((source) => isLive(key, source)).length;
       // if the sources disagree, the newest record decides
-      if (live.length === 0 || (live.length < sources.length && (await messageOf(parts, key)) === undefined)) continue;
-      const name = Buffer.from(key, 'latin1').toString();
+      if (live === 0 || (live < sources.length && (await messageOf(parts, key)) === undefined)) continue;
+      const name = NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
       // `a/#` also matches `a`
-      if (name.startsWith(prefix)) yield name;
+      if (name.startsWith(prefix)) names.push(name);
     }
+    yield names;
+  }
 }
 
 async function messageOf(
