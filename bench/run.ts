@@ -72,7 +72,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   quic: { what: 'MQTT over QUIC compared with TLS', file: 'protocols/quic.ts', needs: ['quic library go'] },
   dashboard: {
-    what: 'dashboard views with 10,000 topics and 1,000 clients',
+    what: 'dashboard views and /metrics with 10,000 topics, 10,000 queues and 1,000 clients',
     file: 'server/dashboard.ts',
     needs: ['dashboard'],
   },

@@ -52,6 +52,26 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations: { summary: '{{ $labels.group }} falls behind in {{ $labels.topic }}' }
+      - alert: RobustQueueNotConsumed
+        expr: robust_queue_ready_messages{kind!="stream",queue!=""} > 0
+          unless on (job, kind, vhost, queue) (robust_queue_consumers > 0 or increase(robust_queue_messages_delivered_total[15m]) > 0)
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: 'The queue {{ $labels.queue }} has {{ $value }} messages and no consumer' }
+      - alert: RobustQueueGrowing
+        expr: robust_queue_ready_messages{kind!="stream",queue!=""} > 10000 and deriv(robust_queue_ready_messages[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: 'The queue {{ $labels.queue }} has {{ $value }} messages, and is growing' }
+      - alert: RobustQueueMessagesOld
+        expr: robust_queue_oldest_message_age_seconds{kind!="stream"} > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'A message has waited in {{ or $labels.queue "one of the smaller queues" }} for {{ $value | humanizeDuration }}' }
+      - alert: RobustQueueDropping
+        expr: increase(robust_queue_messages_dropped_total[15m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: 'The queue {{ $labels.queue }} has dropped messages without a dead letter' }
       - alert: RobustTransactionOpen
         expr: robust_oldest_transaction_seconds > 1200
         for: 5m
@@ -72,6 +92,12 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} is not connected' }
+      # The lag has not once fallen back to where it was: this also catches a slow producer whose messages are all refused.
+      - alert: RobustMqttBridgeFallingBehind
+        expr: min_over_time(robust_mqtt_bridge_lag[15m]) > 0 and min_over_time(robust_mqtt_bridge_lag[15m]) >= max_over_time(robust_mqtt_bridge_lag[15m] offset 15m)
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} is {{ $value }} offsets behind, and is not catching up' }
       - alert: RobustMqttBridgeLosingMessages
         expr: increase(robust_mqtt_bridge_skipped_total[15m]) > 0 or increase(robust_mqtt_bridge_dropped_total{reason=~"refused|too_large"}[15m]) > 0
         labels: { severity: warning }

@@ -8,6 +8,7 @@ import { nodeTable } from './cluster-nodes.ts';
 import { count, duration, size } from './format.ts';
 import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
+import { LargestBacklogs } from './queues.ts';
 
 const CHARTS: readonly ChartProps[] = [
   { title: 'Records/s', lines: { written: 'writtenRecords' }, format: count },
@@ -36,6 +37,7 @@ export function Overview(): View {
     h('h1', null, `Node ${status.nodeId}`),
     !isLost && card('Needs attention', attention(status)),
     status.isCluster && h(Cluster, null),
+    h(LargestBacklogs, null),
     h('div', { class: 'grid' }, charts),
     note([`RobustMQ ${status.version}`, `up for ${duration(status.uptimeMs)}`, ...listeners].join(' · ')),
   ];

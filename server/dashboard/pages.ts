@@ -13,6 +13,8 @@ import { showExchanges } from './exchanges.ts';
 import { Group, Groups } from './groups.ts';
 import type { View } from './layout.ts';
 import { Overview } from './overview.ts';
+import { Queue } from './queue.ts';
+import { Queues } from './queues.ts';
 import { RetainedMessage, RetainedTree } from './retained.ts';
 import { Schemas, Subject } from './schemas.ts';
 import { Topic } from './topic.ts';
@@ -43,6 +45,15 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ],
   ['new-topic', { show: ([name = '']) => h(NewTopic, { name }) }],
   ['groups', { title: 'Groups', show: ([name]) => (name ? h(Group, { name }) : h(Groups, null)) }],
+  [
+    'queues',
+    {
+      title: 'Queues',
+      show: ([kind, name, vhost, broker]) =>
+        kind && name ? h(Queue, { queue: { kind, name, vhost, broker } }) : h(Queues, null),
+    },
+  ],
+  ['clients', { title: 'Clients', section: 'Operations', show: only(Clients) }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],

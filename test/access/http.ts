@@ -242,6 +242,15 @@ const groups = [
 ];
 
 const queues = [
+  route('GET /api/v1/backlogs', ['describe group'], { query: '?search=g-queue', shows: 'g-queue' }),
+  route('GET /api/v1/backlogs, of AMQP', ['describe topic t-queue'], { query: '?search=t-queue', shows: 't-queue' }),
+  route('GET /api/v1/backlogs/queue', ['describe group'], { query: '?kind=share&name=g-queue', refusals: [404] }),
+  route('GET /api/v1/backlogs/messages', CONSUME, { query: '?kind=share&name=g-queue', refusals: [404] }),
+  route('POST /api/v1/backlogs/purge', ['read topic'], {
+    body: { kind: 'amqp', name: 't-empty' },
+    refusals: [404],
+    audit: 't-empty',
+  }),
   route('GET /api/v1/queues', ['describe group'], { shows: 'g-queue' }),
   route('GET /api/v1/queues/{name}', ['describe group'], { params: 'g-queue' }),
   route('PATCH /api/v1/queues/{name}', ['alter-configs group'], {

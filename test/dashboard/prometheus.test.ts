@@ -32,10 +32,15 @@ const CASES = {
   RobustArchiveBehind: ['robust_archive_lag_seconds', '60+0', '3000+60'],
   RobustManifestOld: ['robust_archive_manifest_age_seconds', '60+0', '0+60'],
   RobustGroupFallingBehind: ['robust_group_lag_records', '90000-100', '0+1000'],
+  RobustQueueNotConsumed: ['robust_queue_ready_messages', '0+0', '5+0'],
+  RobustQueueGrowing: ['robust_queue_ready_messages', '90000-100', '0+1000'],
+  RobustQueueMessagesOld: ['robust_queue_oldest_message_age_seconds', '60+0', '3000+60'],
+  RobustQueueDropping: ['robust_queue_messages_dropped_total', '5+0', '0+1'],
   RobustTransactionOpen: ['robust_oldest_transaction_seconds', '30+0', '0+60'],
   RobustDelayedMessagesHeld: ['robust_later_held', '0+0', '3+0'],
   RobustDeadLettersFailing: ['robust_dead_letter_failures_total', '5+0', '0+1'],
   RobustMqttBridgeDown: ['robust_mqtt_bridge_disconnected', '0+0', '1+0'],
+  RobustMqttBridgeFallingBehind: ['robust_mqtt_bridge_lag', '9000-100', '0+1'],
   RobustMqttBridgeLosingMessages: ['robust_mqtt_bridge_skipped_total', '5+0', '0+1'],
   RobustOverloaded: ['nodejs_eventloop_lag_p99_seconds', '0.02+0', '0.3+0'],
 };
@@ -86,16 +91,38 @@ test('each alert fires only for the unhealthy node', () =>
   inFolder(async (folder) => {
     const tests = rules.map(({ alert }) => {
       const [metric, ...values] = CASES[alert];
-      const series = (value, at) => ({ series: `${metric}{job="robustmq",instance="${at}"}`, values: `${value}x60` });
+      const series = (value, at) => ({
+        series: `${metric}{job="robustmq",instance="${at}",queue="q"}`,
+        values: `${value}x60`,
+      });
       const exp_samples = [{ labels: `{alertname="${alert}",instance="1"}`, value: 1 }];
       const expr = 'count by (alertname, instance) (ALERTS{alertstate="firing"})';
+      // both of these alerts read the same metric
+      const others =
+        alert === 'RobustQueueGrowing'
+          ? [{ series: 'robust_queue_consumers{job="robustmq",queue="q"}', values: '1x60' }]
+          : [];
       return {
         interval: '1m',
-        input_series: values.map(series),
+        input_series: [...values.map(series), ...others],
         promql_expr_test: [{ expr, eval_time: '1h', exp_samples }],
       };
     });
     expectToPass(folder, tests);
+  }));
+
+test('a queue that is consumed on another node or by polling, a stream, and a busy bridge raise no alert', () =>
+  inFolder(async (folder) => {
+    const input_series = Object.entries({
+      'robust_queue_ready_messages{instance="1",queue="remote"}': '5x60',
+      'robust_queue_consumers{instance="2",queue="remote"}': '1x60',
+      'robust_queue_ready_messages{instance="1",queue="polled"}': '5x60',
+      'robust_queue_messages_delivered_total{instance="1",queue="polled"}': '0+1x60',
+      'robust_queue_ready_messages{instance="1",kind="stream",queue="log"}': '0+1000x60',
+      'robust_mqtt_bridge_lag{instance="1"}': '3 9 1 '.repeat(21).trim(),
+    }).map(([series, values]) => ({ series, values }));
+    const promql_expr_test = [{ expr: 'ALERTS', eval_time: '1h', exp_samples: [] }];
+    expectToPass(folder, [{ interval: '1m', input_series, promql_expr_test }]);
   }));
 
 test('each cluster alert fires alone, and none fires for a healthy cluster of three or of one', () =>
@@ -135,6 +162,8 @@ test("each panel's query returns data from a real node", () =>
     const node = await startBusyNode(['engines.journal.use=journal']);
     onTestFinished(node.stop);
     const consumer = node.kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
+    await node.api('queues/workers', { from: 'earliest' }, 'PATCH');
+    await node.api('queues/workers/receive', { topic: 'orders', waitMs: 20_000 });
     await consumer.subscribe({ topic: 'orders' });
     await consumer.run({ eachMessage: async () => {} });
     await expectData(

@@ -61,6 +61,18 @@ export class NodeReports {
     return { answers, ...(failed.length > 0 && { silent: failed }) };
   }
 
+  /** Asks one node, which may be this one. @throws as `Nodes.call` */
+  async one<N extends Name>(
+    node: number | undefined,
+    name: N,
+    question: ReportRequest<N>,
+    timeoutMs: number = TIMEOUT_MS,
+  ): Promise<ReportResult<N>> {
+    const others = this.#others;
+    if (others === undefined || node === undefined || node === others.node) return this.#runLocally(name, question);
+    return (await others.service.call(node, { name, question }, { timeoutMs })) as ReportResult<N>;
+  }
+
   async #runLocally<N extends Name>(name: N, question: ReportRequest<N>): Promise<ReportResult<N>> {
     // the compiler cannot correlate the report name with its argument type
     return (await this.#own[name](question as never)) as ReportResult<N>;

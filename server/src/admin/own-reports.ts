@@ -7,6 +7,7 @@ import {
   type ConnectedClient,
   type ConnectedClients,
   Pace,
+  type QueueKey,
   type SessionDetails,
   type SessionInfo,
   type SessionQuery,
@@ -17,6 +18,7 @@ import {
 import { errorMessage, type LayoutQuery, type LayoutReport } from '@robustmq/core/internal';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { Phase } from '../node/readiness.ts';
+import type { LocalQueues, PeekedJson, QueuePage } from '../queues/local-queues.ts';
 import { notReady } from './errors.ts';
 
 /** Concurrent deletions of sessions. Their steps run in one event loop iteration. */
@@ -27,6 +29,7 @@ export interface ReportParts {
   readonly clock: Clock;
   readonly metrics: PrometheusMetrics;
   readonly readiness: { readonly storage: Storage | undefined; readonly phase?: Phase };
+  readonly queues: LocalQueues;
   nodeId(): number;
   clients(): readonly ConnectedClients[];
 }
@@ -109,6 +112,24 @@ export class OwnReports {
     };
     await new Pace(this.#parts.clock).map(clientIds, deleteOne, SESSIONS_AT_ONCE);
     return result;
+  }
+
+  queues({ listing, from }: { readonly listing: string; readonly from: number }): Promise<QueuePage> {
+    return this.#parts.queues.page(listing, from);
+  }
+
+  peekQueue({ queue, limit }: { readonly queue: QueueKey; readonly limit: number }): Promise<PeekedJson[] | null> {
+    return this.#parts.queues.peek(queue, limit);
+  }
+
+  purgeQueue({
+    queue,
+    topics,
+  }: {
+    readonly queue: QueueKey;
+    readonly topics: readonly string[];
+  }): Promise<number | null> {
+    return this.#parts.queues.purge(queue, topics);
   }
 
   bridges(_none: undefined): BridgeInfo[] {

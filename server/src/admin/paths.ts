@@ -14,6 +14,7 @@ export const ENGINES: string = '/api/v1/engines';
 export const EVENTS: string = '/api/v1/events';
 export const GROUPS: string = '/api/v1/groups';
 export const LATER: string = '/api/v1/later';
+export const BACKLOGS: string = '/api/v1/backlogs';
 export const QUEUES: string = '/api/v1/queues';
 export const RETAINED: string = '/api/v1/retained';
 export const SESSIONS: string = '/api/v1/sessions';

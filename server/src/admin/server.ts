@@ -8,6 +8,7 @@ import { accessRoutes } from './access-routes.ts';
 import { archiveRoutes } from './archive-routes.ts';
 import { auditChanges } from './audit-changes.ts';
 import { authenticateClients } from './authenticate.ts';
+import { backlogRoutes } from './backlog-routes.ts';
 import { limitBodies } from './bodies.ts';
 import { bridgeRoutes } from './bridge-routes.ts';
 import { brokerPaths, brokerRoutes } from './broker-routes.ts';
@@ -122,6 +123,7 @@ export class AdminServer {
     topicRoutes(this.#app, context);
     groupRoutes(this.#app, context);
     queueRoutes(this.#app, context);
+    backlogRoutes(this.#app, context);
     deadLetterRoutes(this.#app, context);
     recordRoutes(this.#app, context);
     newestRoutes(this.#app, context);

@@ -40,14 +40,12 @@ export class PrometheusMetrics implements Metrics {
 
   /** Registers a gauge whose series come and go. `read` returns all current series on each scrape. */
   gauges(name: string, help: string, read: () => Promise<readonly Sample[]>): void {
-    // prom-client uses only name, help, type and get() of a registered metric
-    const family = {
-      name,
-      help,
-      type: 'gauge',
-      get: async () => ({ name, help, type: 'gauge', values: await read() }),
-    };
-    this.#registry.registerMetric(family as unknown as Metric<string>);
+    this.#addChanging(name, help, 'gauge', read);
+  }
+
+  /** Like {@link gauges}, for counters. */
+  counters(name: string, help: string, read: () => Promise<readonly Sample[]>): void {
+    this.#addChanging(name, help, 'counter', read);
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = {}): Histogram {
@@ -81,6 +79,12 @@ export class PrometheusMetrics implements Metrics {
 
   get contentType(): string {
     return this.#registry.contentType;
+  }
+
+  #addChanging(name: string, help: string, type: Family['type'], read: () => Promise<readonly Sample[]>): void {
+    // prom-client uses only name, help, type and get() of a registered metric
+    const family = { name, help, type, get: async () => ({ name, help, type, values: await read() }) };
+    this.#registry.registerMetric(family as unknown as Metric<string>);
   }
 
   #series<S extends Series>(name: string, help: string, type: Family['type'], labels: Labels, make: () => S): S {

@@ -12,7 +12,9 @@ import { addGroupLag } from '../metrics/group-lag.ts';
 import { History } from '../metrics/history.ts';
 import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { addNodeMetrics } from '../metrics/node-metrics.ts';
+import { addQueueMetrics } from '../metrics/queues.ts';
 import { addStoredMetrics } from '../metrics/stored.ts';
+import { LocalQueues } from '../queues/local-queues.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
 import { prepareDirectory } from './disposable.ts';
@@ -72,11 +74,24 @@ export async function startAdmin(
   const { config, machineClock, logger, traits, metrics, readiness, shutdown, brokers, nodeEngines } = parts;
   const clients = (): ConnectedClients[] => brokers.flatMap(({ clients: own = [] }) => own);
   const groups = (): ConsumerGroups | undefined => parts.groups();
-  const reports = new NodeReports(new OwnReports({ clock, metrics, readiness, clients, nodeId: () => parts.nodeId }));
+  const queues = new LocalQueues({
+    clock,
+    logger,
+    nodeId: () => parts.nodeId,
+    storage: () => readiness.storage,
+    sources: () =>
+      readiness.phase === 'starting'
+        ? undefined
+        : [parts.queues?.source, ...brokers.map((broker) => broker.queues)].filter((source) => source !== undefined),
+  });
+  const reports = new NodeReports(
+    new OwnReports({ queues, clock, metrics, readiness, clients, nodeId: () => parts.nodeId }),
+  );
   const history = new History(metrics, machineClock);
   shutdown.add('history', async () => history.close());
   addDiskUsageMetric(metrics, nodeEngines);
   addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
+  addQueueMetrics(metrics, queues, clock);
   addStoredMetrics(metrics, { storage: () => readiness.storage, engines: () => nodeEngines, clock, logger });
   addMetaMetrics(metrics, { member: () => parts.member, clock: machineClock });
   const admin = await openAdmin(config, {

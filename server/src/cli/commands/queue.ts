@@ -1,27 +1,51 @@
 import type { QueueSettings, QueueSummary } from '@robustmq/broker-common';
-import { formatUnit, parseUnit } from '@robustmq/core/internal/cli';
-import { QUEUES } from '../../admin/paths.ts';
+import { formatUnit, parseUnit, RobustError } from '@robustmq/core/internal/cli';
+import type { BacklogJson, BacklogsJson } from '../../admin/backlog-routes.ts';
+import { BACKLOGS, QUEUES } from '../../admin/paths.ts';
 import type { QueueJson } from '../../admin/queue-routes.ts';
 import { AdminClient } from '../admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult } from '../command.ts';
+import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
 import { usage } from '../parse.ts';
 import { printable, table } from '../table.ts';
 
 const QUEUE_OPERAND = { operands: 'QUEUE', minOperands: 1 } as const;
 const FLAGS = { ...ADMIN_FLAG, json: JSON_FLAG };
 
+const KINDS = ['all', 'amqp', 'stream', 'share', 'rocketmq', 'rocketmq-pull'];
+const PAGE_SIZE = 1000;
+const NO_QUEUES = 'No queues yet. Create one with a consumer, or: robust-server queue set NAME\n';
+
 const queueLs: Command = {
   name: 'queue ls',
-  summary: 'List queues (Kafka share groups)',
-  flags: FLAGS,
+  summary: 'List queues of every kind, with their backlogs',
+  flags: {
+    ...FLAGS,
+    kind: { value: 'KIND', help: `Only this kind: ${KINDS.join(', ')}` },
+  },
+  notes: [
+    'Without --kind, --json lists only the queues that "queue describe" accepts, with their members. Add --kind all for every kind and figure.',
+  ],
   async run(call) {
-    const { queues } = await new AdminClient(call).json<{ queues: QueueSummary[] }>('GET', QUEUES);
-    const rows = queues.map(({ name, members }) => [name, members]);
-    return printResult(call, queues, () =>
-      rows.length > 0
-        ? table(['QUEUE', 'MEMBERS'], rows)
-        : 'No queues yet (AMQP queues are in topic ls). Create one with a consumer, or: robust-server queue set NAME\n',
-    );
+    const kind = call.flags.get('kind');
+    if (kind !== undefined && !KINDS.includes(kind)) throw usage(queueLs, `--kind must be one of ${KINDS.join(', ')}`);
+    if (kind === undefined && call.flags.has('json')) return listShareGroups(call);
+    const queues = await fetchBacklogs(call, kind).catch((error: unknown) => {
+      // a node of an earlier release
+      if (kind === undefined && error instanceof RobustError && error.code === 'NOT_FOUND') return undefined;
+      throw error;
+    });
+    if (queues === undefined) return listShareGroups(call);
+    const head = ['QUEUE', 'MEMBERS', 'KIND', 'VHOST', 'READY', 'UNACKED', 'OLDEST'];
+    const rows = queues.map((queue) => [
+      queue.name,
+      queue.consumers ?? 0,
+      queue.kind,
+      queue.vhost ?? '-',
+      `${queue.ready}${queue.isPartial ? '+' : ''}`,
+      queue.unacknowledged,
+      queue.oldestAgeMs === undefined ? '-' : `${Math.floor(queue.oldestAgeMs / 1000)}s`,
+    ]);
+    return printResult(call, queues, () => (rows.length > 0 ? table(head, rows) : NO_QUEUES));
   },
 };
 
@@ -122,6 +146,27 @@ const queueDelete: Command = {
 };
 
 export const queueCommands: readonly Command[] = [queueLs, queueDescribe, queueSet, queueReset, queueDelete];
+
+async function fetchBacklogs(call: Call, kind = 'all'): Promise<BacklogJson[]> {
+  const client = new AdminClient(call);
+  const queues: BacklogJson[] = [];
+  const silent = new Set<number>();
+  for (let hasMore = true; hasMore; ) {
+    const query = `sort=name&limit=${PAGE_SIZE}&skip=${queues.length}${kind === 'all' ? '' : `&kind=${kind}`}`;
+    const page = await client.json<BacklogsJson>('GET', `${BACKLOGS}?${query}`);
+    queues.push(...page.queues);
+    for (const node of page.silent ?? []) silent.add(node);
+    hasMore = page.queues.length === PAGE_SIZE;
+  }
+  warnIfIncomplete(call, silent.size > 0 ? [...silent] : undefined);
+  return queues;
+}
+
+async function listShareGroups(call: Call): Promise<ReturnType<typeof printResult>> {
+  const { queues } = await new AdminClient(call).json<{ queues: QueueSummary[] }>('GET', QUEUES);
+  const rows = queues.map(({ name, members }) => [name, members]);
+  return printResult(call, queues, () => (rows.length > 0 ? table(['QUEUE', 'MEMBERS'], rows) : NO_QUEUES));
+}
 
 function settingsText({ visibilityMs, maxDeliveries, order, from }: QueueSettings): string {
   const deliveries = maxDeliveries ?? 'per topic';

@@ -1,0 +1,117 @@
+import type { QueueKey } from '@robustmq/core';
+import { h } from 'preact';
+import { useState } from 'preact/hooks';
+import type { BacklogJson, PeekJson } from '../src/admin/backlog-routes.ts';
+import { call, url, useJson } from './api.ts';
+import { Confirm } from './confirm.ts';
+import { Form } from './form.ts';
+import { count, duration, size, time } from './format.ts';
+import { card, figures, link, note, row, table, type View, whenLoaded } from './layout.ts';
+import { consumersText, kindText, readyText } from './queues.ts';
+
+const PEEK_COUNT = 20;
+const SHOWN_CHARACTERS = 100;
+const TOTALS = [
+  ['Published', 'published'],
+  ['Delivered', 'delivered'],
+  ['Redelivered', 'redelivered'],
+  ['Acknowledged', 'acknowledged'],
+  ['Dead letters', 'deadLettered'],
+  ['Dropped', 'dropped'],
+] as const;
+
+export function Queue({ queue: key }: { readonly queue: QueueKey }): View {
+  const [purges, setPurges] = useState<readonly number[]>([]);
+  const loaded = useJson<BacklogJson>(url(['backlogs', 'queue'], { ...key }), purges.length);
+  const purge = async (): Promise<void> => {
+    const { purged } = await call<{ purged: number }>('POST', url(['backlogs', 'purge']), key);
+    setPurges([...purges, purged]);
+  };
+  const content = whenLoaded(loaded, (queue) => [
+    note(about(queue)),
+    card(
+      'Backlog',
+      figures({
+        Ready: readyText(queue),
+        Unacknowledged: count(queue.unacknowledged),
+        Consumers: consumersText(queue),
+        'Oldest message': duration(queue.oldestAgeMs),
+      }),
+      queue.actions.includes('purge') &&
+        row(
+          h(Confirm, { action: 'Purge', name: key.name, run: purge }, purgeWarning(queue)),
+          h('p', { class: 'good', role: 'status' }, purges.length > 0 && `Messages purged: ${count(purges.at(-1))}.`),
+        ),
+    ),
+    card(
+      'Traffic',
+      traffic(queue),
+      note('Counts, except for published messages, restart when the queue moves or its node restarts.'),
+    ),
+    queue.actions.includes('peek') && h(Peek, { key: purges.length, queue: key }),
+  ]);
+  return [h('h1', null, key.name), content];
+}
+
+function about(queue: BacklogJson): View {
+  const topics = queue.topics.map((topic) => [' · topic ', link(topic, 'topics', topic)]);
+  return [`${kindText(queue)} · served by node ${queue.node}`, topics];
+}
+
+function purgeWarning({ kind }: BacklogJson): string {
+  const effect =
+    kind === 'amqp'
+      ? 'All ready messages are removed, without dead letters. This cannot be undone.'
+      : 'The group skips all ready messages. They stay in their topics for other readers.';
+  return `${effect} Messages that consumers hold are kept.`;
+}
+
+function traffic({ totals, rates }: BacklogJson): View {
+  const perSecond: Readonly<Record<string, number | undefined>> = rates ?? {};
+  return table(TOTALS, {
+    Messages: ([title]) => title,
+    '#Count': ([, name]) => count(totals[name]),
+    '#Per second': ([, name]) => count(perSecond[name]),
+  });
+}
+
+function Peek({ queue }: { readonly queue: QueueKey }): View {
+  const [messages, setMessages] = useState<PeekJson['messages']>();
+  const submit = async (): Promise<string> => {
+    setMessages((await call<PeekJson>('GET', url(['backlogs', 'messages'], { ...queue, limit: PEEK_COUNT }))).messages);
+    return '';
+  };
+  return card(
+    'Next messages',
+    note(`Shows the first ${PEEK_COUNT} ready messages. They stay in the queue, and do not count as delivered.`),
+    h(Form, { action: 'Peek', submit }),
+    messages &&
+      table(
+        messages,
+        {
+          'Time (UTC)': ({ timestamp }) => time(timestamp),
+          Message: messageText,
+          '#Size': ({ bytes }) => size(bytes),
+          '#Deliveries': ({ deliveries }) => count(deliveries),
+        },
+        'No message is ready.',
+      ),
+  );
+}
+
+function messageText(message: PeekJson['messages'][number]): View {
+  const { topic, shard, offset, key, keyBase64, headers = [] } = message;
+  const value = textOf(message.value, message.valueBase64);
+  const lines = [
+    topic !== undefined && `topic ${topic}, shard ${shard}, offset ${offset}`,
+    (key ?? keyBase64) !== undefined && `key: ${textOf(key, keyBase64)}`,
+    ...headers.map((header) => `${header.key}: ${textOf(header.value, header.valueBase64)}`),
+  ];
+  const start = value.length > SHOWN_CHARACTERS ? `${value.slice(0, SHOWN_CHARACTERS)}…` : value;
+  const whole = h('pre', null, [...lines.filter(Boolean), '', value].join('\n'));
+  return h('details', { class: 'peeked' }, h('summary', null, h('code', null, start || '(empty)')), whole);
+}
+
+function textOf(text: string | null | undefined, base64: string | undefined): string {
+  return base64 === undefined ? (text ?? '') : `base64:${base64}`;
+}

@@ -1,0 +1,98 @@
+import { connect } from 'amqplib';
+import { expect, test } from 'vitest';
+import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import { ServerProcess } from '../../test/support/server-process.ts';
+import { backlogsAt, commitOffset, fill } from './backlogs.ts';
+import { inFolder } from './node-fixture.ts';
+
+const POLL_OPTIONS = { timeout: 90_000, interval: 250 };
+const READY = { stored: 300, log: 7, workers: 18, pullers: 15 };
+const at = (ports) => backlogsAt(`http://127.0.0.1:${ports.admin}`);
+
+/** Creates a queue of each stored kind, with a backlog and no consumer. */
+async function createBacklogs(ports) {
+  const connection = await connect(`amqp://127.0.0.1:${ports.amqp}`);
+  const channel = await connection.createConfirmChannel();
+  await fill(channel, 'stored', 300);
+  await fill(channel, 'log', 7, { arguments: { 'x-queue-type': 'stream' } });
+  await connection.close();
+  await at(ports).api('topics', { name: 'jobs', settings: { shards: 1 } });
+  await at(ports).write('jobs', 20);
+  await expect.poll(() => at(ports).receive('workers', 'jobs', 2), POLL_OPTIONS).toHaveLength(2);
+  await expect.poll(() => commitOffset(ports.remoting, 'pullers', 'jobs', 5), POLL_OPTIONS).toBe(0);
+}
+
+/** Each node lists every queue, and exactly one node exports it. */
+async function expectBacklogs(allPorts, ready = READY) {
+  const exported = async () =>
+    (await Promise.all(allPorts.map((ports) => at(ports).metric('ready_messages')))).flatMap(Object.entries).sort();
+  await expect.poll(exported, POLL_OPTIONS).toEqual(Object.entries(ready).sort());
+  for (const ports of allPorts) {
+    const listed = async () => {
+      const { queues = [], silent } = await at(ports).api('backlogs');
+      return { silent, queues: queues.map((one) => [one.name, one.ready, one.oldestAgeMs > 0]).sort() };
+    };
+    const queues = Object.entries(ready).map(([name, count]) => [name, count, count > 0]);
+    await expect.poll(listed, POLL_OPTIONS).toEqual({ silent: undefined, queues: queues.sort() });
+  }
+}
+
+test('backlogs and purges outlast a restart and kill -9, with no traffic afterwards', () =>
+  inFolder(async (data) => {
+    let server: ServerProcess;
+    const start = async () => {
+      server = new ServerProcess({ data, amqp: true, rocketmq: true });
+      await server.ready();
+    };
+    try {
+      await start();
+      await createBacklogs(server.ports);
+      await server.stop();
+      await start();
+      await expectBacklogs([server.ports]);
+      expect(await at(server.ports).purge('share', 'workers')).toEqual({ purged: 18 });
+      await server.kill();
+      await start();
+      await expectBacklogs([server.ports], { ...READY, workers: 0 });
+    } finally {
+      await server.kill();
+    }
+  }));
+
+test(
+  'in a cluster each queue counts once, also after a failover, and any node can peek and purge',
+  { timeout: 240_000 },
+  () =>
+    inFolder(async (folder) => {
+      const nodes = new ClusterNodes({ folder, sets: [], amqp: true, rocketmq: true });
+      const portsOf = (ids) => ids.map((id) => nodes.portsOf(id));
+      try {
+        await nodes.begin();
+        await createBacklogs(nodes.portsOf(1));
+        await expectBacklogs(portsOf(nodes.ids));
+        const { node } = await at(nodes.portsOf(1)).queue('amqp', 'stored');
+        await nodes.node(node).kill();
+        const rest = nodes.others(node);
+        await expectBacklogs(portsOf(rest));
+        for (const [kind, name, first] of [
+          ['amqp', 'stored', 'm0 0'],
+          ['share', 'workers', 'm2 0'],
+        ]) {
+          const { node: serving } = await at(nodes.portsOf(rest[0])).queue(kind, name);
+          const other = at(nodes.portsOf(rest.find((id) => id !== serving)));
+          expect(await other.peek(kind, name, 1)).toEqual([first]);
+          expect(await other.purge(kind, name)).toEqual({ purged: READY[name] });
+        }
+        await expectBacklogs(portsOf(rest), { ...READY, stored: 0, workers: 0 });
+
+        // more queues than fit in one response between nodes
+        const connection = await connect(`amqp://127.0.0.1:${nodes.portsOf(rest[0]).amqp}`);
+        const channel = await connection.createChannel();
+        for (let made = 0; made < 501; made++) await channel.assertQueue('', { exclusive: true });
+        await expect.poll(async () => (await at(nodes.portsOf(rest[1])).api('backlogs')).total, POLL_OPTIONS).toBe(505);
+        await connection.close();
+      } finally {
+        await nodes.kill();
+      }
+    }),
+);

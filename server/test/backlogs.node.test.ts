@@ -1,0 +1,157 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Pace, silentLogger, systemClock } from '@robustmq/core';
+import { connect } from 'amqplib';
+import { afterAll, expect, test } from 'vitest';
+import { startNode } from '../src/index.ts';
+import { firstSorted } from '../src/queues/first-sorted.ts';
+import { backlogsAt, commitOffset, fill } from './backlogs.ts';
+import { command, configIn, portOf, urlOf } from './node-fixture.ts';
+
+const folder = await mkdtemp(join(tmpdir(), 'robust-backlogs-'));
+const sets = [
+  'amqp.enabled=true',
+  'amqp.port=0',
+  'rocketmq.enabled=true',
+  'rocketmq.port=0',
+  'rocketmq.remoting.port=0',
+];
+const node = await startNode(
+  await configIn(
+    folder,
+    sets.map((set) => `brokers.${set}`),
+  ),
+  { logger: silentLogger },
+);
+const connection = await connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+const channel = await connection.createConfirmChannel();
+const { api, queue, peek, purge, write, receive, metric } = backlogsAt(urlOf(node));
+const expectQueue = (kind, name, figures) => expect.poll(() => queue(kind, name)).toMatchObject(figures);
+afterAll(async () => {
+  await connection.close();
+  await node.stop();
+  await rm(folder, { recursive: true });
+});
+
+test.each([
+  ['stored', {}],
+  ['memory', { durable: false, autoDelete: true }],
+])('an AMQP queue (%s) reports its figures, and a peek changes nothing', async (name, options) => {
+  await fill(channel, name, 8, options);
+  const [first, second, third] = [await channel.get(name), await channel.get(name), await channel.get(name)];
+  await channel.get(name);
+  channel.ack(first);
+  channel.reject(second, false);
+  channel.reject(third, true);
+  const totals = { published: 8, delivered: 4, redelivered: 0, acknowledged: 1, deadLettered: 0, dropped: 1 };
+  await expectQueue('amqp', name, {
+    ready: 5,
+    unacknowledged: 1,
+    consumers: 0,
+    totals,
+    oldestAgeMs: expect.any(Number),
+  });
+  expect(await peek('amqp', name, 3)).toEqual(['m2 1', 'm4 0', 'm5 0']);
+  expect(await peek('amqp', name, 3)).toEqual(['m2 1', 'm4 0', 'm5 0']);
+  await channel.get(name, { noAck: true });
+  expect((await channel.get(name, { noAck: true })).fields.redelivered).toBe(false);
+  expect(await purge('amqp', name)).toEqual({ purged: 3 });
+  await expectQueue('amqp', name, { ready: 0, unacknowledged: 1, totals: { delivered: 6, redelivered: 1 } });
+});
+
+test('a peek follows priorities, and dead letters are counted', async () => {
+  await channel.assertQueue('letters');
+  await channel.assertQueue('urgent', { maxPriority: 2, deadLetterExchange: '', deadLetterRoutingKey: 'letters' });
+  for (const priority of [0, 2, 1]) channel.sendToQueue('urgent', Buffer.from(`p${priority}`), { priority });
+  await channel.waitForConfirms();
+  expect(await peek('amqp', 'urgent')).toEqual(['p2 0', 'p1 0', 'p0 0']);
+  channel.reject(await channel.get('urgent'), false);
+  await expectQueue('amqp', 'urgent', { ready: 2, totals: { deadLettered: 1, dropped: 0 } });
+  await expectQueue('amqp', 'letters', { ready: 1 });
+});
+
+test('a stream cannot be purged, and an exclusive queue can be neither purged nor read', async () => {
+  await fill(channel, 'log', 3, { arguments: { 'x-queue-type': 'stream' } });
+  await fill(channel, 'own', 2, { exclusive: true });
+  await expectQueue('stream', 'log', { ready: 3, actions: ['peek'] });
+  await expectQueue('amqp', 'own', { ready: 2, actions: [] });
+  expect(await peek('stream', 'log')).toEqual(['m0 0', 'm1 0', 'm2 0']);
+  expect(await purge('stream', 'log')).toMatchObject({ code: 'NOT_SUPPORTED' });
+  expect(await purge('amqp', 'own')).toMatchObject({ code: 'NOT_SUPPORTED' });
+  expect(await api('backlogs/messages?kind=amqp&name=own')).toMatchObject({ code: 'NOT_SUPPORTED' });
+});
+
+test('a share group reports its figures and rates, and a purge keeps what consumers hold', async () => {
+  await write('jobs', 10);
+  const [accepted, released, held] = await receive('workers', 'jobs', 3);
+  const settle = ({ receipt }, outcome) => api('queues/workers/settle', { receipts: [receipt], outcome });
+  await settle(accepted, 'accept');
+  await settle(released, 'release');
+  const totals = { published: 10, delivered: 3, acknowledged: 1 };
+  await expectQueue('share', 'workers', {
+    ready: 8,
+    unacknowledged: 1,
+    topics: ['jobs'],
+    totals,
+    oldestAgeMs: expect.any(Number),
+  });
+  expect(await peek('share', 'workers', 2)).toEqual(['m1 1', 'm3 0']);
+  expect(await metric('ready_messages')).toMatchObject({ workers: 8 });
+  expect(await purge('share', 'workers')).toEqual({ purged: 8 });
+  expect(await settle(held, 'accept')).toEqual({ notHeld: [] });
+  await write('jobs', 1);
+  expect(await receive('workers', 'jobs', 9)).toMatchObject([{ offset: 10 }]);
+  await expect
+    .poll(() => write('jobs', 1).then(async () => (await queue('share', 'workers')).rates?.published), {
+      interval: 200,
+    })
+    .toBeGreaterThan(0);
+});
+
+test('a RocketMQ group that commits offsets has a backlog', async () => {
+  await write('orders', 6);
+  expect(await commitOffset(portOf(node, 'rocketmq-remoting'), 'pullers', 'orders', 4)).toBe(0);
+  await expectQueue('rocketmq-pull', 'pullers', { ready: 2, consumers: 0, actions: ['peek'] });
+  expect(await peek('rocketmq-pull', 'pullers')).toEqual(['m4 0', 'm5 0']);
+});
+
+test('queue ls shows every kind, and its JSON is unchanged without --kind', async () => {
+  await fill(channel, 'ls-amqp', 2);
+  await api('queues/ls-share', {}, 'PATCH');
+  const ls = async (...flags) => (await command(['queue', 'ls', ...flags], { node })).out;
+  await expect.poll(ls).toMatch(/^QUEUE +MEMBERS.*\nls-amqp +0 +amqp +\/ +2 +0 +\d+s\nls-share +0 +share/s);
+  const named = (text) => JSON.parse(text).filter(({ name }) => name.startsWith('ls-'));
+  expect(named(await ls('--json'))).toEqual([{ name: 'ls-share', members: 0 }]);
+  expect(named(await ls('--json', '--kind', 'amqp'))).toMatchObject([{ name: 'ls-amqp', ready: 2 }]);
+});
+
+test.each([
+  'backlogs?limit=1001',
+  'backlogs?sort=constructor',
+  'backlogs?skip=-1',
+  'backlogs/queue?name=x',
+  'backlogs/messages?kind=amqp&name=stored&limit=101',
+])('%s is refused', async (path) => expect(await api(path)).toMatchObject({ code: 'REQUEST_INVALID' }));
+
+test('with more queues than series, the fullest are exported and listed first, and the rest are summed', async () => {
+  const options = { exclusive: true };
+  for (let at = 0; at < 520; at++) await fill(channel, `many-${at}`, at === 519 ? 5000 : 1, options);
+  const names = async (query) => (await api(`backlogs?search=many-&${query}`)).queues.map(({ name }) => name);
+  await expect.poll(() => names('limit=2')).toEqual(['many-519', 'many-0']);
+  expect(await names('sort=name&skip=518')).toEqual(['many-98', 'many-99']);
+  const { queues } = await api('backlogs?limit=1000');
+  const ready = await metric('ready_messages');
+  expect(Object.keys(ready)).toHaveLength(501);
+  expect(ready['many-519']).toBe(5000);
+  const sum = (numbers) => numbers.reduce((all, one) => all + one, 0);
+  expect(sum(Object.values(ready))).toBe(sum(queues.flatMap((one) => (one.kind === 'stream' ? [] : one.ready))));
+});
+
+test.each([0, 1, 300, 5000])('the first %i of many items are those of a full sort', async (count) => {
+  const items = Array.from({ length: 2000 }, (_, at) => ({ at, value: (at * 7919) % 101 }));
+  const compare = (one, other) => one.value - other.value;
+  expect(await firstSorted(items, count, compare, new Pace(systemClock))).toEqual(
+    items.toSorted(compare).slice(0, count),
+  );
+});
