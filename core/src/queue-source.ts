@@ -40,6 +40,11 @@ export interface QueueReport extends QueueKey {
   readonly ready: number;
   /** The node looks up the ends of these shards, and counts the offsets up to there as ready. */
   readonly unread?: readonly UnreadRange[];
+  /**
+   * Counts the unread messages, which is exact where offsets are not, and reports again. The node calls this for a few
+   * queues at a time, and uses the first report if it takes long.
+   */
+  readonly recount?: (() => Promise<QueueReport>) | undefined;
   readonly unacknowledged: number;
   /** Undefined if the protocol does not register consumers. */
   readonly consumers: number | undefined;

@@ -120,7 +120,7 @@ test('queue ls shows every kind, and its JSON is unchanged without --kind', asyn
   await fill(channel, 'ls-amqp', 2);
   await api('queues/ls-share', {}, 'PATCH');
   const ls = async (...flags) => (await command(['queue', 'ls', ...flags], { node })).out;
-  await expect.poll(ls).toMatch(/^QUEUE +MEMBERS.*\nls-amqp +0 +amqp +\/ +2 +0 +\d+s\nls-share +0 +share/s);
+  await expect.poll(() => ls()).toMatch(/^QUEUE +MEMBERS.*\nls-amqp +0 +amqp +\/ +2 +0 +\d+s\nls-share +0 +share/s);
   const named = (text) => JSON.parse(text).filter(({ name }) => name.startsWith('ls-'));
   expect(named(await ls('--json'))).toEqual([{ name: 'ls-share', members: 0 }]);
   expect(named(await ls('--json', '--kind', 'amqp'))).toMatchObject([{ name: 'ls-amqp', ready: 2 }]);

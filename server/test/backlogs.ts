@@ -9,7 +9,8 @@ export function backlogsAt(url) {
       method,
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
-  const api = async (path, body, method = body ? 'POST' : 'GET') => (await ask(method, path, body)).json();
+  const api = async (path, body, method = body ? 'POST' : 'GET') =>
+    JSON.parse((await (await ask(method, path, body)).text()) || '{}');
   return {
     api,
     queue: (kind, name) => api(`backlogs/queue?kind=${kind}&name=${encodeURIComponent(name)}`),

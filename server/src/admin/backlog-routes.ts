@@ -129,7 +129,8 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       responses: { 200: 'the messages', 400: 'error', 404: 'error' },
     }),
     async (request): Promise<PeekJson> => {
-      const limit = parseLimit(request.query['limit'] ?? '10', MAX_PEEKED);
+      const { limit: limitText = '10' } = request.query;
+      const limit = parseLimit(limitText, MAX_PEEKED);
       const row = await find(request, request.query);
       allowAction(request, row, 'peek');
       const messages = await context.reports.one(

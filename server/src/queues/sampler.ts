@@ -15,7 +15,7 @@ import { Lookups } from './lookups.ts';
 import { idOf, type QueueRates, type QueueRow, type QueueSample } from './queue-row.ts';
 
 const TIME_SLICE_MS = 2;
-/** How long a sample waits for the ends of shards, and then for timestamps. */
+/** How long a sample waits for the ends of shards and recounts, and then for timestamps. */
 const ENDS_WAIT_MS = 300;
 const TIMESTAMPS_WAIT_MS = 100;
 /** Rates are measured against an earlier sample: preferably one that is 5 to 10 s old. */
@@ -48,12 +48,14 @@ export class QueueSampler {
   readonly #parts: SamplerParts;
   readonly #ends: Lookups<ShardOffsets>;
   readonly #timestamps: Lookups<number>;
+  readonly #recounts: Lookups<QueueReport>;
   /** Oldest first. */
   #baselines: readonly Baseline[] = [];
 
   constructor(parts: SamplerParts) {
     this.#parts = parts;
     this.#ends = new Lookups(parts.clock, { isFinal: false });
+    this.#recounts = new Lookups(parts.clock, { isFinal: false });
     this.#timestamps = new Lookups(parts.clock, { isFinal: true });
   }
 
@@ -63,14 +65,14 @@ export class QueueSampler {
     if (storage === undefined || sources === undefined) return { rows: [], isComplete: false };
     const pace = new Pace(clock, TIME_SLICE_MS);
     const at = clock.monotonic();
-    this.#ends.nextRound();
-    this.#timestamps.nextRound();
-    const all: { readonly report: QueueReport; backlog: Backlog }[] = [];
+    for (const lookups of [this.#ends, this.#recounts, this.#timestamps]) lookups.nextRound();
+    const all: { report: QueueReport; backlog: Backlog }[] = [];
     let isComplete = true;
     for (const source of sources)
       try {
         for await (const report of source.reports()) {
           all.push({ report, backlog: this.#backlogOf(report, storage) });
+          if (report.recount !== undefined) this.#recounts.get(idOf(report), report.recount);
           const turn = pace.step(1 + (report.unread?.length ?? 0));
           if (turn !== undefined) await turn;
         }
@@ -81,8 +83,15 @@ export class QueueSampler {
     const update = (queue: (typeof all)[number]): void => {
       if (queue.backlog.isLoading) queue.backlog = this.#backlogOf(queue.report, storage);
     };
-    await this.#ends.run(ENDS_WAIT_MS);
-    await pace.map(all, update);
+    await Promise.all([this.#ends.run(ENDS_WAIT_MS), this.#recounts.run(ENDS_WAIT_MS)]);
+    await pace.map(all, (queue) => {
+      const { recount } = queue.report;
+      const counted = recount && this.#recounts.get(idOf(queue.report), recount);
+      if (counted?.value !== undefined && !counted.isLoading) {
+        queue.report = counted.value;
+        queue.backlog = this.#backlogOf(counted.value, storage);
+      } else update(queue);
+    });
     await this.#timestamps.run(TIMESTAMPS_WAIT_MS);
     await pace.map(all, update);
     const ratesOf = this.#beginRates(at);

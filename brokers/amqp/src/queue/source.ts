@@ -13,6 +13,8 @@ import type { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
 
 const DEFAULT_BROKER = 'amqp';
+/** A queue with more offsets that it has not counted is not read just to be reported. */
+const MAX_RECOUNTED = 100_000;
 const ALL_ACTIONS = ['peek', 'purge'] as const;
 
 export class AmqpSource implements QueueSource {
@@ -79,16 +81,24 @@ export class AmqpSource implements QueueSource {
     return storage.isIsolated?.() === true && storage.outlivesNode?.(topic) === true;
   }
 
-  #reportQueue({ name, vhost, exclusive }: QueueIdentity, queue: ServedQueue, topic: Topic | undefined): QueueReport {
+  #reportQueue(identity: QueueIdentity, queue: ServedQueue, topic: Topic | undefined): QueueReport {
+    const { name, vhost, exclusive } = identity;
     const { readyLists } = queue.backing;
     const unread: UnreadRange[] = [];
+    let uncounted = 0;
     let oldestTimestamp: number | undefined;
     for (const list of readyLists) {
       const timestamp = list.first?.timestamp ?? -1;
       if (timestamp >= 0) oldestTimestamp = Math.min(timestamp, oldestTimestamp ?? timestamp);
-      const range = list instanceof LogReadyList ? list.unread : undefined;
-      if (range !== undefined) unread.push(range);
+      if (!(list instanceof LogReadyList) || list.unread === undefined) continue;
+      unread.push(list.unread);
+      uncounted += list.end - list.unread.from;
     }
+    // dead letters are written in transactions, whose markers would count as messages
+    const recount = async (): Promise<QueueReport> => {
+      await queue.backing.sync(true);
+      return this.#reportQueue(identity, queue, topic);
+    };
     return {
       kind: 'amqp',
       name,
@@ -98,6 +108,7 @@ export class AmqpSource implements QueueSource {
       topicIds: topic === undefined ? [] : [topic.id],
       ready: queue.ready.count,
       unread,
+      recount: uncounted > 0 && uncounted <= MAX_RECOUNTED ? recount : undefined,
       unacknowledged: queue.unacknowledged,
       consumers: queue.consumers,
       oldestTimestamp,
