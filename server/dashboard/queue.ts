@@ -68,11 +68,11 @@ function purgeWarning({ kind }: BacklogJson): string {
 
 function traffic({ totals, rates }: BacklogJson): View {
   const perSecond: Readonly<Record<string, number | undefined>> = rates ?? {};
-  return table(TOTALS, {
-    Messages: ([title]) => title,
-    '#Count': ([, name]) => count(totals[name]),
-    '#Per second': ([, name]) => count(perSecond[name]),
-  });
+  const figure = (name: keyof typeof totals): View => [
+    count(totals[name]),
+    perSecond[name] !== undefined && h('small', { class: 'muted' }, ` · ${count(perSecond[name])}/s`),
+  ];
+  return figures(Object.fromEntries(TOTALS.map(([title, name]) => [title, figure(name)])));
 }
 
 function Peek({ queue }: { readonly queue: QueueKey }): View {
