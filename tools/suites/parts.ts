@@ -120,6 +120,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['amqp-clients'],
     run: 'vitest run --project amqp-clients',
   },
+  'amqp-management': {
+    what: "rabbitmqadmin and the library of Terraform's provider get the same results as from RabbitMQ",
+    needs: ['rabbitmq', 'rabbit-hole'],
+    run: 'vitest run --project amqp-management',
+  },
   differential: {
     what: 'generated scenarios give the same results as on the original brokers, also under faults',
     needs: ['commands mosquitto', 'rabbitmq', 'kafka'],

@@ -80,6 +80,7 @@ export const ALL: readonly Step[] = [
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
   { suite: 'migrating', minutes: 15 },
   { suite: 'lag-monitors', minutes: 10 },
+  { suite: 'amqp-management', minutes: 8 },
   { suite: 'mqtt-clients', minutes: 10 },
   { suite: 'quic', minutes: 8 },
   { suite: 'quic-flowsdk', minutes: 4 },

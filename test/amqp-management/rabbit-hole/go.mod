@@ -1,0 +1,5 @@
+module management
+
+go 1.21
+
+require github.com/michaelklishin/rabbit-hole/v2 v2.16.0
