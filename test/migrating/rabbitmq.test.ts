@@ -12,7 +12,7 @@ import { Terminal } from './terminal.ts';
 const PASSWORD = 'the-old-password';
 const WAITING = 2000;
 
-test('"From RabbitMQ": definitions, permissions and waiting messages arrive, and survive kill -9', async () => {
+test('"From RabbitMQ": definitions, passwords, permissions and waiting messages arrive, and survive kill -9', async () => {
   const terminal = await Terminal.open();
   const rabbit = await startRabbitMq({ withManagement: true, withShovel: true });
   onTestFinished(() => rabbit.stop());
@@ -38,14 +38,13 @@ test('"From RabbitMQ": definitions, permissions and waiting messages arrive, and
     'localhost:9644': ports.admin,
   };
   const blocks = codeBlocksOf('migrating.md', 'From RabbitMQ').map(({ text }) => onLoopback(text, addresses));
-  expect(blocks).toHaveLength(5);
-  const [importDefinitions, addUser, addShovel, countMessages, deleteShovel] = blocks;
+  expect(blocks).toHaveLength(4);
+  const [importDefinitions, addShovel, countMessages, deleteShovel] = blocks;
 
   const { skipped } = JSON.parse(await terminal.run(importDefinitions));
   expect(skipped.map(({ section, name }) => `${section} ${name}`)).toEqual(
-    expect.arrayContaining(['users app', 'topic_permissions app']),
+    expect.arrayContaining(['users guest', 'topic_permissions app']),
   );
-  await terminal.run(addUser);
   const whenRabbitHas = (count: number) =>
     until(`${count} messages on RabbitMQ`, async () => {
       const answer = await terminal.run(countMessages);

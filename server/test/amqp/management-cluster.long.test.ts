@@ -89,6 +89,29 @@ test('lists are filtered, sorted and paged, and a pattern that backtracks is ref
   expect(quick).toMatchObject([{ name: 'x-0001' }]);
 });
 
+test.each([
+  ['stored', {}],
+  ['in-memory', { durable: false, autoDelete: true }],
+])('every node reports the totals and rates of a queue: %s', async (name, options) => {
+  const channel = await channelOn(nodes[1]);
+  await channel.assertQueue(name, options);
+  const statsOn = async (node) => (await http(node, `GET queues/%2F/${name}`)).json.message_stats;
+  for (const node of nodes) expect(await statsOn(node)).toMatchObject({ publish: 0, ack_details: { rate: 0 } });
+  for (const text of ['a', 'b', 'c']) await send(channel, '', name, text);
+  expect((await statsOn(nodes[0])).publish_details.rate).toBeGreaterThan(0);
+  channel.nack(await channel.get(name));
+  await channel.checkQueue(name);
+  channel.ack(await channel.get(name));
+  await channel.checkQueue(name);
+  for (const node of nodes) {
+    const stats = await statsOn(node);
+    expect(stats).toMatchObject({ publish: 3, deliver_get: 2, redeliver: 1, ack: 1 });
+    expect(stats.ack_details.rate).toBeGreaterThan(0);
+    expect(stats.deliver_get_details.rate).toBeCloseTo(2 * stats.ack_details.rate, 2);
+  }
+  expect((await get('overview')).message_stats.ack).toBeGreaterThan(0);
+});
+
 test('health checks pass on a healthy node, and fail for a missing listener', async () => {
   const statusOf = async (check) => (await http(nodes[1], `GET health/checks/${check}`)).status;
   const port = `port-listener/${portOf(nodes[1], 'amqp')}`;

@@ -14,6 +14,7 @@ import type { KnownHost } from '../topology/catalog.ts';
 import type { Session } from '../topology/session.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
+import type { MessageStats } from './message-stats.ts';
 import type { NameFilter } from './name-filter.ts';
 import type { NodeReports } from './node-reports.ts';
 
@@ -22,6 +23,7 @@ export interface ManagementContext {
   readonly hosts: OpenVirtualHosts;
   readonly reports: NodeReports;
   readonly nameFilter: NameFilter;
+  readonly stats: MessageStats;
   listeners(): readonly Listener[];
 }
 

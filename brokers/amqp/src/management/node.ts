@@ -7,7 +7,8 @@ import { visibleConnections, withIncompleteNodes } from './connections.ts';
 import { visibleExchanges } from './exchanges.ts';
 import type { Json } from './json.ts';
 import { columnSelector, listing, mapInBatches } from './listing.ts';
-import { queueToJson, visibleQueues } from './queues.ts';
+import { addStats, type Stats, statsToJson } from './message-stats.ts';
+import { inspectQueue, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
@@ -17,22 +18,30 @@ export const nodeEndpoints: readonly Endpoint[] = [
   endpoint('GET overview', 'Totals over the objects visible to the user', async (call) => {
     const { ctx, reports } = call.managed;
     const report = await reports.collect({ kind: 'status', ...visibleConnections(call) }, call.pace);
-    const queues = await mapInBatches(call, await visibleQueues(call), queueToJson);
-    const counts = ['messages', 'messages_ready', 'messages_unacknowledged'];
+    const queues = await visibleQueues(call);
+    const totals = { ready: 0, unacknowledged: 0, consumers: 0 };
+    let allStats: Stats = {};
+    await mapInBatches(call, queues, async (known) => {
+      const { counts, stats = {} } = await inspectQueue(call, known);
+      totals.ready += counts?.messages ?? 0;
+      totals.unacknowledged += counts?.unacknowledged ?? 0;
+      totals.consumers += counts?.consumers ?? 0;
+      allStats = addStats(allStats, stats);
+    });
     const overview = {
       product_name: 'RobustMQ',
       rabbitmq_version: RABBITMQ_VERSION,
       management_version: RABBITMQ_VERSION,
       cluster_name: ctx.node.clusterId,
       node: nodeNameOf(ctx.node.id),
-      message_stats: {},
+      message_stats: statsToJson(allStats),
       rates_mode: 'basic',
       disable_stats: false,
-      queue_totals: Object.fromEntries(counts.map((name) => [name, sum(queues, name)])),
+      queue_totals: { messages: totals.ready + totals.unacknowledged, messages_ready: totals.ready, messages_unacknowledged: totals.unacknowledged },
       object_totals: {
         queues: queues.length,
         exchanges: (await visibleExchanges(call)).length,
-        consumers: sum(queues, 'consumers'),
+        consumers: totals.consumers,
         connections: sum(report.rows, 'connections'),
         channels: sum(report.rows, 'channels'),
       },

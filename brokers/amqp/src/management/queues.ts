@@ -1,4 +1,6 @@
-import type { HttpResponse, Shard } from '@robustmq/core';
+import type { HttpResponse } from '@robustmq/core';
+import type { QueueCounts } from '../model/port.ts';
+import { type Stats, statsToJson } from './message-stats.ts';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
@@ -7,14 +9,11 @@ import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
 import { columnSelector, listing, visibleIn } from './listing.ts';
 import { appliedPoliciesToJson } from './policies.ts';
 
-/** RabbitMQ's default sample interval. */
-const RATE_WINDOW_MS = 5000;
-
 export const queueEndpoints: readonly Endpoint[] = [
   endpoint('GET queues', 'Queues with their counts', listQueues),
   endpoint('GET queues/{vhost}', 'Queues of a virtual host', listQueues),
   endpoint('GET queues/{vhost}/{name}', 'One queue', async (call) =>
-    ok(columnSelector(call)(await queueWithRate(call, queueOf(call)))),
+    ok(columnSelector(call)(await queueToJson(call, queueOf(call)))),
   ),
   endpoint('PUT queues/{vhost}/{name}', 'Declares a queue', async (call) => {
     const declared = parseQueue(call.param('name'), parseObject(call.request.body));
@@ -48,9 +47,18 @@ export function queueDeclarationToJson({ name, identity, arguments: table }: Kno
   return { name, vhost, durable, auto_delete: autoDelete, arguments: tableToJson(table) };
 }
 
-export async function queueToJson(known: KnownQueue): Promise<Json> {
-  const { identity, queue, resource } = known;
-  const counts = await queue.counts({ isUse: false }).catch(() => undefined);
+/** Both are undefined while the queue is unavailable. `stats` is also left out if the request does not need it. */
+export async function inspectQueue(call: Call, known: KnownQueue): Promise<{ counts?: QueueCounts; stats?: Stats }> {
+  const { columns, sort = '', disable_stats: isDisabled } = call.request.query;
+  const withTotals = isDisabled !== 'true' && (!columns || `${columns},${sort}`.includes('message_stats'));
+  const counts = await known.queue.counts({ isUse: false, withTotals }).catch(() => undefined);
+  if (counts === undefined) return {};
+  return withTotals ? { counts, stats: await call.managed.stats.of(known, counts.totals) } : { counts };
+}
+
+async function queueToJson(call: Call, known: KnownQueue): Promise<Json> {
+  const { identity, resource } = known;
+  const { counts, stats } = await inspectQueue(call, known);
   return {
     ...queueDeclarationToJson(known),
     exclusive: identity.exclusive,
@@ -64,32 +72,10 @@ export async function queueToJson(known: KnownQueue): Promise<Json> {
       messages_unacknowledged: counts.unacknowledged,
       consumers: counts.consumers,
     }),
+    ...(stats && { message_stats: statsToJson(stats) }),
   };
 }
 
 async function listQueues(call: Call): Promise<HttpResponse> {
-  return listing(call, await visibleQueues(call), (known) => queueWithRate(call, known));
-}
-
-/**
- * The queue as JSON, with its publish rate. The rate is read from the queue's topic, so it covers all nodes and
- * protocols.
- */
-async function queueWithRate(call: Call, known: KnownQueue): Promise<Json> {
-  const { storage, clock } = call.managed.ctx;
-  const json = await queueToJson(known);
-  const topic = known.identity.node === undefined ? storage.topic(known.resource.name) : undefined;
-  if (topic === undefined || json['state'] === 'down') return json;
-  const since = clock.wall() - RATE_WINDOW_MS;
-  const counts = await Promise.all(storage.shards(topic).map((shard) => recordsSince(shard, since))).catch(
-    () => undefined,
-  );
-  if (counts === undefined) return json;
-  const rate = (1000 * counts.reduce((sum, count) => sum + count, 0)) / RATE_WINDOW_MS;
-  return { ...json, message_stats: { publish_details: { rate } } };
-}
-
-async function recordsSince(shard: Shard, timestamp: number): Promise<number> {
-  const first = await shard.offsetForTimestamp(timestamp);
-  return first === undefined ? 0 : (await shard.offsets()).committed - first.offset;
+  return listing(call, await visibleQueues(call), (known) => queueToJson(call, known));
 }

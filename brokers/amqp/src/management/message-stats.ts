@@ -1,0 +1,88 @@
+/** A queue's `message_stats`: RabbitMQ's names for its totals, and their rates. */
+import type { BrokerContext, QueueTotals, Shard } from '@robustmq/core';
+import type { KnownQueue } from '../topology/catalog.ts';
+import type { Json } from './json.ts';
+
+/** RabbitMQ's default sample interval. */
+const RATE_WINDOW_MS = 5000;
+
+const TOTALS = { publish: 'published', deliver_get: 'delivered', redeliver: 'redelivered', ack: 'acknowledged' } as const;
+const NAMES = Object.keys(TOTALS) as (keyof typeof TOTALS)[]; // `Object.keys` loses the type of the keys
+
+export type Stats = Partial<Record<keyof typeof TOTALS, { readonly total: number; readonly rate: number }>>;
+
+interface Sample {
+  readonly at: number;
+  readonly totals: QueueTotals;
+}
+
+/**
+ * Computes rates from the totals that earlier requests to this node saw, so that queues that nobody asks about cost
+ * nothing. A rate covers at least the window, or the time since the previous request if that is longer.
+ */
+export class MessageStats {
+  readonly #ctx: Pick<BrokerContext, 'storage' | 'clock'>;
+  readonly #samples = new WeakMap<KnownQueue, { older: Sample; newer: Sample }>();
+
+  constructor(ctx: Pick<BrokerContext, 'storage' | 'clock'>) {
+    this.#ctx = ctx;
+  }
+
+  /** `totals` is undefined if the queue's node runs an earlier release. */
+  async of(known: KnownQueue, totals: QueueTotals | undefined): Promise<Stats> {
+    const stats = totals === undefined ? {} : this.#sample(known, totals);
+    if (known.identity.node !== undefined || totals?.published === 0) return stats;
+    const rate = await this.#publishRate(known).catch(() => undefined);
+    return rate === undefined ? stats : { ...stats, publish: { total: totals?.published ?? 0, rate } };
+  }
+
+  #sample(known: KnownQueue, totals: QueueTotals): Stats {
+    const now = { at: this.#ctx.clock.monotonic(), totals };
+    const kept = this.#samples.get(known);
+    // totals restart when the queue moves to another node
+    const isReset = kept === undefined || NAMES.some((name) => count(now, name) < count(kept.newer, name));
+    const samples = isReset
+      ? { older: now, newer: now }
+      : now.at - kept.newer.at >= RATE_WINDOW_MS
+        ? { older: kept.newer, newer: now }
+        : kept;
+    this.#samples.set(known, samples);
+    const seconds = Math.max(now.at - samples.older.at, RATE_WINDOW_MS) / 1000;
+    return Object.fromEntries(
+      NAMES.map((name) => [name, { total: count(now, name), rate: (count(now, name) - count(samples.older, name)) / seconds }]),
+    );
+  }
+
+  /** Read from the queue's topic, so that an autoscaler's first request already gets the current rate. */
+  async #publishRate({ resource }: KnownQueue): Promise<number | undefined> {
+    const { storage, clock } = this.#ctx;
+    const topic = storage.topic(resource.name);
+    if (topic === undefined) return undefined;
+    const since = clock.wall() - RATE_WINDOW_MS;
+    const counts = await Promise.all(storage.shards(topic).map((shard) => recordsSince(shard, since)));
+    return (1000 * counts.reduce((sum, records) => sum + records, 0)) / RATE_WINDOW_MS;
+  }
+}
+
+export function addStats(a: Stats, b: Stats): Stats {
+  const sum = (name: keyof Stats, field: 'total' | 'rate'): number => (a[name]?.[field] ?? 0) + (b[name]?.[field] ?? 0);
+  return Object.fromEntries(NAMES.map((name) => [name, { total: sum(name, 'total'), rate: sum(name, 'rate') }]));
+}
+
+export function statsToJson(stats: Stats): Json {
+  return Object.fromEntries(
+    Object.entries(stats).flatMap(([name, { total, rate }]) => [
+      [name, total],
+      [`${name}_details`, { rate: Math.round(rate * 1000) / 1000 }],
+    ]),
+  );
+}
+
+function count({ totals }: Sample, name: keyof Stats): number {
+  return totals[TOTALS[name]] ?? 0;
+}
+
+async function recordsSince(shard: Shard, timestamp: number): Promise<number> {
+  const first = await shard.offsetForTimestamp(timestamp);
+  return first === undefined ? 0 : (await shard.offsets()).committed - first.offset;
+}
