@@ -41,7 +41,7 @@ const COMMANDS = [
   `! ${AS_APP} declare queue name=payments`,
   `! ${AS_APP} list users`,
   `${AS_APP} declare binding source=orders.in destination=orders.a routing_key=eu.*`,
-  `${AS_APP} publish exchange=orders.in routing_key=eu.de payload=hello`,
+  `${AS_APP} publish exchange=orders.in routing_key=eu.de payload=hello properties={"message_id":"m1"}`,
   `${AS_APP} publish exchange=orders.in routing_key=us payload=lost`,
   `${AS_APP} -f pretty_json get queue=orders.a ackmode=ack_requeue_false`,
   `${AS_APP} --sort=name --sort-reverse list queues name durable`,

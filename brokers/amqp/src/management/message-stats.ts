@@ -6,7 +6,12 @@ import type { Json } from './json.ts';
 /** RabbitMQ's default sample interval. */
 const RATE_WINDOW_MS = 5000;
 
-const TOTALS = { publish: 'published', deliver_get: 'delivered', redeliver: 'redelivered', ack: 'acknowledged' } as const;
+const TOTALS = {
+  publish: 'published',
+  deliver_get: 'delivered',
+  redeliver: 'redelivered',
+  ack: 'acknowledged',
+} as const;
 const NAMES = Object.keys(TOTALS) as (keyof typeof TOTALS)[]; // `Object.keys` loses the type of the keys
 
 export type Stats = Partial<Record<keyof typeof TOTALS, { readonly total: number; readonly rate: number }>>;
@@ -49,7 +54,10 @@ export class MessageStats {
     this.#samples.set(known, samples);
     const seconds = Math.max(now.at - samples.older.at, RATE_WINDOW_MS) / 1000;
     return Object.fromEntries(
-      NAMES.map((name) => [name, { total: count(now, name), rate: (count(now, name) - count(samples.older, name)) / seconds }]),
+      NAMES.map((name) => [
+        name,
+        { total: count(now, name), rate: (count(now, name) - count(samples.older, name)) / seconds },
+      ]),
     );
   }
 

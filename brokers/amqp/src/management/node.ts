@@ -37,7 +37,11 @@ export const nodeEndpoints: readonly Endpoint[] = [
       message_stats: statsToJson(allStats),
       rates_mode: 'basic',
       disable_stats: false,
-      queue_totals: { messages: totals.ready + totals.unacknowledged, messages_ready: totals.ready, messages_unacknowledged: totals.unacknowledged },
+      queue_totals: {
+        messages: totals.ready + totals.unacknowledged,
+        messages_ready: totals.ready,
+        messages_unacknowledged: totals.unacknowledged,
+      },
       object_totals: {
         queues: queues.length,
         exchanges: (await visibleExchanges(call)).length,

@@ -11,8 +11,8 @@ import { connectionEndpoints } from './connections.ts';
 import { definitionEndpoints } from './definitions.ts';
 import { exchangeEndpoints } from './exchanges.ts';
 import { healthEndpoints } from './health.ts';
-import { messageEndpoints } from './messages.ts';
 import { MessageStats } from './message-stats.ts';
+import { messageEndpoints } from './messages.ts';
 import { NameFilter } from './name-filter.ts';
 import { nodeEndpoints } from './node.ts';
 import { NodeReports } from './node-reports.ts';
@@ -35,7 +35,14 @@ export function openManagement(
   const reports = new NodeReports(ctx, () => broker.connections);
   const nameFilter = new NameFilter();
   return {
-    routes: managementRoutes({ ctx, hosts, reports, nameFilter, stats: new MessageStats(ctx), listeners: () => broker.listeners() }),
+    routes: managementRoutes({
+      ctx,
+      hosts,
+      reports,
+      nameFilter,
+      stats: new MessageStats(ctx),
+      listeners: () => broker.listeners(),
+    }),
     close: () => {
       reports.close();
       return nameFilter.close();
