@@ -19,7 +19,7 @@ declare module 'fastify' {
     readonly isPublic?: boolean;
     /** The route responds to everyone, and `client` is set if the caller is authenticated. */
     readonly isLoginOptional?: boolean;
-    /** As over AMQP, guest/guest counts as no login unless a user `guest` exists. RabbitMQ's tools send it by default. */
+    /** As over AMQP, guest/guest (the default of RabbitMQ's tools) is anonymous unless a user `guest` exists. */
     readonly isGuestAnonymous?: boolean;
   }
 }

@@ -1,5 +1,4 @@
 import { Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
 import type { FastifyReply } from 'fastify';
 
 const ITEMS_PER_PIECE = 500;
@@ -31,7 +30,7 @@ async function* listPieces(items: readonly unknown[]): AsyncGenerator<string> {
   yield '[';
   for (let at = 0; at < items.length; at += ITEMS_PER_PIECE) {
     yield (at === 0 ? '' : ',') + JSON.stringify(items.slice(at, at + ITEMS_PER_PIECE)).slice(1, -1);
-    await setImmediate();
+    await new Promise((resolve) => setImmediate(resolve));
   }
   yield ']';
 }

@@ -1,4 +1,4 @@
-/** Imports the users and permissions of a definitions file. Each function throws to have its item reported as skipped. */
+/** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
 import type { AccessRule } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { Accounts, ADMIN_TAG, attributesWith, checkRoleAllows } from './accounts.ts';

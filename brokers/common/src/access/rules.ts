@@ -48,7 +48,7 @@ export function checkRule({ effect, host, operation, resource, name }: Rule): vo
   if (problem !== undefined) throw fail(`the filter ${name} ${problem}`, 'Use a topic filter such as devices/%c/#');
 }
 
-/** `PREFIX*!OTHER*` leaves out the names that start with OTHER, and `PREFIX*!*TEXT*` those in which TEXT ends after the prefix. */
+/** `PREFIX*!OTHER*` excludes names that start with OTHER, and `PREFIX*!*TEXT*` those with TEXT past the prefix. */
 const PREFIX_WITH_EXCLUSION = /^[\w.-]*\*!\*?[\w.-]+\*$/;
 
 export function hasExclusion({ effect, resource, name }: Rule): boolean {
