@@ -18,7 +18,9 @@ afterAll(() => Promise.all(brokers.map((broker) => broker.stop())));
 
 test("rabbit-hole, called as by Terraform's provider, reads back the same as from RabbitMQ", async () => {
   const [theirs, ours] = await Promise.all(
-    brokers.map(({ managementPort }) => run(join(CACHE, 'rabbit-hole/program'), [`http://127.0.0.1:${managementPort}`])),
+    brokers.map(({ managementPort }) =>
+      run(join(CACHE, 'rabbit-hole/program'), [`http://127.0.0.1:${managementPort}`]),
+    ),
   );
   expect(theirs.stdout).toContain('delete vhost [204]');
   expect(ours.stdout).toBe(theirs.stdout);
