@@ -53,7 +53,6 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
         kind && name ? h(Queue, { queue: { kind, name, vhost, broker } }) : h(Queues, null),
     },
   ],
-  ['clients', { title: 'Clients', section: 'Operations', show: only(Clients) }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],
