@@ -1,5 +1,6 @@
 /** The figures of each queue, from the node that serves it. They are computed only on scrape. */
 import { type Clock, Pace, type QueueKey } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { firstSorted } from '../queues/first-sorted.ts';
 import type { LocalQueues } from '../queues/local-queues.ts';
 import { backlogOf, type QueueRow } from '../queues/queue-row.ts';
@@ -8,6 +9,8 @@ import type { PrometheusMetrics, Sample } from './prometheus.ts';
 /** The queues of a node that get their own series. The rest share one series with an empty `queue` label. */
 const MAX_QUEUES = 500;
 const TIME_SLICE_MS = 2;
+/** The other metrics are needed most when something hangs. */
+const SAMPLE_TIMEOUT_MS = 5000;
 
 interface Selection {
   readonly shown: readonly QueueRow[];
@@ -24,7 +27,9 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
     'robust_queues_without_series',
     'Queues of this node that have no series of their own, because 500 others have a larger backlog',
     async () => {
-      selection = await select((await queues.sample()).rows, new Pace(clock, TIME_SLICE_MS));
+      const sample = queues.sample();
+      const rows = (await settlesWithin(clock, SAMPLE_TIMEOUT_MS, sample)) ? (await sample).rows : [];
+      selection = await select(rows, new Pace(clock, TIME_SLICE_MS));
       return [{ value: selection.otherCount, labels: {} }];
     },
   );

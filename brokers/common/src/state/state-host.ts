@@ -8,7 +8,7 @@ import {
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import { type Service, settlesWithin } from '@robustmq/core/internal';
 import type { Coordinator } from './coordinator.ts';
 import { CoordinatorHost, type Where } from './coordinator-host.ts';
 import type { Machine } from './machine.ts';
@@ -18,6 +18,8 @@ import { valueService } from './values.ts';
 /** How long a request waits for state to load before it fails with a retryable error. */
 const LOAD_TIMEOUT_MS = 1000;
 const TIME_SLICE_MS = 2;
+/** A reply waits for pending writes, and a listing must not hang with a disk. */
+const LISTING_TIMEOUT_MS = 1200;
 
 export interface HostOptions {
   readonly storage: StorageAdapter;
@@ -123,7 +125,12 @@ export class StateHost<Command> {
   async *iterateAll<A>(command: (to: Reply<Iterable<A>>) => Command): AsyncGenerator<A> {
     if (this.isCutOff) return;
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
-    const replies = await Promise.allSettled((await this.shards()).map((shard) => this.request({ shard }, command)));
+    const ask = async (shard: number): Promise<Iterable<A>> => {
+      const reply = this.request({ shard }, command);
+      if (await settlesWithin(this.#options.clock, LISTING_TIMEOUT_MS, reply)) return await reply;
+      throw new RobustError('NOT_COORDINATOR', `shard ${shard} of ${this.#topic} does not answer`, { retryable: true });
+    };
+    const replies = await Promise.allSettled((await this.shards()).map(ask));
     for (const reply of replies)
       for (const item of reply.status === 'fulfilled' ? reply.value : []) {
         yield item;
