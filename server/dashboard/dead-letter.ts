@@ -59,7 +59,7 @@ function messageOf({ history, record = {} }: DeadLetterJson): View {
   if (history.omitted)
     return note('The message did not fit into this topic. A retry reads it from the original topic.');
   const headers = (record.headers ?? []).filter(({ key }) => !key.startsWith(HISTORY_HEADERS));
-  return recordContents({ ...record, headers });
+  return recordContents({ ...record, headers }, history.topic);
 }
 
 function Actions({ topic, id, source, done }: DeadLetterProps & { source: string; done(text: string): void }): View {

@@ -79,10 +79,10 @@ function dueOf({ dueAt, cron, timeZone = 'UTC', held }: Message, now: number): V
   ];
 }
 
-function Contents({ message: { record } }: { readonly message: Message }): View {
+function Contents({ message: { record, topic } }: { readonly message: Message }): View {
   const [isOpen, setOpen] = useState(false);
   if (record === undefined) return h('span', { class: 'muted' }, 'Too large to show');
   const summary = h('summary', null, h('code', null, inOneLine(record.value, record.valueBase64)));
   const onToggle = (event: ToggleEvent): void => setOpen(event.newState === 'open');
-  return h('details', { class: 'contents', onToggle }, summary, isOpen && recordContents(record));
+  return h('details', { class: 'contents', onToggle }, summary, isOpen && recordContents(record, topic));
 }

@@ -3,7 +3,7 @@ import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { RecordJson } from '../src/admin/record-json.ts';
 import { note, type View } from './layout.ts';
-import { type FormattedPayload, formatPayload, inOneLine } from './payload.ts';
+import { bytesOf, type FormattedPayload, formatPayload, inOneLine, type PayloadSource } from './payload.ts';
 
 const MAX_HEADERS = 50;
 
@@ -17,8 +17,8 @@ export function properties(entries: Readonly<Record<string, View>>): View {
   );
 }
 
-/** The key, headers and value. */
-export function recordContents({ key, keyBase64, headers = [], ...value }: RecordJson): View {
+/** The key, headers and value. `topic` is the topic whose schema applies. */
+export function recordContents({ key, keyBase64, headers = [], ...value }: RecordJson, topic: string): View {
   const lines = headers
     .slice(0, MAX_HEADERS)
     .map((one) =>
@@ -29,7 +29,7 @@ export function recordContents({ key, keyBase64, headers = [], ...value }: Recor
       Key: h('code', null, inOneLine(key, keyBase64)),
       Headers: lines.length > 0 && [lines, headers.length > MAX_HEADERS && `and ${headers.length - MAX_HEADERS} more`],
     }),
-    h(Payload, { value: value.value, valueBase64: value.valueBase64 }),
+    h(Payload, { value: value.value, valueBase64: value.valueBase64, source: { topic, headers } }),
   ];
 }
 
@@ -38,17 +38,24 @@ export interface PayloadProps {
   readonly valueBase64: string | undefined;
   /** The size of the whole value, if this may be only its beginning. */
   readonly totalBytes?: number;
+  readonly source?: PayloadSource;
 }
 
 /** A value from the Admin API as indented JSON, text or a hex dump. */
-export function Payload({ value, valueBase64, totalBytes = 0 }: PayloadProps): View {
+export function Payload({ value, valueBase64, totalBytes = 0, source }: PayloadProps): View {
   const [shown, setShown] = useState<FormattedPayload & { readonly href: string; readonly bytes: number }>();
   useEffect(() => {
-    const bytes = bytesOf({ value, valueBase64 });
+    const bytes = Uint8Array.from(bytesOf(value, valueBase64));
+    let isWanted = true;
     // with this type, a browser never displays the value as a page of the dashboard's origin
     const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));
-    void formatPayload(bytes, '').then((formatted) => setShown({ ...formatted, href, bytes: bytes.length }));
-    return () => URL.revokeObjectURL(href);
+    void formatPayload(bytes, '', source).then(
+      (formatted) => isWanted && setShown({ ...formatted, href, bytes: bytes.length }),
+    );
+    return () => {
+      isWanted = false;
+      URL.revokeObjectURL(href);
+    };
   }, [value, valueBase64]);
   if (!value && !valueBase64) return note('The message has no value.');
   if (shown === undefined) return null;
@@ -59,9 +66,4 @@ export function Payload({ value, valueBase64, totalBytes = 0 }: PayloadProps): V
       ? note('This is only the beginning. Subscribe with a client to get the whole value.')
       : note(h('a', { href: shown.href, download: 'value' }, 'Download the value')),
   ];
-}
-
-export function bytesOf({ value, valueBase64 }: PayloadProps): Uint8Array<ArrayBuffer> {
-  if (valueBase64 === undefined) return new TextEncoder().encode(value ?? '');
-  return Uint8Array.from(atob(valueBase64), (one) => one.charCodeAt(0));
 }

@@ -15,8 +15,8 @@ import { Field, Form } from './form.ts';
 import { count, duration, size, time } from './format.ts';
 import { card, hrefOf, link, note, row, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
-import { bytesOf, Payload, type PayloadProps, properties } from './message-parts.ts';
-import { inOneLine } from './payload.ts';
+import { Payload, type PayloadProps, properties } from './message-parts.ts';
+import { bytesOf, inOneLine } from './payload.ts';
 
 const PAGE_SIZE = 50;
 const NONE =
@@ -125,7 +125,7 @@ function Leaf({ message, parent }: { readonly message: RetainedInfoJson; readonl
 
 /** The node cuts a long payload at any byte. Text that was cut inside a character is still text. */
 function previewOf({ value, valueBase64, bytes }: RetainedInfoJson): PayloadProps {
-  const preview = bytesOf({ value, valueBase64 });
+  const preview = bytesOf(value, valueBase64);
   if (valueBase64 === undefined || preview.length === bytes) return { value, valueBase64 };
   try {
     return {
