@@ -1,28 +1,10 @@
-import type { JsonSchema, Pace, RecordHeader, RecordToWrite, StoredRecord } from '@robustmq/core';
+import type { JsonSchema, Pace, RecordHeader, RecordToWrite } from '@robustmq/core';
 import { type Json, validateData } from '@robustmq/core/config';
-import { jsonOf } from './bytes-json.ts';
 import { invalidRequest } from './errors.ts';
+import type { RecordJson } from './record-to-json.ts';
 import { checkBody } from './topic-routes.ts';
 
-/**
- * A record as JSON. Bytes that are not valid UTF-8 go in `keyBase64` and `valueBase64`; a missing key or value is null.
- */
-export interface RecordJson {
-  readonly shard?: number;
-  readonly offset?: number;
-  readonly timestamp?: number;
-  readonly key?: string | null;
-  readonly keyBase64?: string;
-  readonly value?: string | null;
-  readonly valueBase64?: string;
-  readonly headers?: readonly HeaderJson[];
-}
-
-interface HeaderJson {
-  readonly key: string;
-  readonly value?: string | null;
-  readonly valueBase64?: string;
-}
+export { type RecordJson, toJson } from './record-to-json.ts';
 
 const text = { type: ['string', 'null'] } as const;
 const base64 = { type: 'string', pattern: '^[A-Za-z0-9+/]*={0,2}$' } as const;
@@ -89,20 +71,6 @@ export function fromJson(record: RecordJson, now: number): RecordToWrite {
     key: bytesOf(record.key, record.keyBase64),
     value: bytesOf(record.value, record.valueBase64),
     ...(headers === undefined ? {} : { headers }),
-  };
-}
-
-export function toJson(record: StoredRecord, shard: number): RecordJson {
-  const { offset, timestamp, key, value, headers } = record;
-  return {
-    shard,
-    offset,
-    timestamp,
-    ...jsonOf('key', key),
-    ...jsonOf('value', value),
-    ...(headers.length === 0
-      ? {}
-      : { headers: headers.map((header): HeaderJson => ({ key: header.key, ...jsonOf('value', header.value) })) }),
   };
 }
 

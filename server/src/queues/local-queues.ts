@@ -1,5 +1,5 @@
 import type { QueueKey, ReadyMessage } from '@robustmq/core';
-import { type RecordJson, toJson } from '../admin/record-json.ts';
+import { type RecordJson, toJson } from '../admin/record-to-json.ts';
 import type { QueueSample } from './queue-row.ts';
 import { QueueSampler, type SamplerParts } from './sampler.ts';
 import { SharedResult } from './shared-result.ts';
