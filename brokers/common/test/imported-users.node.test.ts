@@ -154,6 +154,39 @@ describe('an imported hash', () => {
   });
 });
 
+describe('a rule that excludes names', () => {
+  const ruleFor = (name, effect = 'allow') => ({
+    effect,
+    user: 'meter',
+    host: '*',
+    operation: 'read',
+    resource: 'topic',
+    name,
+  });
+
+  test.each([
+    ['*!test-*', ['a', 'test', 'a.test-b'], ['test-', 'test-a']],
+    ['a--b.*!*--*', ['a--b.', 'a--b.c-d'], ['a--b.c--d', 'a--c']],
+    ['a-*!*--*', ['a-b'], ['a--b']],
+  ])('%s allows %j and not %j', async (pattern, allowed, others) => {
+    const access = await openAccess();
+    await access.addRule(ruleFor(pattern));
+    const mayRead = (name) => access.wouldAllow({ name: 'meter', tenant: 'default' }, 'read', { type: 'topic', name });
+    expect([...allowed, ...others].filter(mayRead)).toEqual(allowed);
+  });
+
+  test('cannot deny, and is refused while a node runs an earlier release', async () => {
+    const meta = new MemoryMeta();
+    const access = await openAccess(meta);
+    await expect(access.addRule(ruleFor('*!a*', 'deny'))).rejects.toThrow('matches no topic');
+    const value = rowCodec('N', 1, (json) => json).encode({ session: 's', state: 'down', features: [] });
+    await meta.commit({ id: 'older', puts: [{ key: 'node/2', value }] });
+    await expect(access.addRule(ruleFor('*!a*'))).rejects.toThrow('node 2 runs an older release');
+    await expect(access.importRules([ruleFor('*!a*')], { validateOnly: true })).rejects.toThrow('older release');
+    await access.addRule(ruleFor('a*'));
+  });
+});
+
 describe('an import', () => {
   test('replaces or restores a user only when told to, and never an admin', async () => {
     const access = await openAccess();

@@ -111,6 +111,7 @@ export class Accounts {
     const wanted = patterns && { ...patterns, vhost };
     const rules = this.rulesOf(name, wanted);
     if (patterns !== undefined) checkRoleAllows(name, role, patterns);
+    await this.access.importRules(rules, { validateOnly: true });
     const rulesIn = (all: readonly HostPermission[] = []): AccessRule[] =>
       this.rulesOf(
         name,
