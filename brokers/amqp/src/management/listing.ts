@@ -32,9 +32,11 @@ export async function listing<T extends Named>(
   };
   const showAll = (items: readonly T[]): Promise<Json[]> => mapInBatches(call, items, async (item) => show(item));
   const filtered = await filterByName(call, all);
-  const shown = query['sort']
-    ? pageOf(await sortBy(call, await showAll(filtered), query['sort'].split('.')))
-    : await showAll(pageOf(filtered));
+  const { sort } = query;
+  const shown =
+    sort && sort !== 'name'
+      ? pageOf(await sortBy(call, await showAll(filtered), sort.split('.')))
+      : await showAll(pageOf(sort ? sortByName(filtered) : filtered));
   const items = await call.pace.map(shown, select);
   if (!isPaged) return ok(items);
   return ok({
