@@ -53,10 +53,10 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
         kind && name ? h(Queue, { queue: { kind, name, vhost, broker } }) : h(Queues, null),
     },
   ],
+  ['exchanges', { title: 'Exchanges', show: showExchanges }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
   ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
   ['retained', { title: 'Retained', show: retained }],
-  ['exchanges', { title: 'Exchanges', show: showExchanges }],
   [
     'schemas',
     { title: 'Schemas', show: ([name, version]) => (name ? h(Subject, { name, version }) : h(Schemas, null)) },

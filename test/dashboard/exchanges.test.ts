@@ -111,8 +111,11 @@ test('a user sees only the permitted exchanges, and cannot change policies', asy
   const password = 'a-secret-word';
   await api('PUT', 'v1/users/admin', { role: 'admin', password });
   await api('PUT', 'v1/users/viewer', { role: 'none', password });
-  const allow = (operations, more) => api('POST', 'v1/rules', { effect: 'allow', user: 'viewer', operations, ...more });
-  await allow(['describe', 'describe-configs'], { resource: 'cluster', name: '*' });
+  const allow = async (operations, more) => {
+    const answer = await api('POST', 'v1/rules', { effect: 'allow', user: 'viewer', operations, ...more });
+    expect(answer.ok, await answer.text()).toBe(true);
+  };
+  await allow(['connect', 'describe', 'describe-configs'], { resource: 'cluster' });
   await allow(['describe'], { resource: 'topic', name: 'amqp-shop.orders' });
   const viewer = await browser.newPage({ extraHTTPHeaders: { authorization: `Basic ${btoa(`viewer:${password}`)}` } });
   await viewer.goto(`${url}#/exchanges`);

@@ -8,7 +8,7 @@ import {
 } from '@robustmq/broker-common';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { ttlOf } from '../record/record.ts';
-import { isReplyQueue } from '../topology/direct-replies.ts';
+import { isReplyQueue } from '../topology/reply-names.ts';
 import { KEY_HEADERS } from '../topology/route.ts';
 import { parseAddress } from '../v10/address.ts';
 import { isShortString } from '../v10/field-values.ts';

@@ -1,8 +1,8 @@
 import type { HttpResponse } from '@robustmq/core';
 import type { QueueCounts } from '../model/port.ts';
 import type { KnownQueue } from '../topology/catalog.ts';
-import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
+import { isReplyQueue } from '../topology/reply-names.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
 import { columnSelector, listing, visibleIn } from './listing.ts';

@@ -3,7 +3,7 @@ import { mergeByAge, peekShards } from '@robustmq/broker-common/internal';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
-import { isReplyQueue } from '../topology/direct-replies.ts';
+import { isReplyQueue } from '../topology/reply-names.ts';
 import type { QueueServices } from './backing.ts';
 import type { QueueHandle } from './handle.ts';
 import { LogReadyList } from './log-ready-list.ts';

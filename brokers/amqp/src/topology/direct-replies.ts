@@ -2,17 +2,7 @@ import { AmqpError } from '../errors.ts';
 import { NO_FIELDS } from '../model/message.ts';
 import type { Consumer, PublishSink, Queue, QueueDeclaration, Subscription } from '../model/port.ts';
 import type { KnownQueue } from './catalog.ts';
-
-export const REPLY_TO = 'amq.rabbitmq.reply-to';
-const PREFIX = `${REPLY_TO}.`;
-
-/**
- * Whether this is the name of a direct reply-to queue. Such names are unguessable, so any client that knows one may
- * publish to it.
- */
-export function isReplyQueue(name: string): boolean {
-  return name.startsWith(PREFIX);
-}
+import { REPLY_PREFIX, REPLY_TO } from './reply-names.ts';
 
 interface OwnQueues {
   /** Adds an exclusive queue whose name starts with `prefix`. */
@@ -49,7 +39,7 @@ export class DirectReplies implements Queue {
     const { channel } = consumer;
     if (!consumer.noAck) throw new AmqpError('PRECONDITION_FAILED', 'reply consumer cannot acknowledge');
     if (this.#byChannel.has(channel)) throw new AmqpError('PRECONDITION_FAILED', 'reply consumer already set');
-    const known = await this.#queues.add(PREFIX);
+    const known = await this.#queues.add(REPLY_PREFIX);
     const subscription = await known.queue.consume(consumer);
     this.#byChannel.set(channel, known.name);
     return {

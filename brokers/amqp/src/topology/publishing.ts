@@ -10,9 +10,10 @@ import { ttlOf } from '../record/record.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
 import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
-import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
+import type { DirectReplies } from './direct-replies.ts';
 import { integerOf, textOf } from './fields.ts';
 import { asAmqpError, describeResource, notFound } from './refusals.ts';
+import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
 import type { RoutedMessage } from './routed.ts';
 

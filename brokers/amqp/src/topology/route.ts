@@ -3,9 +3,9 @@ import type { Resource } from '@robustmq/core';
 import { STEPS_PER_YIELD } from '../limits.ts';
 import { type FieldTable, type Message, NO_FIELDS } from '../model/message.ts';
 import type { Catalog, KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
-import { isReplyQueue } from './direct-replies.ts';
 import { CONSISTENT_HASH } from './entries.ts';
 import { textOf } from './fields.ts';
+import { isReplyQueue } from './reply-names.ts';
 import { hashKeyOf } from './routers/consistent-hash.ts';
 
 /** Headers that carry additional routing keys. */

@@ -28,8 +28,8 @@ export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
 const TIMEOUT_MS = 15_000;
 
 /**
- * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer entries
- * are therefore wrapped in such a row, so that a node can be rolled back.
+ * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer
+ * entries are therefore wrapped in such a row, so that a node can be rolled back.
  */
 type Row = Entry | { readonly kind: 'head'; readonly entry?: Entry };
 

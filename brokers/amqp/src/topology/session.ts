@@ -22,12 +22,13 @@ import {
   checkSameQueue,
   routingOf,
 } from './declarations.ts';
-import { DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
+import { DirectReplies } from './direct-replies.ts';
 import { bindingKeyOf, digestOf, isInMemory } from './entries.ts';
 import { textOf } from './fields.ts';
 import { applyPolicies } from './policies/applied.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
+import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { deadLetterRights } from './rights.ts';
 import type { NewQueue, ResolvedBinding } from './topology.ts';
 

@@ -71,6 +71,7 @@ test('a random pattern is either refused, or matches the same names as in JavaSc
   const text = (from, most) => Array.from({ length: pick([0, 1, 2, 3].slice(0, most + 1)) }, () => pick(from)).join('');
   const forms = [
     (x, y) => x + y,
+    (x, y) => `^${x}${y}`,
     (x, y) => `^(?!${x})${y}`,
     (x, y) => `^(?=${x})${y}`,
     (x) => `^((?!${x}).)*$`,
@@ -106,8 +107,11 @@ test('patterns and policies beyond the limits are refused', () => {
   expect(() => compilePattern('a'.repeat(1025))).toThrow('longer than 1024');
   for (const source of ['a{1000}'.repeat(100), '(a{30}){33}b{200}'])
     expect(() => compilePattern(source)).toThrow('too complex');
+  expect(() => compilePattern('\\pL'.repeat(33))).toThrow('Unicode classes');
+  expect(() => compilePattern('(?i)[a-\\x{10fff}]')).toThrow('only ASCII');
+  expect(compilePattern('(?i)^[a-z]$').test('Q')).toBe(true);
   const [many, complex] = [new PolicySet(), new PolicySet()];
-  for (let at = 0; at < 1000; at++) many.add(policy(`p${at}`, `^(q${at})$`));
+  for (let at = 0; at < 1000; at++) many.add(policy(`p${at}`, `^orders\\.q${at}`));
   many.checkLimits(policy('p0', 'x'));
   expect(() => many.checkLimits(policy('more', 'x'))).toThrow('at most 1000 policies');
   expect(() => {

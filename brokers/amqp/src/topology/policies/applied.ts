@@ -1,8 +1,8 @@
 /** Works out what the policies of a virtual host mean for one queue or exchange. */
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
-import { isReplyQueue } from '../direct-replies.ts';
 import { textOf } from '../fields.ts';
+import { isReplyQueue } from '../reply-names.ts';
 import { argumentsFrom, isSupportedKey, mergeArguments, type TargetType } from './definition.ts';
 import { type Match, NO_MATCH, type PolicySet } from './policy-set.ts';
 

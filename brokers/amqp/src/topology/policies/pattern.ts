@@ -17,6 +17,8 @@ const MAX_LENGTH = 1024;
 const MAX_COST = 1000;
 /** Bounds the compiler's work, since it expands `x{n}` before the size of the result is known. */
 const MAX_REPETITIONS = 2000;
+/** The compiler copies a table for each Unicode class, such as `\pL`. */
+const MAX_UNICODE_CLASSES = 32;
 const MAX_NAME_LIST_LENGTH = 262_144;
 const SPECIAL = '\\^$.*+?()[]{}|';
 
@@ -25,6 +27,13 @@ export function compilePattern(source: string): NamePattern {
   const names = source.length <= MAX_NAME_LIST_LENGTH ? namesIn(source) : undefined;
   if (names !== undefined) return { cost: 1, test: (name) => names.has(name) };
   if (source.length > MAX_LENGTH) throw invalid(`it is longer than ${MAX_LENGTH} characters`);
+  const literal = literalPattern(source);
+  if (literal !== undefined) return literal;
+  if ((source.match(/\\p/gi)?.length ?? 0) > MAX_UNICODE_CLASSES)
+    throw invalid(`it has more than ${MAX_UNICODE_CLASSES} Unicode classes`);
+  // the compiler would fold the case of every character in the range
+  if (/\(\?[a-zA-Z-]*i/.test(source) && /-(?:\\x\{|\\?\P{ASCII})/u.test(source))
+    throw invalid('with (?i), a range may have only ASCII characters');
   const counts = [...source.matchAll(/\{(?:\d+,)?(\d+),?\}/g)].map(([, count]) => Number(count));
   const pattern = counts.reduce((sum, count) => sum + count, 0) > MAX_REPETITIONS ? undefined : withLookahead(source);
   if (pattern === undefined || pattern.cost > MAX_COST) throw invalid('it is too complex; use fewer repetitions');
@@ -52,6 +61,14 @@ function namesIn(source: string): Set<string> | undefined {
     else return undefined;
   }
   return names.add(name);
+}
+
+/** Most patterns are `^text`, `^text.*` or `^text$`, which need no regular expression. */
+function literalPattern(source: string): NamePattern | undefined {
+  const [, escaped, end] = /^\^((?:[\w:/-]|\\[.-])*)(\$|\.\*|)$/.exec(source) ?? [];
+  const text = escaped?.replaceAll('\\', '');
+  if (text === undefined) return undefined;
+  return { cost: 1, test: (name) => (end === '$' ? name === text : name.startsWith(text)) };
 }
 
 /**

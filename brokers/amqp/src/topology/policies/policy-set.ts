@@ -34,7 +34,7 @@ export const APPLY_TO: ReadonlyMap<string, readonly TargetType[]> = new Map<stri
 
 /** These two bound the time that it takes to find the policy of a new name. */
 const MAX_POLICIES = 1000;
-const MAX_TOTAL_COST = 30_000;
+const MAX_TOTAL_COST = 10_000;
 
 /** The policies, or the operator policies, of one virtual host. */
 export class PolicySet {
