@@ -4,6 +4,7 @@ import type { TopicJson } from '../src/admin/topic-routes.ts';
 import { url, useJson } from './api.ts';
 import { tabs, type View, whenLoaded } from './layout.ts';
 import { Messages } from './messages.ts';
+import { useMay } from './permissions.ts';
 import { Publish } from './publish.ts';
 import { Segments } from './segments.ts';
 import { TopicSettings } from './topic-settings.ts';
@@ -18,5 +19,7 @@ export function Topic({ name, tab }: { readonly name: string; readonly tab: stri
     if (tab === 'publish') return h(Publish, { topic });
     return tab === 'settings' ? h(TopicSettings, { topic, altered }) : h(Segments, { topic, altered });
   });
-  return [h('h1', null, name), tabs('Topic', TABS, tab, 'topics', name), content];
+  const mayPublish = useMay('topic', name)('write');
+  const offered = Object.fromEntries(Object.entries(TABS).filter(([one]) => one !== 'publish' || mayPublish));
+  return [h('h1', null, name), tabs('Topic', offered, tab, 'topics', name), content];
 }

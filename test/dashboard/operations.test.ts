@@ -216,6 +216,7 @@ test('a read-only user is offered no change, and sees no name that a rule hides'
     expect(await page.locator('main :is(form, .danger, .button)').allInnerTexts(), path).toEqual([]);
     expect(await page.locator('body').innerText(), path).not.toMatch(/secret-|meter-/);
     expect(await menu.innerText()).not.toContain('Access');
+    expect(await page.getByRole('link', { name: 'Publish' }).count(), path).toBe(0);
   }
 });
 
