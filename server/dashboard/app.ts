@@ -1,5 +1,5 @@
 import { h, render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { PermissionsJson } from '../src/admin/permission-routes.ts';
 import { failure, note, type View } from './layout.ts';
 import { LiveContext, useEvents } from './live.ts';
@@ -10,6 +10,8 @@ import { usePermissions } from './permissions.ts';
 const CONNECTION_LOST = new Error(
   'The node is not responding or refuses live updates, so this data may be stale. Retrying…',
 );
+/** Browsers do not fetch a module again after a failure. */
+const PAGE_NOT_LOADED = new Error('This page could not be loaded from the node. Reload it.');
 
 render(h(App, null), document.querySelector('#app') ?? document.body);
 
@@ -58,7 +60,11 @@ interface PageProps {
 
 function Page({ path: [name = '', ...rest], permissions }: PageProps): View {
   const page = PAGES.get(name) ?? PAGES.get('');
-  if (page === undefined || mayOpen(page, permissions)) return page?.show(rest);
+  const [view, setView] = useState<View>(note('Loading…'));
+  useLayoutEffect(() => {
+    page?.show(rest).then(setView, () => setView(failure(PAGE_NOT_LOADED)));
+  }, []);
+  if (page === undefined || mayOpen(page, permissions)) return view;
   const why = `This page needs the permission to ${page.needs} the cluster, which ${permissions?.user} does not have.`;
   return [h('h1', null, page.title), note(permissions ? why : 'Loading…')];
 }

@@ -1,25 +1,9 @@
+/** A page's modules are loaded when it is opened, so that the first load does not grow with the number of pages. */
 import type { Operation } from '@robustmq/core';
-import { type FunctionComponent, h } from 'preact';
+import { h } from 'preact';
 import type { PermissionsJson } from '../src/admin/permission-routes.ts';
-import { accessPage } from './access.ts';
-import { Client } from './client.ts';
-import { Clients } from './clients.ts';
-import { Cluster } from './cluster.ts';
-import { DeadLetter } from './dead-letter.ts';
-import { DeadLetters, DeadLetterTopics } from './dead-letters.ts';
-import { Delayed } from './delayed.ts';
-import { Engines } from './engines.ts';
-import { showExchanges } from './exchanges.ts';
-import { Group, Groups } from './groups.ts';
 import type { View } from './layout.ts';
 import { Overview } from './overview.ts';
-import { Queue } from './queue.ts';
-import { Queues } from './queues.ts';
-import { RetainedMessage, RetainedTree } from './retained.ts';
-import { Schemas, Subject } from './schemas.ts';
-import { Topic } from './topic.ts';
-import { NewTopic } from './topic-settings.ts';
-import { Topics } from './topics.ts';
 
 export interface Page {
   /** The text of its link in the main navigation. A page without one is reached from other pages. */
@@ -29,57 +13,65 @@ export interface Page {
   /** An operation on the cluster that the page needs besides `describe`. Other users do not get its link. */
   readonly needs?: Operation;
   /** @param rest the segments of the path after the page's own */
-  show(rest: readonly string[]): View;
+  show(rest: readonly string[]): Promise<View>;
 }
 
 /** By the first segment of the path, in the order of the navigation. */
 export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
-  ['', { title: 'Overview', show: only(Overview) }],
-  [
-    'topics',
-    {
-      title: 'Topics',
-      section: 'Streaming',
-      show: ([name, tab = '']) => (name ? h(Topic, { name, tab }) : h(Topics, null)),
-    },
-  ],
-  ['new-topic', { show: ([name = '']) => h(NewTopic, { name }) }],
-  ['groups', { title: 'Groups', show: ([name]) => (name ? h(Group, { name }) : h(Groups, null)) }],
-  [
-    'queues',
-    {
-      title: 'Queues',
-      show: ([kind, name, vhost, broker]) =>
-        kind && name ? h(Queue, { queue: { kind, name, vhost, broker } }) : h(Queues, null),
-    },
-  ],
-  ['exchanges', { title: 'Exchanges', show: showExchanges }],
+  ['', { title: 'Overview', show: async () => h(Overview, null) }],
+  ['topics', { title: 'Topics', section: 'Streaming', show: topics }],
+  ['new-topic', { show: async ([name = '']) => h((await import('./topic-settings.ts')).NewTopic, { name }) }],
+  ['groups', { title: 'Groups', show: groups }],
+  ['queues', { title: 'Queues', section: 'Queuing', show: queues }],
+  ['exchanges', { title: 'Exchanges', show: async (rest) => (await import('./exchanges.ts')).showExchanges(rest) }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],
-  ['delayed', { title: 'Delayed', show: ([topic = '']) => h(Delayed, { topic }) }],
+  ['delayed', { title: 'Delayed', section: 'Data', show: delayed }],
   ['retained', { title: 'Retained', show: retained }],
-  [
-    'schemas',
-    { title: 'Schemas', show: ([name, version]) => (name ? h(Subject, { name, version }) : h(Schemas, null)) },
-  ],
-  ['clients', { title: 'Clients', section: 'Operations', show: ([id]) => (id ? h(Client, { id }) : h(Clients, null)) }],
-  ['engines', { title: 'Engines', show: only(Engines) }],
-  ['cluster', { title: 'Cluster', show: only(Cluster) }],
-  ['access', { title: 'Access', needs: 'alter', show: accessPage }],
+  ['schemas', { title: 'Schemas', show: schemas }],
+  ['clients', { title: 'Clients', section: 'Operations', show: clients }],
+  ['engines', { title: 'Engines', show: async () => h((await import('./engines.ts')).Engines, null) }],
+  ['cluster', { title: 'Cluster', show: async () => h((await import('./cluster.ts')).Cluster, null) }],
+  ['access', { title: 'Access', needs: 'alter', show: async (rest) => (await import('./access.ts')).accessPage(rest) }],
 ]);
 
 export function mayOpen({ needs }: Page, permissions: PermissionsJson | undefined): boolean {
   return needs === undefined || permissions?.operations.includes(needs) === true;
 }
 
-function only(component: FunctionComponent): () => View {
-  return () => h(component, null);
+async function topics([name, tab = '']: readonly string[]): Promise<View> {
+  return name ? h((await import('./topic.ts')).Topic, { name, tab }) : h((await import('./topics.ts')).Topics, null);
 }
 
-function deadLetters([topic, id]: readonly string[]): View {
-  if (!topic) return h(DeadLetterTopics, null);
-  return id ? h(DeadLetter, { topic, id }) : h(DeadLetters, { topic });
+async function groups([name]: readonly string[]): Promise<View> {
+  const { Group, Groups } = await import('./groups.ts');
+  return name ? h(Group, { name }) : h(Groups, null);
 }
 
-function retained([name = '', tab]: readonly string[]): View {
+async function queues([kind, name, vhost, broker]: readonly string[]): Promise<View> {
+  if (!kind || !name) return h((await import('./queues.ts')).Queues, null);
+  return h((await import('./queue.ts')).Queue, { queue: { kind, name, vhost, broker } });
+}
+
+async function deadLetters([topic, id]: readonly string[]): Promise<View> {
+  if (topic && id) return h((await import('./dead-letter.ts')).DeadLetter, { topic, id });
+  const { DeadLetters, DeadLetterTopics } = await import('./dead-letters.ts');
+  return topic ? h(DeadLetters, { topic }) : h(DeadLetterTopics, null);
+}
+
+async function delayed([topic = '']: readonly string[]): Promise<View> {
+  return h((await import('./delayed.ts')).Delayed, { topic });
+}
+
+async function retained([name = '', tab]: readonly string[]): Promise<View> {
+  const { RetainedMessage, RetainedTree } = await import('./retained.ts');
   return tab === 'value' ? h(RetainedMessage, { name }) : h(RetainedTree, { prefix: name });
+}
+
+async function schemas([name, version]: readonly string[]): Promise<View> {
+  const { Schemas, Subject } = await import('./schemas.ts');
+  return name ? h(Subject, { name, version }) : h(Schemas, null);
+}
+
+async function clients([id]: readonly string[]): Promise<View> {
+  return id ? h((await import('./client.ts')).Client, { id }) : h((await import('./clients.ts')).Clients, null);
 }

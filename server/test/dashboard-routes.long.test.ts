@@ -12,6 +12,7 @@ test('the dashboard serves its page and scripts, and no other file', () =>
     expect((await file('')).headers.get('content-security-policy')).toMatch(/^default-src 'self'/);
     expect(await (await file('dashboard/app.ts')).text()).toMatch(/function App\(\) +\{/);
     expect(await (await file('')).text()).toMatch(/importmap.*modulepreload" href="dashboard\/layout\.ts/s);
+    expect(await (await file('')).text()).not.toMatch(/access\.ts/);
     expect((await file('dashboard/..%2Fpackage.json')).status).toBe(404);
   }));
 

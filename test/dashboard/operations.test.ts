@@ -68,6 +68,18 @@ test('the first tab stop skips the navigation, which is a menu on a phone', asyn
   expect(await menu.isVisible()).toBe(false);
 });
 
+test('every link of the navigation loads its page', async () => {
+  await open('');
+  await expectText('Access', menu);
+  const links = await menu.getByRole('link').all();
+  expect(links).toHaveLength(13);
+  for (const link of links) {
+    const title = await link.innerText();
+    await link.click();
+    await expectText(new RegExp(title === 'Overview' ? 'Node' : title, 'i'), page.locator('h1'));
+  }
+});
+
 test('users are added, paged, found and deleted', async () => {
   for (let at = 10; at < 61; at++) await api('PUT', `users/meter-${at}`, { role: 'none' });
   await open('access');

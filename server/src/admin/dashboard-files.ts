@@ -34,9 +34,7 @@ for (const [name, specifier] of Object.entries(LIBRARIES))
   texts.set(name, readFileSync(new URL(import.meta.resolve(specifier)), 'utf8'));
 
 // otherwise the browser discovers the modules one level of imports at a time, with a round trip for each level
-const preloads = [...texts.keys()]
-  .filter((name) => TYPES[extname(name)] === 'text/javascript')
-  .map((name) => `<link rel="modulepreload" href="dashboard/${name}">`);
+const preloads = [...modulesAtStart()].map((name) => `<link rel="modulepreload" href="dashboard/${name}">`);
 texts.set('index.html', texts.get('index.html')?.replace('</head>', `${preloads.join('')}</head>`) ?? '');
 
 const [, importMap = ''] = /<script type="importmap">([^<]*)</.exec(texts.get('index.html') ?? '') ?? [];
@@ -47,6 +45,14 @@ const files: DashboardFiles = new Map(
   [...texts].map(([name, text]) => [name, { text, headers: headersOf(name, text) }]),
 );
 parentPort?.postMessage(files);
+
+/** The libraries, `app.ts`, and the modules that it imports statically. */
+function modulesAtStart(): ReadonlySet<string> {
+  const names = new Set(['app.ts']);
+  for (const name of names)
+    for (const [, imported = ''] of texts.get(name)?.matchAll(/ from '\.\/([^']+)'/g) ?? []) names.add(imported);
+  return new Set([...names, ...Object.keys(LIBRARIES).filter((name) => name.endsWith('.js'))]);
+}
 
 function headersOf(name: string, text: string): Record<string, string> {
   return {
