@@ -53,6 +53,14 @@ test('keys and values are shown decoded, and a value that does not decode shows 
   await expectText('"logicalType": "decimal"', card('Version 1'));
 });
 
+test('a delayed message is decoded by the schema id in its header', async () => {
+  const headers = [{ key: '__value_schema_id', valueBase64: framed(1, []) }];
+  await node.api('topics/payments/later', { delay: '1d', records: [{ valueBase64: 'VA==', headers }] });
+  await open('delayed');
+  await page.locator('main summary').first().click();
+  await expectText(/Avro, version 1 of payments-key\s+42/);
+});
+
 test('subjects are searched and paged, and a subject shows its versions, references and topics', async () => {
   const schemaType = 'PROTOBUF';
   await register(MARKUP, {

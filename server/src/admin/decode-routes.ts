@@ -18,16 +18,12 @@ const RECORD: JsonSchema = {
 export function decodeRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post(
     '/api/v1/decode',
-    {
-      config: {
-        ...documented({
-          summary: "Decodes a record's key and value to JSON, by their schema ids or the schemas of the given topic",
-          body: RECORD,
-          responses: { 200: 'for the key and the value, the JSON or why there is none', 400: 'error' },
-        }).config,
-        isUnaudited: true,
-      },
-    },
+    documented({
+      summary: "Decodes a record's key and value to JSON, by their schema ids or the schemas of the given topic",
+      body: RECORD,
+      responses: { 200: 'for the key and the value, the JSON or why there is none', 400: 'error' },
+      config: { isUnaudited: true },
+    }),
     async (request): Promise<DecodedJson> => {
       // the caller already has the bytes, so only the schemas need a permission
       allow(request, 'connect');
