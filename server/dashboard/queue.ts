@@ -61,7 +61,7 @@ function about(queue: BacklogJson): View {
 function purgeWarning({ kind }: BacklogJson): string {
   const effect =
     kind === 'amqp'
-      ? 'All ready messages are removed, without dead letters. This cannot be undone.'
+      ? 'All ready messages are removed, and are not dead-lettered. This cannot be undone.'
       : 'The group skips all ready messages. They stay in their topics for other readers.';
   return `${effect} Messages that consumers hold are kept.`;
 }
@@ -70,7 +70,7 @@ function traffic({ totals, rates }: BacklogJson): View {
   const perSecond: Readonly<Record<string, number | undefined>> = rates ?? {};
   const figure = (name: keyof typeof totals): View => [
     count(totals[name]),
-    perSecond[name] !== undefined && h('small', { class: 'muted' }, ` · ${count(perSecond[name])}/s`),
+    perSecond[name] !== undefined && h('small', { class: 'muted' }, `${count(perSecond[name])}/s`),
   ];
   return figures(Object.fromEntries(TOTALS.map(([title, name]) => [title, figure(name)])));
 }

@@ -27,8 +27,11 @@ const SORTS: Readonly<Record<string, string>> = {
   deadLettered: 'Dead letters',
   dropped: 'Dropped',
 };
-const EMPTY =
-  'No queues yet. A queue hands each message to one of its consumers. Declare one with an AMQP client, start a Kafka share consumer or a RocketMQ consumer, or run: robust-server queue set NAME';
+const EMPTY = [
+  'No queues yet. A queue hands each message to one of its consumers. Declare one with an AMQP client, start a Kafka share consumer or a RocketMQ consumer, or run ',
+  h('code', null, 'robust-server queue set NAME'),
+  '.',
+];
 
 export function Queues(): View {
   const [query, setQuery] = useState(queryInUrl);

@@ -11,7 +11,7 @@ const NO_LOCATION =
 export function snapshotCard(): View {
   return card(
     'Snapshot',
-    note('A snapshot is an incremental backup of all topics and metadata. Closing or reloading the page cancels it.'),
+    note('A snapshot is an incremental backup of all topics and metadata. Keep this page open until it is complete.'),
     h(
       Form,
       { action: 'Take a snapshot', submit },

@@ -57,7 +57,7 @@ export function Timeline({ layout, retentionMs }: TimelineProps): View {
   const caption = [
     'Time since the append, on a logarithmic scale.',
     `The highest bar is ${size(maxRate * HOUR_MS)} an hour.`,
-    'Shading marks the ages that belong on a tier.',
+    'Shading marks the ages that each tier keeps.',
     hasCopies && 'Pale bars are local copies of archived segments.',
   ];
   return h(
