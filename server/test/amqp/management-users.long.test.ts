@@ -1,7 +1,11 @@
 import { createHash } from 'node:crypto';
-import { silentLogger } from '@robustmq/core';
+import { Access } from '@robustmq/broker-common';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
+import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { nodeCodec } from '../../../core/src/cluster/rows.ts';
 import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
@@ -180,4 +184,64 @@ test('guest/guest is refused where anonymous clients are', () =>
   withNode({ sets: [...sets, 'access.anonymous=refused'] }, async (node) => {
     const headers = { authorization: `Basic ${btoa('guest:guest')}` };
     expect((await fetch(`${urlOf(node)}/api/whoami`, { headers })).status).toBe(401);
+  }));
+
+test('rules without patterns are named if they would override a permission, and go with their vhost', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    const rule = (effect, name) => ({ effect, user: 'app', operations: ['read'], resource: 'topic', name });
+    for (const [effect, name, request] of [
+      ['allow', 'amqp-shop.*', 'PUT permissions/shop/app'],
+      ['allow', 'amqp-shop.*', 'DELETE permissions/shop/app'],
+      ['allow', '*', 'PUT permissions/shop/app'],
+      ['allow', 'orders*', 'PUT permissions/%2F/app'],
+      ['deny', 'amqp-shop.*', 'PUT permissions/shop/app'],
+    ]) {
+      await http(node, 'POST v1/rules', rule(effect, name));
+      expect((await http(node, request, all('^app'))).json.reason).toContain(`${effect} read ${name}.`);
+      await http(node, 'DELETE v1/rules', rule(effect, name));
+      expect(await rulesOf(node)).toEqual([]);
+    }
+    await http(node, 'POST v1/rules', rule('allow', 'amqp-shop.app1'));
+    expect(await statusOf(node, 'PUT permissions/shop/app', all('^app'))).toBe(201);
+    expect(await statusOf(node, 'PUT permissions/%2F/app', all('.*'))).toBe(201);
+    expect(await statusOf(node, 'PUT permissions/shop/app', all('^a'))).toBe(204);
+    expect(await statusOf(node, 'DELETE permissions/%2F/app')).toBe(204);
+    await http(node, 'DELETE vhosts/shop');
+    expect(await rulesOf(node)).toEqual([]);
+  }));
+
+test('a change that fails halfway keeps what both patterns allow, shows as not done, and can be repeated', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+    await http(node, 'PUT permissions/shop/app', all('^orders'));
+    const before = await rulesOf(node);
+    const failing = vi.spyOn(Access.prototype, 'addRule').mockRejectedValue(new Error('Meta is unavailable'));
+    onTestFinished(() => failing.mockRestore());
+    expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(500);
+    failing.mockRestore();
+    expect(await rulesOf(node)).toEqual(before);
+    expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(all('^orders'));
+    expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(204);
+    expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(all('.*'));
+    expect(JSON.stringify(await rulesOf(node))).not.toContain('orders');
+  }));
+
+test('a permission that an older node cannot read is refused, and the old one stays', () =>
+  inFolder(async (folder) => {
+    const meta = new MemoryMeta();
+    await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+    const node = await startNode(await configIn(folder, sets), { logger: silentLogger, wrapMeta: () => meta });
+    try {
+      await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+      await http(node, 'PUT permissions/%2F/app', all('^orders'));
+      const before = await rulesOf(node);
+      const value = nodeCodec.encode({ session: 's', state: 'down', features: ['disposable'] });
+      await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/9', value }] });
+      expect(JSON.stringify(await http(node, 'PUT permissions/%2F/app', all('.*')))).toContain('node 9 runs an older');
+      expect(await rulesOf(node)).toEqual(before);
+      expect((await http(node, 'GET permissions/%2F/app')).json).toMatchObject(all('^orders'));
+    } finally {
+      await node.stop();
+    }
   }));

@@ -140,6 +140,36 @@ test('keys without effect are reported, an import changes no policy, and a delet
     expect((await http(node, 'GET definitions')).json).toMatchObject({ policies: [], parameters: [] });
   }));
 
+test("a policy on a stream leaves the topic's other retention limit alone", () =>
+  withNode({ sets }, async (node) => {
+    await (await channelOn(node)).assertQueue('log', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '1D' } });
+    const ms = 30 * 86_400_000;
+    await node.storage.alterTopic('log', { retention: { ms } });
+    await put(node, 'p', '^log$', { 'max-length-bytes': 1e9 });
+    await expect.poll(() => node.storage.topic('log').settings.retention, POLL_OPTIONS).toEqual({ ms, bytes: 1e9 });
+  }));
+
+test('an import creates no queue without its dead-letter policy, and a repeated one replaces a deleted user', () =>
+  withNode({ sets }, async (node) => {
+    for (const name of ['root', 'gone'])
+      await http(node, `PUT v1/users/${name}`, { role: 'admin', password: PASSWORD });
+    const importAs = (user, pattern) => {
+      const policies = [{ name: 'p', pattern, definition: { ...TO_DEAD, 'message-ttl': 0 } }];
+      return http(node, 'POST definitions/%2F', { policies, queues: [{ name: 'jobs' }, { name: 'dead' }] }, user);
+    };
+    expect(await importAs('gone', '^jobs(?!x)')).toMatchObject({
+      status: 400,
+      json: { reason: expect.stringMatching(/the import stopped.*pattern/) },
+    });
+    expect((await http(node, 'GET queues')).json).toEqual([]);
+    expect((await importAs('gone', '^jobs')).json.skipped).toEqual([]);
+    expect((await http(node, 'DELETE v1/users/gone', {})).status).toBeLessThan(300);
+    await importAs('root', '^jobs');
+    const channel = await channelOn(node);
+    await send(channel, '', 'jobs', 'expired');
+    await lengthOf(channel, 'dead').toBe(1);
+  }));
+
 test('AMQP 1.0 messages are hashed like 0-9-1 messages', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
@@ -197,6 +227,9 @@ test('both are refused while the cluster has an older node, and are stored in ro
       const refused = await http(node, 'PUT policies/%2F/p', { pattern: '', definition: { 'max-length': 99 } });
       expect(refused.json.reason).toContain('node 9 runs an older release');
       await expect(declareHashed(await channelOn(node))).rejects.toThrow('node 9 runs an older release');
+      const file = { policies: [{ name: 'p', pattern: '', definition: TO_DEAD }], queues: [{ name: 'q' }] };
+      expect((await http(node, 'POST definitions/%2F', file)).json.reason).toContain('nothing was imported: node 9');
+      expect((await http(node, 'GET queues/%2F/q')).status).toBe(404);
       await meta.commit({ id: 'gone', guards: [], deletes: ['node/9'] });
       await put(node, 'p', '', { 'max-length': 99 });
       await declareHashed(await channelOn(node));

@@ -25,8 +25,8 @@ const BINDING_CONCURRENCY = 400;
 const POLICY_CONCURRENCY = 1;
 
 /**
- * Imports what it can from a definitions file and reports the rest. It never removes or changes existing objects, so it
- * is safe to repeat.
+ * Imports what it can from a definitions file and reports the rest. It removes no existing object, and changes only
+ * the user of an equal policy, so it is safe to repeat.
  */
 export class Import {
   readonly #call: Call;
@@ -51,6 +51,7 @@ export class Import {
 
   async run(): Promise<ImportReport> {
     const call = this.#call;
+    await this.#checkAllNodesApplyPolicies();
     if (this.#targetVhost === undefined) await this.#importSection('vhosts', (item) => this.#addHost(item));
     await this.#addPolicies();
     await this.#importSection('exchanges', async (item) => {
@@ -101,10 +102,36 @@ export class Import {
       'parameters',
       parameters.filter((each) => !isOperatorPolicy(each)),
     );
+    const accepted = new Set<Json>();
     await this.#importSection('policies', async (policy) => {
       const omitted = await importPolicy(this.#call, this.#vhostOf(policy), policy);
       if (omitted !== undefined) this.#skip('policies', policy, omitted);
+      accepted.add(policy);
     });
+    for (const policy of policies) if (!accepted.has(policy)) this.#checkMayOmit(policy);
+  }
+
+  /** Otherwise every policy would be skipped, and the queues created without them. */
+  async #checkAllNodesApplyPolicies(): Promise<void> {
+    if (this.#items('policies').length === 0 && !this.#items('parameters').some(isOperatorPolicy)) return;
+    const older = await this.#call.managed.ctx.storage.findNodeWithout?.('amqp-policies');
+    if (older !== undefined)
+      throw badRequest(
+        `nothing was imported: node ${older} runs an older release, which does not support policies. Upgrade or remove that node first`,
+      );
+  }
+
+  /** Stops the import if, without this refused policy, the file's queues would discard their dead letters. */
+  #checkMayOmit({ vhost, name = '', definition }: Json): void {
+    if (this.#items('queues').length === 0 || !('dead-letter-exchange' in Object(definition))) return;
+    const host = this.#call.topology.catalog.host(this.#targetVhost ?? String(vhost));
+    if (host === undefined || host.policies.get(String(name)) !== undefined) return;
+    const refusal = this.#report.skipped.find(
+      (each) => each.section === 'policies' && each.name === String(name) && each.vhost === vhost,
+    );
+    throw badRequest(
+      `the import stopped before exchanges and queues, because the policy '${name}' sets a dead-letter exchange and was refused. Correct or remove it, and import again: ${refusal?.reason}`,
+    );
   }
 
   async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {

@@ -48,6 +48,33 @@ export function rulesFor({ user, vhost, right, pattern }: Permission, store: Top
     );
 }
 
+/** The prefix of the topics of a vhost, except for those with a plain name in `/`. */
+export function hostPrefixOf(store: Topics, vhost: string): string {
+  return store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
+}
+
+/** Whether a rule allows more in the vhost than the patterns do, or denies the whole vhost a right that they give. */
+export function contradicts(rule: AccessRule, vhost: string, patterns: Patterns | undefined, store: Topics): boolean {
+  const { user, effect, operation, resource, name } = rule;
+  if (resource !== 'topic' || !reachesHost(name, vhost, store)) return false;
+  return RIGHTS.some((right) => {
+    if (operation !== 'all' && !OPERATIONS[right].includes(operation)) return false;
+    const pattern = patterns?.[right] ?? '';
+    const granted = rulesFor({ user, vhost, right, pattern }, store).map((each) => each.name);
+    if (effect === 'deny') return granted.length > 0 && name === `${hostPrefixOf(store, vhost)}*`;
+    const covers = (each: string): boolean =>
+      each === name || (each.endsWith('*') && !each.includes('*!') && name.startsWith(each.slice(0, -1)));
+    return !matchesEverything(pattern) && !granted.some(covers);
+  });
+}
+
+function reachesHost(ruleName: string, vhost: string, store: Topics): boolean {
+  const hostPrefix = hostPrefixOf(store, vhost);
+  const [text = ''] = ruleName.split('*');
+  if (text.startsWith(hostPrefix) || (vhost === DEFAULT_HOST && !text.startsWith(DERIVED_PREFIX))) return true;
+  return text !== ruleName && hostPrefix.startsWith(text) && !ruleName.endsWith(`!${DERIVED_PREFIX}*`);
+}
+
 export function matchesEverything(pattern: string): boolean {
   return MATCHES_EVERYTHING.test(pattern);
 }
@@ -79,7 +106,7 @@ function topicPrefixes(store: Topics, vhost: string, text: string): string[] {
     throw badRequest(
       `names that begin with '${text}' do not map to topics with a common prefix: use whole names, or a prefix of letters, digits, ".", "_" and single "-"`,
     );
-  const hostPrefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
+  const hostPrefix = hostPrefixOf(store, vhost);
   // in a derived topic name, `_` also stands for any character that a topic cannot have; such a name contains `--`
   const derived = `${hostPrefix}${text}*${text.includes('_') ? '!*--*' : ''}`;
   if (vhost !== DEFAULT_HOST || text.startsWith(DERIVED_PREFIX)) return [derived];

@@ -1,5 +1,5 @@
 /** Users' permissions in virtual hosts, and their topic permissions. */
-import type { Accounts, TopicPermission, User } from './accounts.ts';
+import { type Accounts, permissionsIn, type TopicPermission, type User } from './accounts.ts';
 import {
   badRequest,
   type Call,
@@ -33,8 +33,9 @@ export const permissionEndpoints: readonly Endpoint[] = [
   }),
   endpoint(`DELETE permissions/${ONE}`, "Removes a user's permissions in a virtual host", async (call) => {
     const { accounts, user, vhost } = await target(call);
-    requireFound(user.permissions.find((each) => each.vhost === vhost));
+    // this comes first, so that rules without patterns are reported and not answered with 404
     await accounts.setPermission(user, vhost, undefined);
+    requireFound(permissionsIn(user, vhost)[0]);
     call.changed(`clear the permissions ${JSON.stringify({ user: user.name, vhost })}`);
     return NO_CONTENT;
   }),

@@ -1,4 +1,5 @@
 /** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
+import { isDeepStrictEqual } from 'node:util';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
 import { type KnownExchange, type KnownHost, type KnownQueue, policiesOf } from '../topology/catalog.ts';
@@ -82,6 +83,9 @@ export async function importPolicy(call: Call, vhost: string, item: Json): Promi
   if (existing === undefined) await putPolicy(call, entry);
   else if (describe({ ...existing, definition: saveTable(existing.definition) }) !== describe(entry))
     throw badRequest('a different policy with this name exists; change it with PUT, or delete it first');
+  // dead letters are held while the policy's user lacks the permissions, so the importing user takes over
+  else if (existing.definition.has('dead-letter-exchange') && !isDeepStrictEqual(existing.user, entry.user))
+    await putPolicy(call, entry);
   const keys = unappliedKeys(loadTable(entry.definition), isOperator);
   return keys.length === 0 ? undefined : `imported, but these keys have no effect: ${keys.join(', ')}`;
 }

@@ -77,10 +77,13 @@ export function claimChanges(topic: Topic, { identity, rules }: QueueSpec): Topi
   if (hold?.id !== identity.id) return undefined;
   if (rules.type === 'stream') {
     const retention = retentionOf(rules);
-    if (LIMITS.every((limit) => hold.retention?.[limit] === retention[limit])) return undefined;
+    const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
+    if (changed.length === 0) return undefined;
+    // an operator may have set the other limit on the topic
+    const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
     return {
       annotations: holdAnnotations({ ...hold, retention }),
-      ...(isCreatedFor(topic, identity) && { retention }),
+      ...(isCreatedFor(topic, identity) && { retention: overrides }),
     };
   }
   const needsGuard = refusesWhenFull(rules) || topic.annotations?.[MAX_PRIORITY_ANNOTATION] !== undefined;

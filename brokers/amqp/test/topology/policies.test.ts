@@ -164,3 +164,14 @@ test('arguments from an import under an earlier release apply, and are exported,
   expect(argumentsOf('old')).toEqual({ 'x-message-ttl': 9 });
   expect(exported()).toMatchObject([{ name: 'new' }]);
 });
+
+test('an imported dead-letter exchange stays, with its user, until a policy names another', () => {
+  const { catalog, set, argumentsOf } = newCatalog();
+  const [key, exchange] = [{ 'x-dead-letter-routing-key': 'k' }, { 'x-dead-letter-exchange': 'dead' }];
+  set('old', queue('old', { arguments: saved(key), policy: saved({ ...exchange, 'x-max-length': 5 }) }));
+  set('all', policy('all', '', { 'ha-mode': 'all' }));
+  expect(argumentsOf('old')).toEqual({ ...key, ...exchange });
+  expect(catalog.byId('old').identity.policyUser).toBeUndefined();
+  set('all', policy('all', '', { 'dead-letter-exchange': 'other' }));
+  expect(argumentsOf('old')).toEqual({ ...key, 'x-dead-letter-exchange': 'other' });
+});

@@ -3,8 +3,11 @@ import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
 import { textOf } from '../fields.ts';
 import { isReplyQueue } from '../reply-names.ts';
-import { argumentsFrom, isSupportedKey, mergeArguments, type TargetType } from './definition.ts';
+import { ALTERNATE_KEY, argumentsFrom, isSupportedKey, mergeArguments, type TargetType } from './definition.ts';
 import { type Match, NO_MATCH, type PolicySet } from './policy-set.ts';
+
+const EXCHANGE_ARGUMENTS = ['x-dead-letter-exchange', ALTERNATE_KEY];
+const ROUTE_ARGUMENTS = [...EXCHANGE_ARGUMENTS, 'x-dead-letter-routing-key'];
 
 export interface HostPolicies {
   readonly policies: PolicySet;
@@ -16,7 +19,7 @@ export interface PolicyTarget {
   readonly name: string;
   /** The arguments as declared. */
   readonly arguments: FieldTable;
-  /** The arguments that an import under an earlier release took from a policy. They apply while no policy matches. */
+  /** The arguments that an import under an earlier release took from a policy. See {@link withImportedRoute}. */
   readonly imported: FieldTable;
 }
 
@@ -40,10 +43,11 @@ export function applyPolicies(host: HostPolicies, target: PolicyTarget, before?:
   const operator = isExempt ? NO_MATCH : host.operatorPolicies.match(name, type, before?.operator);
   if (before !== undefined && before.regular.policy === regular.policy && before.operator.policy === operator.policy)
     return { ...before, regular, operator };
-  const own = regular.policy === undefined ? target.imported : argumentsFrom(regular.policy.definition, type, declared);
+  const ofPolicy = regular.policy && argumentsFrom(regular.policy.definition, type, declared);
+  const own = ofPolicy === undefined ? target.imported : withImportedRoute(ofPolicy, target.imported);
   const limits = operator.policy === undefined ? NO_FIELDS : operatorArguments(operator.policy.definition, type);
   const table = mergeArguments(own, limits);
-  const setsRoute = table.has('x-dead-letter-exchange') && !declared.has('x-dead-letter-exchange');
+  const setsRoute = ofPolicy?.has('x-dead-letter-exchange') && !declared.has('x-dead-letter-exchange');
   return {
     regular,
     operator,
@@ -51,6 +55,15 @@ export function applyPolicies(host: HostPolicies, target: PolicyTarget, before?:
     effective: mergeArguments(declared, table),
     deadLetterUser: setsRoute ? regular.policy?.user : undefined,
   };
+}
+
+/**
+ * A matching policy replaces the imported arguments. Their priority was not stored, and messages would be discarded
+ * without their dead-letter or alternate exchange, so that stays unless the policy names another.
+ */
+function withImportedRoute(ofPolicy: FieldTable, imported: FieldTable): FieldTable {
+  if (imported.size === 0 || EXCHANGE_ARGUMENTS.some((name) => ofPolicy.has(name))) return ofPolicy;
+  return new Map([...[...imported].filter(([name]) => ROUTE_ARGUMENTS.includes(name)), ...ofPolicy]);
 }
 
 function operatorArguments(definition: FieldTable, type: TargetType): FieldTable {
