@@ -9,6 +9,7 @@ const REFRESH_MS = 2000;
 const BACKOFF_FACTOR = 10;
 /** Caps the pause, so that a node that hung for a minute does not freeze the view for ten. */
 const MAX_BACKOFF_MS = 30_000;
+const MANAGEMENT_ERRORS: Readonly<Record<number, string>> = { 401: 'NOT_AUTHORIZED', 404: 'RESOURCE_UNKNOWN' };
 
 /** Empty parameters are omitted. */
 export function url(path: readonly string[], query: Query = {}): string {
@@ -18,6 +19,8 @@ export function url(path: readonly string[], query: Query = {}): string {
 
 /** @throws an error whose name is the error code from the node */
 export async function request(address: string, init: RequestInit = {}): Promise<Response> {
+  // the browser would resolve such a segment, and send the request to another route
+  if (/^[^?]*\/\.\.?(\/|\?|$)/.test(address)) throw new Error('A browser cannot put the names "." and ".." in a URL');
   // a relative URL would inherit `user:password@` from the page's URL, and fetch rejects URLs with credentials
   const answer = await fetch(new URL(address, location.origin + location.pathname), init).catch(() => {
     throw new Error('The node is not responding');
@@ -28,7 +31,7 @@ export async function request(address: string, init: RequestInit = {}): Promise<
     .json()
     .catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
   if (errorBody.reason !== undefined)
-    throw Object.assign(new Error(errorBody.reason), answer.status === 401 && { name: 'NOT_AUTHORIZED' });
+    throw Object.assign(new Error(errorBody.reason), { name: MANAGEMENT_ERRORS[answer.status] ?? 'Error' });
   throw Object.assign(new Error([errorBody.message, errorBody.hint].filter(Boolean).join('. ')), {
     name: errorBody.code,
   });
@@ -60,7 +63,7 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
         const began = performance.now();
         await call<T>('GET', address).then(
           (data) => isWanted && setLoaded({ data }),
-          (error: Error) => isWanted && setLoaded((before) => (isRefusal(error) ? { error } : { ...before, error })),
+          (error: Error) => isWanted && setLoaded((before) => (isGone(error) ? { error } : { ...before, error })),
         );
         const restMs = Math.min(MAX_BACKOFF_MS, BACKOFF_FACTOR * (performance.now() - began));
         await new Promise((resolve) => setTimeout(resolve, Math.max(REFRESH_MS, restMs)));
@@ -74,9 +77,9 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
   return loaded;
 }
 
-/** A user who has lost a permission must not keep seeing the last response. */
-function isRefusal({ name }: Error): boolean {
-  return name.startsWith('NOT_AUTH');
+/** The last response must not stay on the page once the user has lost the permission, or its subject was deleted. */
+function isGone({ name }: Error): boolean {
+  return name.startsWith('NOT_AUTH') || name.endsWith('_UNKNOWN');
 }
 
 export function useIsVisible(): boolean {

@@ -91,7 +91,9 @@ function willOf({ name, qos, retain, delayMs }: NonNullable<SessionDetails['will
 
 export function disconnectButton(id: string, done: () => void): View {
   const run = async (): Promise<void> => {
-    const { silent } = await call<DisconnectionJson>('DELETE', url(['clients', id]));
+    const { silent } = await (id === '.' || id === '..'
+      ? call<DisconnectionJson>('POST', url(['clients', 'disconnect']), { clientId: id })
+      : call<DisconnectionJson>('DELETE', url(['clients', id])));
     if (silent !== undefined)
       throw new Error(`Node ${silent} did not respond. The client may still be connected to it`);
     done();

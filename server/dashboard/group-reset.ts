@@ -54,7 +54,8 @@ export function ResetOffsets({ group: { group: name, members, positions }, chang
   };
   const run = async (): Promise<void> => {
     if (preview === undefined) return;
-    setPreview({ ...preview, ...(await reset(preview.request)) });
+    const previewed = preview.positions.map(({ shard, offset }) => ({ shard, offset }));
+    setPreview({ ...preview, ...(await reset({ ...preview.request, positions: previewed })) });
     setDone(true);
     changed();
   };

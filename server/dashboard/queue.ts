@@ -7,10 +7,10 @@ import { Confirm } from './confirm.ts';
 import { Form } from './form.ts';
 import { count, duration, size, time } from './format.ts';
 import { card, figures, link, note, row, table, type View, whenLoaded } from './layout.ts';
+import { PeekedMessage } from './peeked-message.ts';
 import { consumersText, kindText, readyText } from './queues.ts';
 
 const PEEK_COUNT = 20;
-const SHOWN_CHARACTERS = 100;
 const TOTALS = [
   ['Published', 'published'],
   ['Delivered', 'delivered'],
@@ -90,28 +90,11 @@ function Peek({ queue }: { readonly queue: QueueKey }): View {
         messages,
         {
           'Time (UTC)': ({ timestamp }) => time(timestamp),
-          Message: messageText,
+          Message: (message) => h(PeekedMessage, { message }),
           '#Size': ({ bytes }) => size(bytes),
           '#Deliveries': ({ deliveries }) => count(deliveries),
         },
         'No message is ready.',
       ),
   );
-}
-
-function messageText(message: PeekJson['messages'][number]): View {
-  const { topic, shard, offset, key, keyBase64, headers = [] } = message;
-  const value = textOf(message.value, message.valueBase64);
-  const lines = [
-    topic !== undefined && `topic ${topic}, shard ${shard}, offset ${offset}`,
-    (key ?? keyBase64) !== undefined && `key: ${textOf(key, keyBase64)}`,
-    ...headers.map((header) => `${header.key}: ${textOf(header.value, header.valueBase64)}`),
-  ];
-  const start = value.length > SHOWN_CHARACTERS ? `${value.slice(0, SHOWN_CHARACTERS)}…` : value;
-  const whole = h('pre', null, [...lines.filter(Boolean), '', value].join('\n'));
-  return h('details', { class: 'peeked' }, h('summary', null, h('code', null, start || '(empty)')), whole);
-}
-
-function textOf(text: string | null | undefined, base64: string | undefined): string {
-  return base64 === undefined ? (text ?? '') : `base64:${base64}`;
 }

@@ -87,7 +87,7 @@ export function Queues(): View {
 
 /** For the Overview. Shows nothing while no queue has a backlog. */
 export function LargestBacklogs(): View {
-  const { data } = useJson<BacklogsJson>(url(['backlogs'], { limit: LARGEST_COUNT }));
+  const { data } = useJson<BacklogsJson>(url(['backlogs'], { limit: LARGEST_COUNT, stale: 'true' }));
   const queues = data?.queues.filter(
     ({ kind, ready, unacknowledged }) => kind !== 'stream' && ready + unacknowledged > 0,
   );

@@ -37,6 +37,10 @@ const node = [
       };
     },
   },
+  route('POST /api/v1/clients/disconnect', ALTER, {
+    body: (a) => ({ clientId: a.id }),
+    audit: 'POST /api/v1/clients/disconnect',
+  }),
   route('DELETE /api/v1/clients/{id}', ALTER, { params: (a) => a.id, audit: 'DELETE /api/v1/clients/i' }),
   route('GET /api/v1/sessions/{id}', DESCRIBE, { params: (a) => a.id, status: 404 }),
   route('POST /api/v1/sessions/delete', ALTER, { body: (a) => ({ clientIds: [a.id] }), audit: 'sessions/delete' }),

@@ -148,6 +148,17 @@ test('a client is disconnected, and its session is shown and deleted', async () 
   await expectAudit('sessions/delete');
 });
 
+test.each(['.', '..'])('the client %s is disconnected', async (clientId) => {
+  const client = await node.mqtt({ clientId });
+  onTestFinished(() => client.endAsync(true));
+  await open('clients');
+  await confirm('Disconnect', clientId);
+  await expect.poll(() => client.connected, POLL_OPTIONS).toBe(false);
+  await expectAudit('POST /api/v1/clients/disconnect');
+  await open(`groups/${clientId}`);
+  await expectText('A browser cannot put the names');
+});
+
 test('clients of all four protocols are listed, paged, and counted in the chart', async () => {
   const rabbit = await amqp.connect(`amqp://127.0.0.1:${node.ports.amqp}`);
   const kafka = new Kafka({ clientId: 'shop', brokers: [`127.0.0.1:${node.ports.kafka}`], logLevel: logLevel.NOTHING });

@@ -181,6 +181,14 @@ test("a group's offsets are reset after a preview, and the group and its topic a
   expect(await committed()).toBe(7);
   await expectAudit('POST /api/v1/groups/invoices/reset');
 
+  await fill({ 'Reset to': 'latest' });
+  await press('Preview');
+  await expectText(/7\s+10\s+skips 3/, card('Reset offsets'));
+  await api('POST', 'topics/orders/records', { records });
+  await confirm('Reset', 'invoices');
+  await expectText(/The offsets were reset/);
+  expect(await committed()).toBe(10);
+
   await confirm('Delete', 'invoices');
   await expectText(/No groups yet/);
   await expectAudit('DELETE /api/v1/groups/invoices');

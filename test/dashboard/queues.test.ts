@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'amqplib';
+import avsc from 'avsc';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { backlogsAt, commitOffset, fill } from '../../server/test/backlogs.ts';
 import { ServerProcess } from '../support/server-process.ts';
@@ -91,6 +92,31 @@ test('a user sees only the queues and actions that the rules allow', async () =>
   await deny(['read'], 'invoices');
   await expect.poll(() => own.locator('main').getByRole('button').count(), POLL_OPTIONS).toBe(0);
   await expectText('4,990', own.locator('main'));
+  await deny(['describe'], 'invoices');
+  await expectText('QUEUE_UNKNOWN', own.locator('main'));
+  expect(await own.locator('main').innerText()).not.toContain('4,990');
+});
+
+test('a peeked message is decoded with its schema, also if the peek has only its beginning', async () => {
+  const schema = { type: 'record', name: 'Note', fields: [{ name: 'text', type: 'string' }] };
+  const { id } = await (
+    await fetch(`${url}/subjects/notes-value/versions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ schema: JSON.stringify(schema) }),
+    })
+  ).json();
+  const records = ['taken', 'short', `${'long '.repeat(2000)}end`].map((text) => {
+    const body = avsc.Type.forSchema(schema).toBuffer({ text });
+    return { valueBase64: Buffer.concat([Buffer.from([0, 0, 0, 0, id]), body]).toString('base64') };
+  });
+  await api('topics/notes/records', { records });
+  await receive('editors', 'notes', 1);
+  await open('queues');
+  await page.getByRole('link', { name: 'editors' }).click();
+  await press('Peek');
+  for (const at of [0, 1]) await page.locator('main summary').nth(at).click();
+  await expectText(/Avro, version 1 of notes-value.*"text": "short".*"text": "(long )+end"/s, card('Next messages'));
 });
 
 test('the list and a queue fit in 390 px', async () => {

@@ -58,8 +58,10 @@ export function storedSegment(options: ScanOptions, key: string, row: SegmentRow
 
 export async function onlyCopies(options: ScanOptions): Promise<(ShardsOnNode & { readonly bytes: number })[]> {
   const found = new ShardsByNode();
-  for (const { node, topic, shard, row } of await localSegments(options))
+  const segments = await localSegments(options);
+  await new Pace(options.clock).map(segments, ({ node, topic, shard, row }) => {
     if (node !== undefined) found.add(node, topic, shard, row.bytes);
+  });
   return found.all();
 }
 

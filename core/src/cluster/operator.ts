@@ -1,5 +1,6 @@
 /** Cluster status and node operations for operators. Any node can serve these calls. */
 import type { ClusterNode } from '../adapter.ts';
+import { Pace } from '../async/pace.ts';
 import type { DiskUse } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
@@ -113,7 +114,7 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
         controller,
         nodes: (copies && (await ifMetaAvailable(() => withProgress(options, nodes)))) ?? nodes,
         moving: [...cluster.moves()].length,
-        waiting: waitingShards(options),
+        waiting: await waitingShards(options),
         onlyCopies: copies,
         ...(replicas !== undefined && { replicas }),
         ...(disposable !== undefined && { disposable }),
@@ -210,12 +211,13 @@ function countShardsToMove(options: OperatorOptions, node: number, copies: reado
 }
 
 /** Shards whose owner is down and that cannot get another owner. */
-function waitingShards(options: OperatorOptions): ShardsOnNode[] {
+async function waitingShards(options: OperatorOptions): Promise<ShardsOnNode[]> {
+  const pace = new Pace(options.clock);
   const { cluster } = options;
   const found = new ShardsByNode();
-  for (const node of cluster.owned.nodes())
+  for (const node of [...cluster.owned.nodes()])
     if (!cluster.isUpAs(node, 'broker'))
-      for (const { topic, index } of shardsOf(options, node)) found.add(node, topic, index, 0);
+      await pace.map(shardsOf(options, node), ({ topic, index }) => found.add(node, topic, index, 0));
   return found.all().map(({ bytes, ...shards }) => shards);
 }
 

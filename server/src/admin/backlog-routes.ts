@@ -88,15 +88,17 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
         sort: `${[...SORT_KEYS.keys()].join(', ')}. Numbers descend, and names ascend`,
         skip: 'The number of queues to leave out',
         limit: `1 to ${MAX_QUEUES}; 100 by default`,
+        stale: 'If present, the figures may be about 10 seconds old, which costs less with many queues',
       },
       responses: { 200: 'one page of queues', 400: 'error' },
     }),
     async (request): Promise<BacklogsJson> => {
       const { search = '', kind, sort = 'backlog', skip: skipText = '0', limit: limitText = '100' } = request.query;
+      const { stale } = request.query;
       const [skip, limit] = [parseCount('skip', skipText), parseLimit(limitText, MAX_QUEUES)];
       const valueOfRow = SORT_KEYS.get(sort);
       if (valueOfRow === undefined) throw invalidRequest(`sort must be one of ${[...SORT_KEYS.keys()].join(', ')}`);
-      const { rows, silent } = await all.get();
+      const { rows, silent } = await all.get({ mayBeStale: stale !== undefined });
       const pace = new Pace(context.clock, TIME_SLICE_MS);
       const found: QueueRow[] = [];
       await pace.map(rows.values(), (row) => {

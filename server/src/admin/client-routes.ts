@@ -1,4 +1,4 @@
-import type { ConnectedClient } from '@robustmq/core';
+import type { ConnectedClient, JsonSchema } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
@@ -6,8 +6,15 @@ import { documented } from './openapi.ts';
 import { sortKeyOf } from './own-reports.ts';
 import { CLIENTS } from './paths.ts';
 import { parseLimit } from './query.ts';
+import { checkBody } from './topic-routes.ts';
 
 const MAX_CLIENTS = 10_000;
+const DISCONNECT: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  required: ['clientId'],
+  properties: { clientId: { type: 'string', maxLength: 65_535 } },
+};
 
 export interface ClientsJson {
   /** There are more results than the requested limit. */
@@ -71,6 +78,24 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
     },
   );
 
+  const disconnect = async (id: string): Promise<DisconnectionJson> => {
+    const { answers, ...silent } = await reports.all('disconnect', id);
+    return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0), ...silent };
+  };
+
+  app.post(
+    `${CLIENTS}/disconnect`,
+    documented({
+      summary: 'Closes all connections of a client id that a URL cannot hold, such as `..`',
+      body: DISCONNECT,
+      responses: { 200: 'the number of connections closed', 400: 'error' },
+    }),
+    async (request): Promise<DisconnectionJson> => {
+      allow(request, 'alter');
+      return await disconnect(checkBody<{ clientId: string }>(request.body, DISCONNECT).clientId);
+    },
+  );
+
   app.delete<{ Params: { id: string } }>(
     `${CLIENTS}/:id`,
     documented({
@@ -79,8 +104,7 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
     }),
     async (request): Promise<DisconnectionJson> => {
       allow(request, 'alter');
-      const { answers, ...silent } = await reports.all('disconnect', request.params.id);
-      return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0), ...silent };
+      return await disconnect(request.params.id);
     },
   );
 }

@@ -1,6 +1,7 @@
 import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError, StorageError } from '@robustmq/core';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
+import { SharedResult } from '../queues/shared-result.ts';
 import { allow, mayDo } from './allow.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import type { AdminContext } from './context.ts';
@@ -80,6 +81,8 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     };
   };
 
+  const sharedStatus = new SharedResult(context.clock, readStatus);
+
   app.get(
     CLUSTER,
     documented({
@@ -100,7 +103,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     }),
     async (request): Promise<ClusterSummaryJson> => {
       allow(request, 'describe');
-      const { asked, meta, ...status } = await readStatus();
+      const { asked, meta, ...status } = await sharedStatus.get();
       const summary = clusterSummary(status, {
         mayDescribe: (name) => mayDo(request, 'describe', { type: 'topic', name }),
         visible: (text) => withoutHiddenTopics(request, context.storage(), text),

@@ -2,6 +2,7 @@ import { type DeadLetter, type DeadLetters, deadLetterTopicOf, hasSchema } from 
 import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from './allow.ts';
+import { reportChange } from './audit-changes.ts';
 import type { AdminContext } from './context.ts';
 import { type DeadLetterTopicQuery, listDeadLetterTopics } from './dead-letter-topics.ts';
 import { invalidRequest } from './errors.ts';
@@ -144,20 +145,28 @@ async function applyToDeadLetters(
   allow(request, 'write', request.params.name);
   const done = new Set<string>();
   const batch: DeadLetter[] = [];
-  const flush = (): Promise<unknown> =>
-    Promise.all(
+  const flush = async (): Promise<void> => {
+    const results = await Promise.allSettled(
       batch.splice(0).map(async (letter) => {
         if (await action(context.queues().deadLetters, letter)) done.add(idOf(letter));
       }),
     );
-  for await (const letter of find(context, findTopic(context, request.params.name), ids)) {
-    batch.push(letter);
-    const bytes = batch.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0);
-    // a message that was omitted from its dead letter can be of any size
-    if (batch.length === MAX_CONCURRENT || bytes >= MAX_CONCURRENT_BYTES || letter.history.omitted === true)
-      await flush();
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  };
+  try {
+    for await (const letter of find(context, findTopic(context, request.params.name), ids)) {
+      batch.push(letter);
+      const bytes = batch.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0);
+      // a message that was omitted from its dead letter can be of any size
+      if (batch.length === MAX_CONCURRENT || bytes >= MAX_CONCURRENT_BYTES || letter.history.omitted === true)
+        await flush();
+    }
+    await flush();
+  } catch (error) {
+    // a request that ends with a 4xx status is not audited automatically
+    if (done.size > 0) reportChange(request, `partly applied (${done.size} of ${ids.length}): `);
+    throw error;
   }
-  await flush();
   return { done: [...done], unknown: ids.filter((id) => !done.has(id)) };
 }
 

@@ -36,6 +36,17 @@ const RESET_GROUP: JsonSchema = {
     topic: { type: 'string', minLength: 1, maxLength: 249 },
     shard: { type: 'integer', minimum: 0 },
     to: { type: 'string', minLength: 1, maxLength: 100 },
+    positions: {
+      description: 'The shards and offsets of a preview. They take the place of `shard` and `to`',
+      type: 'array',
+      minItems: 1,
+      items: {
+        type: 'object',
+        additionalProperties: false,
+        required: ['shard', 'offset'],
+        properties: { shard: { type: 'integer', minimum: 0 }, offset: { type: 'integer', minimum: 0 } },
+      },
+    },
     validateOnly: { type: 'boolean' },
   },
 };
@@ -84,6 +95,7 @@ interface ResetBody {
   readonly topic: string;
   readonly shard?: number;
   readonly to: string;
+  readonly positions?: readonly Pick<ResetJson, 'shard' | 'offset'>[];
   readonly validateOnly?: boolean;
 }
 
@@ -260,7 +272,8 @@ function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: S
  * Returns the group's current and new offsets.
  * @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN, REQUEST_INVALID
  */
-async function planReset(context: AdminContext, name: string, { topic, shard, to }: ResetBody): Promise<ResetJson[]> {
+async function planReset(context: AdminContext, name: string, body: ResetBody): Promise<ResetJson[]> {
+  const { topic, shard, to } = body;
   const target = resetTarget(to, context.clock.wall());
   const { members, positions } = await context.groups().describe(name);
   if (members > 0)
@@ -270,14 +283,16 @@ async function planReset(context: AdminContext, name: string, { topic, shard, to
   const storage = context.storage();
   const found = topicReadAs(storage, topic) ?? findTopic(context, topic);
   const before = new Map(positions.filter((one) => one.topic === topic).map((one) => [one.shard, one.offset]));
+  const previewed = new Map(body.positions?.map((one) => [one.shard, { offset: one.offset }]));
+  const indexes = body.positions === undefined && shard !== undefined ? [shard] : [...previewed.keys()];
   const planned: ResetJson[] = [];
   // sequentially: a topic may have thousands of shards that are not open yet
-  for (const one of shard === undefined ? storage.shards(found) : [storage.shard(found, shard)])
+  for (const one of indexes.length === 0 ? storage.shards(found) : indexes.map((index) => storage.shard(found, index)))
     planned.push({
       topic,
       shard: one.index,
       previous: before.get(one.index) ?? null,
-      offset: await offsetOf(target, one),
+      offset: await offsetOf(previewed.get(one.index) ?? target, one),
     });
   return planned;
 }

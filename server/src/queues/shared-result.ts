@@ -3,30 +3,35 @@ import type { Clock } from '@robustmq/core';
 /** A result is reused for this multiple of the time that it took, so that a small node always gives fresh figures. */
 const REUSE_FACTOR = 10;
 const MAX_REUSE_MS = 1500;
+/** For callers that accept older figures: an expensive result then outlasts several polls. */
+const STALE_FACTOR = 100;
+const MAX_STALE_MS = 10_000;
 
 /** Lets concurrent and frequent callers share the result of an expensive read. */
 export class SharedResult<T> {
   readonly #clock: Clock;
   readonly #read: () => Promise<T>;
-  #last: { readonly result: Promise<T>; until: number } | undefined;
+  #last: { readonly result: Promise<T>; until: number; staleUntil: number } | undefined;
 
   constructor(clock: Clock, read: () => Promise<T>) {
     this.#clock = clock;
     this.#read = read;
   }
 
-  get(): Promise<T> {
+  get({ mayBeStale = false } = {}): Promise<T> {
     const began = this.#clock.monotonic();
-    if (this.#last !== undefined && began < this.#last.until) return this.#last.result;
-    const last = { result: this.#read(), until: Number.POSITIVE_INFINITY };
+    if (this.#last !== undefined && began < this.#last[mayBeStale ? 'staleUntil' : 'until']) return this.#last.result;
+    const last = { result: this.#read(), until: Number.POSITIVE_INFINITY, staleUntil: Number.POSITIVE_INFINITY };
     this.#last = last;
     last.result.then(
       () => {
         const now = this.#clock.monotonic();
         last.until = now + Math.min(REUSE_FACTOR * (now - began), MAX_REUSE_MS);
+        last.staleUntil = now + Math.min(STALE_FACTOR * (now - began), MAX_STALE_MS);
       },
       () => {
         last.until = began;
+        last.staleUntil = began;
       },
     );
     return last.result;

@@ -26,6 +26,8 @@ import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE } from './records.ts';
 
 const READ_BYTES = 262_144;
+/** The marks of a page whose dead letters were all retried or dropped. */
+const FULL_PAGE = (1n << BigInt(HANDLED_PAGE)) - 1n;
 /** Limit on the bytes of a window's dead letters that are being written at once. The last dead letter may exceed it. */
 const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
@@ -100,6 +102,12 @@ export class DeadLetters {
     const { logStart, lastStable } = await shard.offsets();
     const pace = new Pace(clock);
     for (let at = Math.max(from, logStart); at < lastStable; ) {
+      if (isHandled(at)) {
+        const page = Math.floor(at / HANDLED_PAGE);
+        at = marks.get(page) === FULL_PAGE ? (page + 1) * HANDLED_PAGE : at + 1;
+        await pace.step();
+        continue;
+      }
       const read = await shard.read(at, { maxBytes: READ_BYTES, isolation: 'stable' });
       const reader = new RecordReader(read, at, { logger });
       for (const record of await reader.take(pace)) {
