@@ -18,7 +18,7 @@ export class SharedResult<T> {
     this.#read = read;
   }
 
-  get({ mayBeStale = false } = {}): Promise<T> {
+  get({ mayBeStale = false }: { readonly mayBeStale?: boolean } = {}): Promise<T> {
     const began = this.#clock.monotonic();
     if (this.#last !== undefined && began < this.#last[mayBeStale ? 'staleUntil' : 'until']) return this.#last.result;
     const last = { result: this.#read(), until: Number.POSITIVE_INFINITY, staleUntil: Number.POSITIVE_INFINITY };
