@@ -21,20 +21,26 @@ test('a retry that fails for one dead letter is audited for the others', async (
   const { value, headers } = (await api('GET', 'dead-letters/gone.failed/0:0')).record;
   await api('POST', 'topics/kept.failed/records', { records: [{ value, headers }] });
   await api('DELETE', 'topics/gone');
-  expect((await post('dead-letters/kept.failed/retry', { ids: ['0:0', '0:1'] })).status).toBe(404);
-  expect(await pendingIds('kept.failed')).toEqual(['0:1']);
+  const ids = await pendingIds('kept.failed');
+  expect((await post('dead-letters/kept.failed/retry', { ids })).status).toBe(404);
+  expect(await pendingIds('kept.failed')).toEqual([ids[1]]);
   await expect.poll(node.audit, POLL_OPTIONS).toContain('partly applied (1 of 2)');
 });
 
-test('the dead letters after a whole page of dropped ones are listed', async () => {
+test('a listing that skips dropped dead letters misses no pending or new one', async () => {
   await node.deadLetter('many', [{ value: 'x' }]);
   const { value, headers } = (await api('GET', 'dead-letters/many.failed/0:0')).record;
-  for (const _ of [1, 2])
-    await api('POST', 'topics/many.failed/records', { records: Array(514).fill({ value, headers }) });
-  const ids = Array.from({ length: 1028 }, (_, offset) => `0:${offset}`).filter((id) => id !== '0:1024');
-  for (const some of [ids.slice(0, 1000), ids.slice(1000)])
-    await api('POST', 'dead-letters/many.failed/drop', { ids: some });
-  expect(await pendingIds('many.failed')).toEqual(['0:1024', '0:1028']);
+  const add = () => api('POST', 'topics/many.failed/records', { records: Array(3).fill({ value, headers }) });
+  const drop = (ids) => api('POST', 'dead-letters/many.failed/drop', { ids });
+  await add();
+  const ids = await pendingIds('many.failed');
+  await drop([ids[0], ids[2]]);
+  await api('GET', `dead-letters/many.failed?from=${ids[3]}`);
+  for (const _ of [1, 2]) expect(await pendingIds('many.failed')).toEqual([ids[1], ids[3]]);
+  await drop(ids);
+  expect(await pendingIds('many.failed')).toEqual([]);
+  await add();
+  expect(await pendingIds('many.failed')).toHaveLength(3);
 });
 
 test('a reset applies the positions of its preview', async () => {

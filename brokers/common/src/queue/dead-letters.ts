@@ -26,8 +26,8 @@ import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE } from './records.ts';
 
 const READ_BYTES = 262_144;
-/** The marks of a page whose dead letters were all retried or dropped. */
-const FULL_PAGE = (1n << BigInt(HANDLED_PAGE)) - 1n;
+/** Shards for which the start of the pending dead letters is remembered. */
+const MAX_REMEMBERED_SHARDS = 10_000;
 /** Limit on the bytes of a window's dead letters that are being written at once. The last dead letter may exceed it. */
 const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
@@ -56,6 +56,8 @@ export class DeadLetters {
    * write.
    */
   readonly #writing = new Map<string, PendingDeadLetters | undefined>();
+  /** By shard, an offset below which no dead letter is pending, so that a listing does not read those records again. */
+  readonly #pendingFrom = new Map<string, number>();
   #warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeadLettersOptions) {
@@ -101,21 +103,28 @@ export class DeadLetters {
       (((marks.get(Math.floor(offset / HANDLED_PAGE)) ?? 0n) >> BigInt(offset % HANDLED_PAGE)) & 1n) === 1n;
     const { logStart, lastStable } = await shard.offsets();
     const pace = new Pace(clock);
-    for (let at = Math.max(from, logStart); at < lastStable; ) {
-      if (isHandled(at)) {
-        const page = Math.floor(at / HANDLED_PAGE);
-        at = marks.get(page) === FULL_PAGE ? (page + 1) * HANDLED_PAGE : at + 1;
-        await pace.step();
-        continue;
-      }
+    const key = `${shard.topic.id}/${shard.index}`;
+    const remembered = this.#pendingFrom.get(key) ?? 0;
+    const first = Math.max(logStart, remembered <= lastStable ? remembered : 0);
+    let isBeforePending = from <= first;
+    for (let at = Math.max(from, first); at < lastStable; ) {
       const read = await shard.read(at, { maxBytes: READ_BYTES, isolation: 'stable' });
       const reader = new RecordReader(read, at, { logger });
       for (const record of await reader.take(pace)) {
         const history = record.offset >= lastStable || isHandled(record.offset) ? undefined : historyOf(record);
-        if (history !== undefined) yield { shard, record, history };
+        if (history === undefined) continue;
+        if (isBeforePending) this.#remember(key, record.offset);
+        isBeforePending = false;
+        yield { shard, record, history };
       }
       at = reader.next ?? Math.max(read.next, at + 1);
+      if (isBeforePending) this.#remember(key, Math.min(at, lastStable));
     }
+  }
+
+  #remember(key: string, pendingFrom: number): void {
+    if (!this.#pendingFrom.has(key) && this.#pendingFrom.size >= MAX_REMEMBERED_SHARDS) this.#pendingFrom.clear();
+    this.#pendingFrom.set(key, pendingFrom);
   }
 
   /** Drops a dead letter. @returns false if it was already retried or dropped */
