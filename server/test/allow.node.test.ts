@@ -17,10 +17,19 @@ const BODIES = {
   'post /api/v1/queues/{name}/reset': { topic: 't', to: 'latest' },
   'post /api/v1/dead-letters/{name}/retry': { ids: ['0:0'] },
   'post /api/v1/dead-letters/{name}/drop': { ids: ['0:0'] },
+  'post /api/v1/backlogs/purge': { kind: 'share', name: 'q' },
   'post /api/v1/retained/delete': { filter: 't' },
   'post /api/v1/rules': { effect: 'allow', user: 'x', operations: ['read'], resource: 'topic', name: 't' },
 };
 BODIES['delete /api/v1/rules'] = BODIES['post /api/v1/rules'];
+
+const QUERIES = {
+  'get /api/v1/retained/message': '?name=t',
+  'get /api/v1/backlogs/queue': '?kind=share&name=q',
+  'get /api/v1/backlogs/messages': '?kind=share&name=q',
+};
+/** These routes answer 404, so as not to reveal that a queue exists. */
+const HIDES_EXISTENCE = /\/backlogs\//;
 
 /** Starts an Admin API backed by stubs, so that a route fails if it acts before checking permissions. */
 async function serverFor(login) {
@@ -52,6 +61,8 @@ async function serverFor(login) {
   const shown = async (_, { isShown }) => (isShown('t') ? [{ name: 't' }] : []);
   const resourceOf = (_, name) => ({ type: 'mqtt-topic', name });
   const retained = () => ({ resourceOf, list: shown, levels: shown, children: shown });
+  const rows = [{ kind: 'share', name: 'q', resource: { type: 'group', name: 'q' }, topics: ['t'] }];
+  const reports = { all: async () => ({ answers: [{ answer: { rows, isComplete: true } }] }) };
   const server = new AdminServer({
     access,
     clock: systemClock,
@@ -63,6 +74,7 @@ async function serverFor(login) {
     schemas,
     later,
     retained,
+    reports,
   });
   await server.listen('127.0.0.1', 0);
   onTestFinished(() => server.close());
@@ -102,11 +114,11 @@ test('every route checks permissions before it acts', async () => {
     if (PUBLIC_ROUTES.includes(route)) continue;
     asked.length = 0;
     const [method, path] = route.split(' ');
-    const answer = await ask(method, path.replace('/retained/message', '$&?name=t'), BODIES[route]);
+    const answer = await ask(method, path + (QUERIES[route] ?? ''), BODIES[route]);
     expect([route, asked.length > 0]).toEqual([route, true]);
     // listings omit what the user may not see
-    if (answer.status === 200) expect(await answer.text()).toMatch(/^(\{"\w+":\[\]\}|\[\])$/);
-    else expect([route, answer.status]).toEqual([route, 403]);
+    if (answer.status === 200) expect(await answer.text()).toMatch(/^(\{("total":0,)?"\w+":\[\]\}|\[\])$/);
+    else expect([route, answer.status]).toEqual([route, HIDES_EXISTENCE.test(route) ? 404 : 403]);
   }
 });
 

@@ -53,7 +53,7 @@ test('with a node down, the view shows what waits for it, and a second drain is 
   await createTopic('secret-local', { engine: 'local' });
   const owners = JSON.parse(await nodes.admin(2, 'GET', 'topics/secret-local')).shards.map(({ owner }) => owner);
   await nodes.node(owners.find((id) => id !== 2)).kill();
-  await expectText(/2 of 3.*Under-replicated\s+[1-9]\d* segments\s+Shards waiting\s+[1-9]/s);
+  await expectText(/2 of 3.*Under-replicated\s+[1-9]\d*\s+segments\s+Shards waiting\s+[1-9]/s);
   await expectText('secret-local', card('Shards waiting for a node'));
   await expectText(/down/, card('Meta'));
   await page.emulateMedia({ colorScheme: 'dark' });
