@@ -59,5 +59,6 @@ export { mergeWindowMs } from './shard/tiering.ts';
 export { enginesChanged, waitForEngine } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { usersOfInstance } from './topics/instance-users.ts';
+export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers } from './topics/tiers.ts';

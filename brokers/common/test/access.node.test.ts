@@ -1,5 +1,6 @@
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
-import { INTERNAL_TOPICS, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { FailedLogins } from '../src/access/failed-logins.ts';
@@ -169,7 +170,7 @@ describe('rules', () => {
   const topic = (name) => ({ type: 'topic', name });
   const mqtt = (name, ...topics) => ({ type: 'mqtt-topic', name, topics: () => topics });
 
-  test.each(INTERNAL_TOPICS)('%s is read only by admins, or by a rule with its exact name', (name) => {
+  test.each(ALL_INTERNAL_TOPICS)('%s is read only by admins, or by a rule with its exact name', (name) => {
     const reads = (role, ...rules) => new RuleBook(rules).decide(alice, role, 'read', topic(name)).allowed;
     expect([reads('read'), reads('write'), reads('write', rule({}), rule({ name: '__*' }))]).toEqual([
       false,

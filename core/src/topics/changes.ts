@@ -1,11 +1,4 @@
-import {
-  type AlterTopicOptions,
-  type CreateTopicOptions,
-  INTERNAL_TOPICS,
-  type InternalTopic,
-  type Topic,
-  type TopicOverrides,
-} from '../adapter.ts';
+import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
 import { checkAllNodesSupport } from '../cluster/engines-everywhere.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -18,6 +11,7 @@ import {
   internalSettings,
   isInternal,
 } from './internal.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic } from './internal-names.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
@@ -72,10 +66,10 @@ export class TopicChanges {
     const configured = this.#environment.tuning.internalShards ?? DEFAULT_INTERNAL_SHARDS;
     if (this.#existingInternalShards() === undefined) {
       try {
-        return await this.#create(name, { overrides: { ...settings, shards: configured } }, INTERNAL_TOPICS);
+        return await this.#create(name, { overrides: { ...settings, shards: configured } }, ALL_INTERNAL_TOPICS);
       } catch (error) {
         if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-        await Promise.all(INTERNAL_TOPICS.map((other) => this.#load(other)));
+        await Promise.all(ALL_INTERNAL_TOPICS.map((other) => this.#load(other)));
         this.warnIfInternalShardsDiffer();
       }
     }

@@ -1,10 +1,11 @@
 /** Topics in which brokers keep their own state. */
-import { INTERNAL_TOPICS, type InternalTopic, NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
+import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic } from './internal-names.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
 const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];
-const RESERVED: ReadonlySet<string> = new Set([...INTERNAL_TOPICS, ...KAFKA_INTERNAL_TOPICS]);
+const RESERVED: ReadonlySet<string> = new Set([...ALL_INTERNAL_TOPICS, ...KAFKA_INTERNAL_TOPICS]);
 
 /**
  * True for names that clients may not create or write to. All other names are available to users, even those that start
@@ -43,7 +44,7 @@ export const MAX_INTERNAL_SHARDS = 100;
  * earlier release has created one. That is harmless, because keys are routed by the count of their own topic.
  */
 export function existingInternalShards(topic: (name: string) => Topic | undefined): number | undefined {
-  const counts = INTERNAL_TOPICS.flatMap((name) => topic(name)?.shards ?? []);
+  const counts = ALL_INTERNAL_TOPICS.flatMap((name) => topic(name)?.shards ?? []);
   return counts.length === 0 ? undefined : Math.max(...counts);
 }
 

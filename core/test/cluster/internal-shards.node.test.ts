@@ -1,4 +1,4 @@
-import { INTERNAL_TOPICS } from '@robustmq/core';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Nodes } from './nodes.ts';
 
@@ -12,7 +12,7 @@ const start = async (id, internalShards) => (await nodes.start(id, { tuning: { i
 
 test('nodes with different settings that create internal topics at the same time agree on one count', async () => {
   const storages = [await start(1, 2), await start(2, 3), await start(3, 5)];
-  const topics = await Promise.all(INTERNAL_TOPICS.map((name, i) => storages[i % 3].internalTopic(name)));
+  const topics = await Promise.all(ALL_INTERNAL_TOPICS.map((name, i) => storages[i % 3].internalTopic(name)));
   const counts = [...new Set(topics.map(({ shards }) => shards))];
   expect([[2], [3], [5]]).toContainEqual(counts);
 });

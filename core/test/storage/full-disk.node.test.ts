@@ -1,4 +1,5 @@
-import { INTERNAL_TOPICS, StorageError } from '@robustmq/core';
+import { StorageError } from '@robustmq/core';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { relievePressure } from '../../src/shard/pressure.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
@@ -61,7 +62,7 @@ test("only consumer state may use an engine's reserve", async () => {
   const { storage } = world.node;
   const create = vi.spyOn(world.instances.get('hot').engine, 'create');
   const userTopic = (await world.shard()).topic;
-  const topics = [userTopic, ...(await Promise.all(INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
+  const topics = [userTopic, ...(await Promise.all(ALL_INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
   for (const topic of topics) await storage.shard(topic, 0).append([batch(['a'])]);
   const withoutReserve = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
   expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later', '__robust.mqtt.presence']);

@@ -1,6 +1,5 @@
 import {
   type AccessRule,
-  INTERNAL_TOPICS,
   type Operation,
   type Principal,
   type Resource,
@@ -8,6 +7,7 @@ import {
   type Role,
   type RuleOperation,
 } from '@robustmq/core';
+import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, topicFilterProblem } from '../mqtt/mapping/names.ts';
 import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
 
@@ -74,7 +74,7 @@ const OPERATIONS_BY_ROLE: { readonly [R in Exclude<Role, 'admin'>]: ReadonlySet<
 /** Permission for any of these operations implies `describe`. */
 const IMPLIES_DESCRIBE: ReadonlySet<Rule['operation']> = new Set(['read', 'write', 'delete', 'alter']);
 
-const INTERNAL: ReadonlySet<string> = new Set(INTERNAL_TOPICS);
+const INTERNAL: ReadonlySet<string> = new Set(ALL_INTERNAL_TOPICS);
 
 /** Rules indexed by user. Deny rules take precedence, then allow rules, then the role. */
 export class RuleBook {

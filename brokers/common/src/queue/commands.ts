@@ -86,7 +86,7 @@ export type QueueCommand = { [Type in CommandType]: CommandOf<Type> }[CommandTyp
  * Sends a command to the node that coordinates the queue.
  * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, NODE_DOWN, META_UNAVAILABLE
  */
-export type Ask = <Type extends CommandType>(
+export type Ask<Types extends CommandType = Exclude<CommandType, 'figures' | 'purge'>> = <Type extends Types>(
   queue: string,
   type: Type,
   request: RequestOf<Type>,

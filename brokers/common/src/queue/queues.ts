@@ -14,6 +14,7 @@ import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
   type Ask,
+  type CommandType,
   type HeartbeatResult,
   idOf,
   type Outlook,
@@ -296,7 +297,7 @@ export class Queues {
   }
 
   // the cast is safe because `Ask` pairs each command type with its request and response
-  readonly #ask: Ask = (queue, type, request) => {
+  readonly #ask: Ask<CommandType> = (queue, type, request) => {
     this.#scheduleCleanup();
     const timeoutMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;
     return this.#host.requestOwner(queue, { ...request, type, queue } as never, timeoutMs);

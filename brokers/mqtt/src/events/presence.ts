@@ -1,7 +1,7 @@
 import { StateHost, shardOf } from '@robustmq/broker-common';
 import { openWhenUsed, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Counter, Pace, sleep } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import { PRESENCE_TOPIC, type Service } from '@robustmq/core/internal';
 import type { LiveGatewaysCommand } from '../session/commands.ts';
 import { gatewayOf, nodeOf } from '../session/connection-id.ts';
 import { OtherGateways } from '../session/other-gateways.ts';
@@ -9,7 +9,6 @@ import { type ConnectedEvent, eventBytes, type PresenceEvent } from './event.ts'
 import { BATCH_BYTES, MAX_QUEUED_BYTES } from './event-queue.ts';
 import { type PresenceCommand, presenceMachine, type ReportCommand } from './presence-machine.ts';
 
-const TOPIC = '__robust.mqtt.presence';
 const RETRY_MS = 200;
 /** Failovers are shorter than this. */
 const WARN_AFTER_MS = 30_000;
@@ -55,7 +54,7 @@ export class Presence {
         return nodes === undefined ? { type: 'living', gateways: new Set([gateway]), silent: new Set() } : undefined;
       },
     });
-    this.#host = new StateHost(TOPIC, machine, ctx);
+    this.#host = new StateHost(PRESENCE_TOPIC, machine, ctx);
     this.#ended = valueService(nodes, `${ctx.instance}.presence.ended`);
     this.#unregisterService = this.#ended.serve((ended): true => {
       if (ended === gateway) void this.#repeatAll();
@@ -142,7 +141,7 @@ export class Presence {
   async #store(batch: readonly Pending[]): Promise<void> {
     const { storage } = this.#options.ctx;
     await this.#retry(async () => {
-      const { shards } = storage.topic(TOPIC) ?? (await storage.internalTopic(TOPIC));
+      const { shards } = storage.topic(PRESENCE_TOPIC) ?? (await storage.internalTopic(PRESENCE_TOPIC));
       const byShard = new Map<number, Pending[]>();
       for (const pending of batch) {
         const shard = shardOf(Buffer.from(pending.event.clientid), shards);
