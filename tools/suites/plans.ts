@@ -8,7 +8,7 @@ export interface Step {
   readonly label?: string;
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** The step counts as hung after this time, excluding installation. */
+  /** The step counts as hung after this time, excluding installation. Two-core machines differ twofold in speed. */
   readonly minutes: number;
   /**
    * The step selects tests by name, or has tests that need optional reference files. In other steps a skipped test
@@ -32,28 +32,28 @@ const ACCESS_TABLE = 'test/access/';
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
-  { suite: 'long', minutes: 25, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
-  { suite: 'conformance', flags: ['--short'], minutes: 20 },
-  { suite: 'kafka-clients', minutes: 12 },
-  { suite: 'quick', maySkip: true, minutes: 8 },
-  { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], minutes: 8 },
-  { suite: 'differential', flags: ['--modes', 'original,kill', '--scenarios', '30'], minutes: 10 },
-  { suite: 'crash-cluster', minutes: 10 },
-  { suite: 'amqp-suites', minutes: 8 },
-  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 9 },
-  { suite: 'released', minutes: 8 },
-  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 8 },
-  { suite: 'paho-go', minutes: 8 },
-  { suite: 'quic', minutes: 8 },
-  { suite: 'three-hosts', minutes: 8 },
-  { suite: 's3-archive', maySkip: true, minutes: 8 },
+  { suite: 'long', minutes: 60, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
+  { suite: 'conformance', flags: ['--short'], minutes: 40 },
+  { suite: 'kafka-clients', minutes: 24 },
+  { suite: 'quick', maySkip: true, minutes: 16 },
+  { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], minutes: 16 },
+  { suite: 'differential', flags: ['--modes', 'original,kill', '--scenarios', '30'], minutes: 20 },
+  { suite: 'crash-cluster', minutes: 20 },
+  { suite: 'amqp-suites', minutes: 16 },
+  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 18 },
+  { suite: 'released', minutes: 16 },
+  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
+  { suite: 'paho-go', minutes: 16 },
+  { suite: 'quic', minutes: 16 },
+  { suite: 'three-hosts', minutes: 16 },
+  { suite: 's3-archive', maySkip: true, minutes: 16 },
 ];
 
 const FULL_RUN_ENV = { ROBUST_TEST_WHOLE: '1' };
 
 export const ALL: readonly Step[] = [
   { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
-  { suite: 'long', minutes: 40, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
+  { suite: 'long', minutes: 80, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
@@ -87,7 +87,7 @@ export const ALL: readonly Step[] = [
   { suite: 'amqp-clients', minutes: 10 },
   { suite: 'rocketmq-clients', minutes: 10 },
   { suite: 'amqp-suites', minutes: 8 },
-  { suite: 'dashboard', minutes: 10 },
+  { suite: 'dashboard', minutes: 20 },
   { suite: 'interop', minutes: 10 },
   { suite: 'examples', minutes: 10 },
   { suite: 'released', minutes: 8 },
