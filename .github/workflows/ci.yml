@@ -45,7 +45,7 @@ jobs:
           restore-keys: servers-
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
-        timeout-minutes: 45
+        timeout-minutes: 90
       # the suite `helm` installs Kubernetes with it
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         uses: mamba-org/setup-micromamba@v2

@@ -41,8 +41,12 @@ export class AddedEngines {
   /** Applies each change of the row from now on. */
   follow(storage: Storage): void {
     this.#storage = storage;
-    this.#options.rows.onChange(() => this.#loop.run());
-    this.#loop.run();
+    const { rows } = this.#options;
+    rows.onChange(() => this.#loop.run());
+    // a node that has never had an added instance needs no timer
+    const { instances, removed, defaultEngine } = rows.current;
+    if (instances.length + removed.length > 0 || (defaultEngine ?? this.#appliedDefault) !== undefined)
+      this.#loop.run();
   }
 
   policyOf({ policy }: Config): TopicPolicy {

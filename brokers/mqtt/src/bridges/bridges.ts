@@ -196,6 +196,8 @@ export class Bridges {
       return;
     }
     const stored = await rows.all();
+    // without other nodes, no row can appear before a restart
+    if (stored.size + this.#configured.size === 0 && this.#ctx.nodes === undefined) void this.#loop?.stop();
     for (const [name, bridge] of this.#configured) {
       const row = stored.get(name);
       const isOwn = row?.node === node.id && row.removedAt === undefined;
