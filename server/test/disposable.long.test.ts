@@ -130,7 +130,9 @@ test(
     const [one, two] = await Promise.all([start('one'), start('two')]);
     expect((await cli('topic create orders --shards 4')).error).toBe('');
     expect((await cli('topic create scratch --engine local')).error).toMatch(/has only disposable brokers/);
-    expect((await cli('cluster status')).out).toMatch(/^1999999001 +up .* broker +disposable$/m);
+    // either broker can become the controller
+    const rows = (await cli('cluster status')).out.match(/^199999900[01] +up .* broker +disposable(, controller)?$/gm);
+    expect(rows).toHaveLength(2);
     expect(await http(member, 'metrics')).toMatch(/^robust_cluster_disposable_brokers 2$/m);
     await leaveState(one);
     expect((await cli('queue set work')).error).toBe('');
