@@ -19,7 +19,7 @@ const { open, confirm, expectText, card } = await startPage(`http://127.0.0.1:${
 const connect = (id, clientId) =>
   connectAsync(`mqtt://127.0.0.1:${cluster.portsOf(id).mqtt}`, { clientId, clean: false, reconnectPeriod: 0 });
 
-test('a node shows and changes what other nodes received, and goes on after one of them is killed', async () => {
+test('a node shows and changes what other nodes received, and keeps working after one of them is killed', async () => {
   const client = await connect(second, 'oven');
   await client.publishAsync('plant/line-1/oven', 'hot', { qos: 1, retain: true });
   await client.publishAsync('$delayed/3600/plant/line-1/oven', 'cold', { qos: 1 });

@@ -5,8 +5,8 @@ import { FAILURE } from '../session/session.ts';
 import { sharedParts } from '../session/shared-filter.ts';
 
 /**
- * Chooses the QUIC stream of each outgoing packet, as EMQX does: a reply goes on the stream of its request, a message
- * on the stream of its subscription, and everything else on the control stream. Only data streams are recorded.
+ * Chooses the QUIC stream of each outgoing packet, as EMQX does: a reply uses the stream of its request, a message
+ * uses the stream of its subscription, and all other packets use the control stream. Only data streams are recorded.
  */
 export class StreamRoutes {
   readonly #connection: Pick<QuicConnection, 'control' | 'source'>;
