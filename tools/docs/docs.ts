@@ -211,7 +211,7 @@ export interface SourceFile {
   readonly text: string;
 }
 
-const PACKAGES = ['core', 'conformance', 'create-robust-engine', 'meta', 'meta/raft-core', 'proto', 'server'];
+const PACKAGES = ['core', 'conformance', 'create-robust-engine', 'meta', 'meta/raft-core', 'proto', 'tables', 'server'];
 let cached: readonly SourceFile[] | undefined;
 
 /** The TypeScript sources of all packages, excluding tests. */

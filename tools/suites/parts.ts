@@ -278,6 +278,7 @@ export const PACKAGES: Readonly<Record<string, Part>> = {
     run: `${tests('meta')} && vitest run --project native meta/ && ${CRASH} --rounds 5`,
   },
   proto: { what: 'its tests', run: tests('proto') },
+  tables: { what: 'its tests', run: tests('tables') },
   server: withSuites('its tests, kcat and mosquitto', tests('server'), 'interop'),
   suite: { what: 'the conformance suite itself, and the generator', run: tests('conformance', 'create-robust-engine') },
 };
