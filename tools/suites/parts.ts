@@ -44,7 +44,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   upgrade: {
     what: 'a rolling upgrade under load loses nothing, nor does a rollback halfway',
-    needs: ['release 015ad3f6'],
+    needs: ['commands kcat', 'release 015ad3f6'],
     run: 'node test/upgrade/internal-shards.ts && node test/upgrade/disposable.ts && node test/upgrade/direct-writes.ts && node test/upgrade/run.ts',
   },
   helm: {
