@@ -1,17 +1,15 @@
 /** What `/readyz` and `status` report about the storage layer. */
 
-import type { Topic } from './adapter.ts';
 import type { Loop } from './async/loop.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { ShardLog } from './shard/log.ts';
 import type { EngineInstance, StorageProblem, StorageStatus } from './storage-options.ts';
+import type { TopicTable } from './topics/table.ts';
 import { instancesOf } from './topics/tiers.ts';
 
 export interface StatusParts {
   readonly engines: ReadonlyMap<string, EngineInstance>;
-  readonly topics: Iterable<Topic>;
-  /** The engine for new topics. */
-  readonly defaultEngine: string;
+  readonly topics: TopicTable;
   readonly logs: Iterable<ShardLog>;
   readonly loops: readonly Loop[];
   /** Instances that hold segments and are not configured, with the topics concerned. */
@@ -39,14 +37,8 @@ export function storageStatus(parts: StatusParts): StorageStatus {
     const { error } = log;
     if (error !== undefined) problems.push({ code: error.code, where: log.where, detail: messageWithHint(error) });
   }
-  const written = new Set([parts.defaultEngine]);
-  const missing = new Map([...parts.absent].map(([instance, topics]) => [instance, new Set(topics)]));
-  for (const { name, settings } of parts.topics) {
-    written.add(settings.engine);
-    for (const instance of instancesOf(settings))
-      if (!parts.engines.has(instance)) missing.set(instance, (missing.get(instance) ?? new Set()).add(name));
-  }
-  for (const [instance, topics] of missing) problems.push(absentEngine(instance, [...topics]));
+  const written = new Set([parts.topics.policy.defaults.engine, ...parts.topics.engineUses.keys()]);
+  for (const [instance, topics] of missingInstances(parts)) problems.push(absentEngine(instance, [...topics]));
   const engines = [...parts.engines.values()].map((instance) => ({
     instance: instance.name,
     use: instance.definition.name,
@@ -81,4 +73,14 @@ export function absentEngine(instance: string, topics: readonly string[]): Stora
     where: instance,
     detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss. If it was added with \`engines add\`, correct its template under engineTemplates instead`,
   };
+}
+
+/** The instances that are needed and not configured, with the topics that need them. */
+function missingInstances({ absent, engines, topics }: StatusParts): ReadonlyMap<string, ReadonlySet<string>> {
+  if ([...topics.instanceUses.keys()].every((instance) => engines.has(instance))) return absent;
+  const missing = new Map([...absent].map(([instance, names]) => [instance, new Set(names)]));
+  for (const { name, settings } of topics.all())
+    for (const instance of instancesOf(settings))
+      if (!engines.has(instance)) missing.set(instance, (missing.get(instance) ?? new Set()).add(name));
+  return missing;
 }

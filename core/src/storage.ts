@@ -403,8 +403,7 @@ class NodeStorage implements Storage {
   status(): StorageStatus {
     return storageStatus({
       engines: this.#environment.engines,
-      topics: this.#table.all(),
-      defaultEngine: this.#table.policy.defaults.engine,
+      topics: this.#table,
       logs: this.#shards.logs(),
       loops: this.#background.loops,
       absent: this.#background.absent,

@@ -13,6 +13,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { isInternal } from './internal.ts';
 import type { TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
+import { instancesOf } from './tiers.ts';
 
 export interface TopicRow {
   readonly id: string;
@@ -69,6 +70,10 @@ export class TopicTable {
   #rows: FollowedRows<TopicRow> | undefined;
   /** The number of shards of all topics except the internal ones. */
   shards = 0;
+  /** The number of topics that name each instance as their engine. */
+  readonly engineUses: Map<string, number> = new Map();
+  /** The number of topics that name each instance as their engine or as an archive tier. */
+  readonly instanceUses: Map<string, number> = new Map();
 
   constructor(
     options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>,
@@ -149,6 +154,8 @@ export class TopicTable {
     for (const { topic, row, revision } of [...this.#byName.values()]) {
       const changed = topicOf(row, policy);
       if (isDeepStrictEqual([topic.settings, topic.origins], [changed.settings, changed.origins])) continue;
+      this.#countUses(topic, -1);
+      this.#countUses(changed, 1);
       this.#byName.set(row.name, { topic: changed, row, revision });
       this.#byId.set(row.id, { topic: changed, row, revision });
       this.#emit({ type: 'altered', topic: changed });
@@ -159,6 +166,7 @@ export class TopicTable {
     if (name.includes('.')) this.#indexDotted(name, known !== undefined);
     const before = this.#byName.get(name);
     if (!isInternal(name)) this.shards += (known?.row.shards ?? 0) - (before?.row.shards ?? 0);
+    if (before !== undefined) this.#countUses(before.topic, -1);
     const isSame = before !== undefined && before.row.id === known?.row.id;
     if (before !== undefined && !isSame) {
       this.#byName.delete(name);
@@ -167,9 +175,15 @@ export class TopicTable {
     }
     if (known === undefined) return;
     const topic = topicOf(known.row, this.#policy);
+    this.#countUses(topic, 1);
     this.#byName.set(name, { topic, ...known });
     this.#byId.set(known.row.id, { topic, ...known });
     this.#emit({ type: isSame ? 'altered' : 'created', topic });
+  }
+
+  #countUses({ settings }: Topic, change: 1 | -1): void {
+    addCount(this.engineUses, settings.engine, change);
+    for (const instance of instancesOf(settings)) addCount(this.instanceUses, instance, change);
   }
 
   #indexDotted(name: string, exists: boolean): void {
@@ -182,4 +196,10 @@ export class TopicTable {
   #emit(event: TopicEvent): void {
     for (const listener of this.#listeners) listener(event);
   }
+}
+
+function addCount(counts: Map<string, number>, key: string, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }

@@ -195,8 +195,12 @@ export class OwnReports {
   /** Counts only this node's shards, because only the owner knows the size of a shard's open segment. */
   async #addStored(topics: readonly Topic[], sumsOf: (topic: Topic) => Record<string, number>): Promise<void> {
     const storage = this.#storage();
-    for (const { instance, shards } of await storage.stored(topics))
+    const stored = await storage.stored(topics);
+    const pace = new Pace(this.#parts.clock);
+    for (const { instance, shards } of stored)
       for (const { topic, shard, bytes } of shards) {
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
         if (storage.ownerOf(topic, shard).node !== this.#parts.nodeId()) continue;
         const sums = sumsOf(topic);
         sums[instance] = (sums[instance] ?? 0) + bytes;
