@@ -56,9 +56,10 @@ export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './
 export { Service } from './rpc/service.ts';
 export { maxRunLength } from './shard/grouping.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
-export { enginesChanged, waitForEngine } from './storage.ts';
+export { enginesChanged, tablePositionsOf, waitForEngine } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { usersOfInstance } from './topics/instance-users.ts';
 export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
+export { NO_TABLE, TABLE_DIRECTORY, TABLE_ROWS, type TableSettings, tableSettingsOf } from './topics/table-settings.ts';
 export { archiveTiers } from './topics/tiers.ts';

@@ -3,6 +3,7 @@ import { ColdReads } from './shard/cold-reads.ts';
 import { storageCounters } from './shard/counters.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from './shard/environment.ts';
 import { ReaderCache } from './shard/reader-cache.ts';
+import { TablePositions } from './shard/table-positions.ts';
 import { SnapshotPause } from './snapshot/pause.ts';
 import type { StorageOptions } from './storage-options.ts';
 import { loopUtilization } from './system.ts';
@@ -30,6 +31,7 @@ export function shardEnvironment(
     counters,
     pause: new SnapshotPause(options.clock),
     guards: new AppendGuards(),
+    tablePositions: new TablePositions(),
     appending: new Set(),
   };
 }

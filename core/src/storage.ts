@@ -41,6 +41,7 @@ import type { ShardLog } from './shard/log.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
+import type { TablePositions } from './shard/table-positions.ts';
 import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
 import { StorageCluster } from './storage-cluster.ts';
 import { shardEnvironment } from './storage-environment.ts';
@@ -104,6 +105,11 @@ export function enginesChanged(storage: Storage, added?: EngineInstance): void {
 /** Waits briefly until this node has learned that all nodes have the instance, so that it accepts topics on it. */
 export async function waitForEngine(storage: Storage, instance: string): Promise<void> {
   if (storage instanceof NodeStorage) await storage.waitForEngine(instance);
+}
+
+/** Undefined unless `openStorage` returned the storage. */
+export function tablePositionsOf(storage: StorageAdapter): TablePositions | undefined {
+  return storage instanceof NodeStorage ? storage.tablePositions : undefined;
 }
 
 class NodeStorage implements Storage {
@@ -172,6 +178,10 @@ class NodeStorage implements Storage {
 
   get cluster(): ClusterOperator | undefined {
     return this.#cluster.operator;
+  }
+
+  get tablePositions(): TablePositions {
+    return this.#environment.tablePositions;
   }
 
   async start(): Promise<void> {

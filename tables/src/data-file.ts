@@ -22,28 +22,34 @@ export interface EncodedFile {
   readonly content: Uint8Array;
 }
 
-export interface EncodeRequest {
-  readonly topic: Topic;
+export interface ShardBatches {
   readonly shard: number;
-  /** Whole batches in offset order, without transaction markers or aborted batches. The caller does not reuse them. */
+  /** Whole batches in offset order, without transaction markers or aborted batches. They may be shared with a cache. */
   readonly batches: readonly Uint8Array[];
   /** Records below this offset are skipped. */
   readonly from: number;
-  /** Stores a change of the table's columns in Meta, and returns the stored columns. `change` may run several times. */
-  changeColumns(change: (current: TableColumns) => TableColumns): Promise<TableColumns>;
+}
+
+export interface EncodeRequest {
+  readonly topic: Topic;
+  /** Each shard appears at most once. */
+  readonly shards: readonly ShardBatches[];
   readonly columns: TableColumns;
 }
 
 export interface EncodeResult {
-  /** One file for each day, at most {@link MAX_FILES_PER_OFFER}. */
+  /** One file for each day. */
   readonly files: readonly EncodedFile[];
-  /** The first offset that is not in the files, if a limit was reached before the end of the batches. */
-  readonly stoppedAt?: number;
+  /** The request's columns, evolved as the records' schemas require. */
+  readonly columns: TableColumns;
+  /**
+   * The first record that is not in the files, if a limit was reached. The later shards of the request are not in them
+   * either. At least one record is always written.
+   */
+  readonly stoppedAt?: { readonly shard: number; readonly offset: number };
   /** The number of rows whose `error` column is set. */
   readonly undecoded: number;
 }
-
-export const MAX_FILES_PER_OFFER = 32;
 
 /** Writes Parquet off the event loop. */
 export interface FileEncoder {

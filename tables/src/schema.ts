@@ -45,7 +45,7 @@ export type PrimitiveType =
   | `decimal(${number}, ${number})`;
 
 /** The field ids of the columns that every table has. */
-export const FIELD_IDS = { shard: 1, offset: 2, timestamp: 3, key: 4, value: 5, headers: 6 } as const;
+export const FIELD_IDS = { shard: 1, offset: 2, timestamp: 3, key: 4, value: 5, headers: 6, error: 10 } as const;
 
 /** A table's columns, as stored in Meta. */
 export interface TableColumns {
@@ -64,7 +64,7 @@ const HEADER: IcebergType = {
 
 /** The columns of a table without a value schema. */
 export const BASE_COLUMNS: TableColumns = {
-  lastColumnId: 9,
+  lastColumnId: 10,
   schema: {
     type: 'struct',
     'schema-id': 0,
@@ -80,6 +80,7 @@ export const BASE_COLUMNS: TableColumns = {
         required: true,
         type: { type: 'list', 'element-id': 7, 'element-required': true, element: HEADER },
       },
+      { id: FIELD_IDS.error, name: 'error', required: false, type: 'string' },
     ],
   },
 };

@@ -1,16 +1,20 @@
 /** What the server calls. Every node gives the same answers, because they come from Meta. */
 
 export interface Tables {
-  /** In order of name. */
-  list(): Promise<readonly TableSummary[]>;
+  /** In order of topic name, from this node's copy of the rows. */
+  list(): readonly TableSummary[];
+  /** Offsets of the topic that are not in the table yet. Undefined unless it is active and all owners answer. */
+  lag(tableId: string): Promise<number | undefined>;
   /** Undefined if there is no table with this id. */
   describe(tableId: string): Promise<TableDescription | undefined>;
-  /** Iceberg's table metadata, for the REST catalog. Undefined if there is no table with this id. */
+  /** Iceberg's table metadata, for the REST catalog. Undefined if there is no such table, or it has no version yet. */
   load(tableId: string): Promise<LoadedTable | undefined>;
-  /** Deletes a table and its files, in the background. @throws if its topic still writes to it */
+  /** Deletes a table and its files, in the background. If its topic still has the setting, a new table begins. */
   drop(tableId: string): Promise<void>;
   /** The tables that this node fails to write or that are behind. Cheap enough for every status request. */
   warnings(): readonly TableWarning[];
+  /** The tables that this node writes, for metrics. */
+  progress(): readonly TableProgress[];
   close(): Promise<void>;
 }
 
@@ -22,21 +26,22 @@ export interface TableSummary {
   readonly state: 'active' | 'kept' | 'dropping';
   /** The value of `table.to`. */
   readonly store: string;
-  readonly folder: string;
+  /** Unique in the store, and usually the topic's name. Absent, like `location`, until the store has been reached. */
+  readonly folder?: string;
   /** The URL of the table's folder. */
-  readonly location: string;
+  readonly location?: string;
   readonly rows: number;
   readonly files: number;
   readonly bytes: number;
   /** Wall time of the last commit that added rows. */
   readonly committedAt?: number;
-  /** Offsets of the topic that are not in the table yet. Absent if a shard's owner does not answer. */
-  readonly lag?: number;
   /** Why the table is not advancing, and what to do. */
   readonly problem?: string;
 }
 
 export interface TableDescription extends TableSummary {
+  /** See {@link Tables.lag}. */
+  readonly lag?: number;
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly shards: readonly { readonly shard: number; readonly next: number; readonly lag?: number }[];
   readonly snapshots: number;
@@ -58,4 +63,16 @@ export interface TableWarning {
   /** The topic's name. */
   readonly where: string;
   readonly detail: string;
+}
+
+export interface TableProgress {
+  readonly topic: string;
+  readonly store: string;
+  readonly rows: number;
+  readonly files: number;
+  readonly bytes: number;
+  /** Offsets that the table lacked after the last attempt to commit. */
+  readonly lag: number;
+  /** How long the table has been incomplete beyond its `every`. */
+  readonly behindMs: number;
 }

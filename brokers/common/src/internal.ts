@@ -47,5 +47,6 @@ export { checkedCodec, keyOf, SEPARATOR, unknownRecord } from './state/record-fo
 export { retryUntil } from './state/retry-until.ts';
 export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
+export { followTopics } from './topics/follow-topics.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

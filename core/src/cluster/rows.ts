@@ -69,6 +69,7 @@ export const NODE_FEATURES: readonly string[] = [
   'rule-exclusions',
   'amqp-policies',
   'amqp-consistent-hash',
+  'tables',
 ];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {

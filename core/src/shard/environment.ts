@@ -11,6 +11,7 @@ import type { AppendGuards } from './append-guards.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ColdReads } from './cold-reads.ts';
 import type { ReaderCache } from './reader-cache.ts';
+import type { TablePositions } from './table-positions.ts';
 
 /** What all shards of a node share. */
 export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'policy' | 'busy'> {
@@ -21,6 +22,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly counters: ShardCounters;
   readonly pause: SnapshotPause;
   readonly guards: AppendGuards;
+  readonly tablePositions: TablePositions;
   /** The shards that may have unsettled appends. */
   readonly appending: Set<{ timeOutOverdue(): void }>;
   /** `undefined` for a single node, which owns everything. */

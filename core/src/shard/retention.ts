@@ -42,15 +42,20 @@ export function expiredRows(log: LogView, wall: number): SegmentRow[] {
   return rowsPastRetention(log, retention, wall).filter((row) => row.end <= held);
 }
 
-/** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
+/** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold or table. */
 export function heldFrom(log: LogView): number {
+  const notInTable = log.environment.tablePositions.of(log.topic, log.index);
+  return Math.max(Math.min(neededByReader(log), notInTable), log.logStart);
+}
+
+function neededByReader(log: LogView): number {
   const hold = getTopicHold(log.topic);
   if (hold === undefined) return Number.POSITIVE_INFINITY;
   const from =
     hold.retention === undefined
       ? hold.from?.[log.index]
       : rowsPastRetention(log, hold.retention, deletionTime(log.environment.clock)).at(-1)?.end;
-  return Math.max(from ?? 0, log.logStart);
+  return from ?? 0;
 }
 
 function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {

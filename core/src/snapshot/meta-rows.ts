@@ -15,6 +15,8 @@ import type { BlobRef, SavedRow } from './format.ts';
 const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   ...['cluster', 'member', 'node', 'beat', 'controller', 'owner', 'move', 'drop', 'config'],
   ...['topic', 'live', 'deleting', 'shard', 'chain', 'copy', 'engines', 'instances', 'manifests', 'restore'],
+  // a restored cluster uses offsets again, so it must begin new Iceberg tables
+  'table',
 ]);
 /** The value of this row only grows, so a change during the snapshot is harmless. */
 const PRODUCER_IDS_KEY = 'producer-ids';

@@ -44,6 +44,9 @@ const SETTING_PATHS = [
   'archive.after',
   'archive.keepLocal',
   'archive.tiers',
+  'table.to',
+  'table.every',
+  'table.retention',
 ] as const;
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
@@ -64,6 +67,11 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       origins[path] = 'default';
     }
   }
+  const table = {
+    ...(values['table.to'] !== undefined && { to: values['table.to'] }),
+    ...(values['table.every'] !== undefined && { every: values['table.every'] }),
+    ...(values['table.retention'] !== undefined && { retention: values['table.retention'] }),
+  };
   const settings = {
     engine: values.engine,
     engineSettings: values.engineSettings,
@@ -89,6 +97,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       keepLocal: values['archive.keepLocal'],
       ...(values['archive.tiers'] !== undefined && { tiers: values['archive.tiers'] }),
     },
+    ...(Object.keys(table).length > 0 && !isInternal(name) && { table }),
   } as TopicSettings; // each path was taken from a value of the same shape
   if (origins.maxMessageBytes !== 'default' || settings.maxMessageBytes !== DEFAULT_MESSAGE_BYTES)
     return { settings, origins };

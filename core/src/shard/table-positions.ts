@@ -1,0 +1,13 @@
+import type { Topic } from '../adapter.ts';
+import { tableSettingsOf } from '../topics/table-settings.ts';
+
+/** How far each shard has been copied into its topic's Iceberg table. The log keeps the rest. */
+export class TablePositions {
+  /** Until the tables have been loaded, nothing counts as copied. */
+  source: (topic: Topic, shard: number) => number = () => 0;
+
+  /** The first offset that the table lacks. Infinity if the topic has no table. */
+  of(topic: Topic, shard: number): number {
+    return tableSettingsOf(topic.settings) === undefined ? Number.POSITIVE_INFINITY : this.source(topic, shard);
+  }
+}

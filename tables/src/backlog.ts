@@ -1,0 +1,48 @@
+import { type Clock, Pace, type ShardOffsets, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
+import type { TableHead } from './table-row.ts';
+
+/** The offsets of a topic's shards at one time. */
+export interface LogEnds {
+  /** By shard. Undefined if its owner does not answer. */
+  readonly offsets: readonly (ShardOffsets | undefined)[];
+  /** Why the first of those shards has no offsets. */
+  readonly failure: unknown;
+}
+
+const SHARDS_AT_ONCE = 32;
+const OWNER_TIMEOUT_MS = 5000;
+
+export async function readLogEnds(
+  { storage, clock }: { readonly storage: StorageAdapter; readonly clock: Clock },
+  topic: Topic,
+): Promise<LogEnds> {
+  let failure: unknown;
+  const silentNodes = new Set<number>();
+  const offsetsOf = async (index: number): Promise<ShardOffsets | undefined> => {
+    try {
+      const { node, unavailable } = storage.ownerOf(topic, index);
+      if (unavailable !== undefined) throw unavailable;
+      if (silentNodes.has(node)) return undefined;
+      const offsets = storage.shard(topic, index).offsets();
+      if (await settlesWithin(clock, OWNER_TIMEOUT_MS, offsets)) return await offsets;
+      silentNodes.add(node);
+      throw new StorageError('TIMEOUT', `node ${node} has not reported the offsets of shard ${index}`);
+    } catch (error) {
+      failure ??= error;
+      return undefined;
+    }
+  };
+  const offsets = await new Pace(clock).map(Array(topic.shards).keys(), offsetsOf, SHARDS_AT_ONCE);
+  return { offsets, failure };
+}
+
+/** By shard, the number of stable offsets that the table lacks. */
+export function lagsOf({ offsets }: LogEnds, next: TableHead['next']): (number | undefined)[] {
+  return offsets.map((ends, shard) => ends && Math.max(0, ends.lastStable - (next[shard] ?? ends.logStart)));
+}
+
+/** Counts only the shards whose owners answered. */
+export function totalLag(ends: LogEnds, next: TableHead['next']): number {
+  return lagsOf(ends, next).reduce((sum: number, lag) => sum + (lag ?? 0), 0);
+}

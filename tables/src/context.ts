@@ -1,0 +1,35 @@
+import type { Clock, Counter, Logger, Metrics, Random, StorageAdapter } from '@robustmq/core';
+import type { FileEncoder } from './data-file.ts';
+import type { Slots } from './slots.ts';
+import type { TableStores } from './store.ts';
+import type { TableRows } from './table-rows.ts';
+
+/** What all tables of a node share. */
+export interface TableContext {
+  readonly storage: StorageAdapter;
+  readonly rows: TableRows;
+  readonly stores: TableStores;
+  readonly encoder: FileEncoder;
+  readonly slots: Slots;
+  readonly counters: TableCounters;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  /** The most that is read for one data file, from the log or from smaller files. */
+  readonly chunkBytes: number;
+  /** How long readers can still use a snapshot after a newer one has replaced it. */
+  readonly graceMs: number;
+}
+
+export type TableCounters = Readonly<Record<'commits' | 'rows' | 'undecoded' | 'missed' | 'failures', Counter>>;
+
+export function tableCounters(metrics: Metrics): TableCounters {
+  return {
+    commits: metrics.counter('robust_table_commits_total', 'Snapshots that this node has added to Iceberg tables'),
+    rows: metrics.counter('robust_table_written_rows_total', 'Records that this node has copied into tables'),
+    undecoded: metrics.counter('robust_table_undecoded_rows_total', 'Rows that were written with an error column'),
+    missed: metrics.counter('robust_table_missed_offsets_total', 'Offsets that left the log before a table had them'),
+    failures: metrics.counter('robust_table_failures_total', 'Failed attempts to write or maintain a table'),
+  };
+}

@@ -1,0 +1,145 @@
+/** Iceberg's manifests, which list data files. */
+import type { Bounds, FileStats } from '../data-file.ts';
+import { FIELD_IDS, type IcebergSchema } from '../schema.ts';
+import { AvroFile, optional, record, required } from './avro-file.ts';
+
+export interface DataFile extends FileStats {
+  /** In the table's folder. */
+  readonly path: string;
+  /** The snapshot that added the file, and its version. */
+  readonly snapshotId: number;
+  readonly version: number;
+}
+
+/** The snapshot for which a file is written. */
+export interface SnapshotTarget {
+  readonly location: string;
+  readonly snapshotId: number;
+  readonly version: number;
+}
+
+export const PARTITION_FIELD_ID = 1000;
+export const PARTITION_FIELDS: readonly object[] = [
+  { name: 'timestamp_day', transform: 'day', 'source-id': FIELD_IDS.timestamp, 'field-id': PARTITION_FIELD_ID },
+];
+
+type Bound = { readonly key: number; readonly value: Buffer };
+type ColumnBounds = readonly [shard: Bound, offset: Bound, timestamp: Bound];
+
+interface Entry {
+  readonly status: number;
+  readonly snapshot_id: number;
+  readonly sequence_number: number;
+  readonly file_sequence_number: number;
+  readonly data_file: {
+    readonly content: 0;
+    readonly file_path: string;
+    readonly file_format: 'PARQUET';
+    readonly partition: { readonly timestamp_day: number };
+    readonly record_count: number;
+    readonly file_size_in_bytes: number;
+    readonly lower_bounds: ColumnBounds;
+    readonly upper_bounds: ColumnBounds;
+  };
+}
+
+const STATUS = { existing: 0, added: 1 } as const;
+
+const DATA_FILE = record('r2', [
+  required(134, 'content', 'int'),
+  required(100, 'file_path', 'string'),
+  required(101, 'file_format', 'string'),
+  required(
+    102,
+    'partition',
+    record('r102', [optional(PARTITION_FIELD_ID, 'timestamp_day', { type: 'int', logicalType: 'date' })]),
+  ),
+  required(103, 'record_count', 'long'),
+  required(104, 'file_size_in_bytes', 'long'),
+  optional(125, 'lower_bounds', boundsType(126, 127)),
+  optional(128, 'upper_bounds', boundsType(129, 130)),
+]);
+
+const FILE = new AvroFile<Entry>(
+  record('manifest_entry', [
+    required(0, 'status', 'int'),
+    optional(1, 'snapshot_id', 'long'),
+    optional(3, 'sequence_number', 'long'),
+    optional(4, 'file_sequence_number', 'long'),
+    required(2, 'data_file', DATA_FILE),
+  ]),
+);
+
+/** Writes out snapshot ids and sequence numbers, because not every reader inherits them from the manifest list. */
+export function encodeManifest(files: readonly DataFile[], target: SnapshotTarget, schema: IcebergSchema): Buffer {
+  const entries = files.map(
+    (file): Entry => ({
+      status: file.version === target.version ? STATUS.added : STATUS.existing,
+      snapshot_id: file.snapshotId,
+      sequence_number: file.version,
+      file_sequence_number: file.version,
+      data_file: {
+        content: 0,
+        file_path: `${target.location}/${file.path}`,
+        file_format: 'PARQUET',
+        partition: { timestamp_day: file.day },
+        record_count: file.rows,
+        file_size_in_bytes: file.bytes,
+        lower_bounds: columnBounds(file, 0),
+        upper_bounds: columnBounds(file, 1),
+      },
+    }),
+  );
+  return FILE.encode(entries, {
+    schema: JSON.stringify(schema),
+    'schema-id': `${schema['schema-id']}`,
+    'partition-spec': JSON.stringify(PARTITION_FIELDS),
+    'partition-spec-id': '0',
+    content: 'data',
+  });
+}
+
+export function decodeManifest(bytes: Buffer, path: string): DataFile[] {
+  return FILE.decode(bytes, path).map(({ snapshot_id, sequence_number, data_file: file }) => {
+    const bounds = (column: 0 | 1 | 2, read: (value: Buffer) => number): Bounds => [
+      read(file.lower_bounds[column].value),
+      read(file.upper_bounds[column].value),
+    ];
+    return {
+      path: file.file_path.slice(file.file_path.lastIndexOf('data/')),
+      snapshotId: snapshot_id,
+      version: sequence_number,
+      day: file.partition.timestamp_day,
+      rows: file.record_count,
+      bytes: file.file_size_in_bytes,
+      shards: bounds(0, (value) => value.readInt32LE()),
+      offsets: bounds(1, (value) => Number(value.readBigInt64LE())),
+      timestamps: bounds(2, (value) => Number(value.readBigInt64LE() / 1000n)),
+    };
+  });
+}
+
+export function intBytes(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4);
+  bytes.writeInt32LE(value);
+  return bytes;
+}
+
+function longBytes(value: bigint): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeBigInt64LE(value);
+  return bytes;
+}
+
+function columnBounds({ shards, offsets, timestamps }: FileStats, side: 0 | 1): ColumnBounds {
+  return [
+    { key: FIELD_IDS.shard, value: intBytes(shards[side]) },
+    { key: FIELD_IDS.offset, value: longBytes(BigInt(offsets[side])) },
+    { key: FIELD_IDS.timestamp, value: longBytes(BigInt(timestamps[side]) * 1000n) },
+  ];
+}
+
+function boundsType(keyId: number, valueId: number): object {
+  const items = record(`k${keyId}_v${valueId}`, [required(keyId, 'key', 'int'), required(valueId, 'value', 'bytes')]);
+  return { type: 'array', logicalType: 'map', items };
+}

@@ -1,0 +1,174 @@
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
+import { forEachBatch, isVisibleToReaders, Pace, StorageError, type Topic } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
+import type { LogEnds } from './backlog.ts';
+import type { TableContext } from './context.ts';
+import type { ShardBatches } from './data-file.ts';
+import { type Draft, FILES_PER_MANIFEST } from './draft.ts';
+import type { DataFile } from './iceberg/manifest.ts';
+import type { TableRow } from './table-row.ts';
+import { hasManyManifests } from './upkeep/compact.ts';
+
+/** A table that is far behind commits after this long, and lets other tables have their turn. */
+const MAX_COPY_MS = 5000;
+const READ_BYTES = 512 * 1024;
+const READ_TIMEOUT_MS = 30_000;
+/** The memory of the object that refers to a batch. */
+const BATCH_OVERHEAD_BYTES = 100;
+
+export interface CopyPlan {
+  readonly topic: Topic;
+  readonly ends: LogEnds;
+  /** Rows of earlier days are past the table's retention. */
+  readonly firstKeptDay: number;
+}
+
+/** The offsets of a shard that remain to be copied. */
+interface Range {
+  readonly shard: number;
+  from: number;
+  readonly end: number;
+}
+
+interface ReadRange extends ShardBatches {
+  readonly range: Range;
+  readonly next: number;
+}
+
+/** Copies committed records from the log into one snapshot. */
+export class LogCopy {
+  /** Why a shard could not be read. The other shards are still copied. */
+  failure: unknown;
+  readonly #context: TableContext;
+  readonly #plan: CopyPlan;
+  readonly #draft: Draft;
+  readonly #next: Record<number, number>;
+  readonly #pending = new Set<Range>();
+  readonly #files: DataFile[] = [];
+  #undecoded = 0;
+  #missed = 0;
+  #freeBytes = 0;
+
+  constructor(context: TableContext, plan: CopyPlan, draft: Draft) {
+    this.#context = context;
+    this.#plan = plan;
+    this.#draft = draft;
+    this.#next = { ...draft.base.next };
+    const ranges = plan.ends.offsets.flatMap((offsets, shard) => {
+      if (offsets === undefined) return [];
+      this.#next[shard] ??= offsets.logStart;
+      return { shard, from: this.#next[shard], end: offsets.lastStable };
+    });
+    // start at a random shard, so that each advances even if the table never catches up
+    const first = Math.floor(context.random.next() * ranges.length);
+    for (const range of [...ranges.slice(first), ...ranges.slice(0, first)])
+      if (range.from < range.end) this.#pending.add(range);
+  }
+
+  /** True if `run` reached a limit while readable records remained. */
+  get hasMore(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  /** @returns the row to commit */
+  async run(): Promise<TableRow> {
+    const { clock, slots } = this.#context;
+    const [draft, files] = [this.#draft, this.#files];
+    const { base } = draft;
+    const until = clock.monotonic() + MAX_COPY_MS;
+    while (this.hasMore && clock.monotonic() < until && files.length < FILES_PER_MANIFEST)
+      await slots.run('chunk', base.store, () => this.#copyChunk());
+    const progress = {
+      next: this.#next,
+      undecoded: base.undecoded + this.#undecoded,
+      missed: base.missed + this.#missed,
+    };
+    // transaction markers and aborted records advance the positions without a new version
+    if (files.length === 0) return { ...base, ...progress };
+    await draft.add(files);
+    const isCompactionDue = base.isCompactionDue === true || hasManyManifests(draft);
+    return { ...(await draft.finish('append')), ...progress, committedAt: clock.wall(), isCompactionDue };
+  }
+
+  async #copyChunk(): Promise<void> {
+    const draft = this.#draft;
+    const reads = await this.#readChunk();
+    const shards = reads.flatMap(({ shard, batches, from }) => (batches.length > 0 ? { shard, batches, from } : []));
+    const request = { topic: this.#plan.topic, shards, columns: draft.columns };
+    const result = shards.length > 0 ? await this.#context.encoder.encode(request) : undefined;
+    if (result !== undefined) {
+      draft.columns = result.columns;
+      this.#undecoded += result.undecoded;
+      for (const file of result.files)
+        if (file.stats.day >= this.#plan.firstKeptDay) this.#files.push(await draft.putData(file));
+    }
+    for (const { range, from, next } of reads) {
+      const stoppedAt = result?.stoppedAt?.shard === range.shard ? result.stoppedAt.offset : undefined;
+      this.#missed += from - range.from;
+      range.from = stoppedAt ?? next;
+      this.#next[range.shard] = range.from;
+      // an unfinished shard moves to the end of the queue
+      if (this.#pending.delete(range) && range.from < range.end) this.#pending.add(range);
+      if (stoppedAt !== undefined) break;
+    }
+  }
+
+  async #readChunk(): Promise<ReadRange[]> {
+    const pace = new Pace(this.#context.clock, 1);
+    const reads: ReadRange[] = [];
+    const until = this.#context.clock.monotonic() + MAX_COPY_MS;
+    this.#freeBytes = this.#context.chunkBytes;
+    for (const range of this.#pending) {
+      reads.push(await this.#readRange(range, pace));
+      if (this.#freeBytes <= 0 || this.#context.clock.monotonic() >= until) break;
+    }
+    return reads;
+  }
+
+  async #readRange(range: Range, pace: Pace): Promise<ReadRange> {
+    const batches: Uint8Array[] = [];
+    let [from, next] = [range.from, range.from];
+    try {
+      while (next < range.end && this.#freeBytes > 0) {
+        const read = await this.#read(range.shard, next);
+        const isTrimmed = read.offsets === undefined;
+        // the next chunk skips the trimmed offsets, and counts them as missed
+        if (isTrimmed && next > from) break;
+        if (isTrimmed) from = read.next;
+        if (read.next <= next) {
+          // a new owner can report a lower stable offset for a moment
+          this.#pending.delete(range);
+          break;
+        }
+        const visible = visibleBatches(read);
+        for (const batch of visible) batches.push(batch);
+        this.#freeBytes -= read.chunks.reduce((sum, { length }) => sum + length, visible.length * BATCH_OVERHEAD_BYTES);
+        next = read.next;
+        await pace.turn();
+      }
+    } catch (error) {
+      this.failure ??= error;
+      this.#pending.delete(range);
+    }
+    return { range, shard: range.shard, batches, from, next };
+  }
+
+  async #read(shard: number, from: number): ReturnType<typeof readSkippingTrimmed> {
+    const { storage, clock, signal } = this.#context;
+    signal.throwIfAborted();
+    const options = { maxBytes: Math.min(READ_BYTES, this.#freeBytes), isolation: 'stable', signal } as const;
+    const read = readSkippingTrimmed(storage.shard(this.#plan.topic, shard), from, options);
+    if (await settlesWithin(clock, READ_TIMEOUT_MS, read)) return await read;
+    throw new StorageError('TIMEOUT', `reading shard ${shard} at offset ${from} timed out`);
+  }
+}
+
+function visibleBatches(read: Awaited<ReturnType<typeof readSkippingTrimmed>>): Uint8Array[] {
+  const batches: Uint8Array[] = [];
+  for (const chunk of read.chunks)
+    forEachBatch(chunk, (header, at) => {
+      if (header.recordCount > 0 && isVisibleToReaders(header, read))
+        batches.push(chunk.subarray(at, at + header.bytes));
+    });
+  return batches;
+}

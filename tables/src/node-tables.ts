@@ -1,0 +1,164 @@
+import { isStorageError, type Meta, type Metrics } from '@robustmq/core';
+import { NO_TABLE, settlesWithin, tablePositionsOf, tableSettingsOf } from '@robustmq/core/internal';
+import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
+import { type TableContext, tableCounters } from './context.ts';
+import { metadataPath } from './folder.ts';
+import { tableMetadata } from './iceberg/metadata.ts';
+import type { IcebergType } from './schema.ts';
+import { Slots } from './slots.ts';
+import { keyOf, type TableHead } from './table-row.ts';
+import { type StoredTable, TableRows } from './table-rows.ts';
+import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
+import { sourceOf, Writers } from './writers.ts';
+
+export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' | 'counters' | 'signal'> {
+  readonly nodeId: number;
+  readonly meta: Meta;
+  readonly metrics: Metrics;
+}
+
+/** A store that hangs must not hold up the node's shutdown. An interrupted commit only leaves orphans. */
+const CLOSE_TIMEOUT_MS = 1000;
+const MAX_DROP_ATTEMPTS = 10;
+
+export class NodeTables implements Tables {
+  readonly #stopping = new AbortController();
+  readonly #context: TableContext;
+  readonly #writers: Writers;
+
+  private constructor(options: NodeTablesOptions, rows: TableRows) {
+    const { signal } = this.#stopping;
+    this.#context = { ...options, rows, signal, slots: new Slots(), counters: tableCounters(options.metrics) };
+    this.#writers = new Writers(this.#context, options.nodeId);
+    const positions = tablePositionsOf(options.storage);
+    if (positions !== undefined)
+      positions.source = ({ id, settings }, shard) => {
+        const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
+        return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
+      };
+  }
+
+  static async open(options: NodeTablesOptions): Promise<NodeTables> {
+    return new NodeTables(options, await TableRows.open(options));
+  }
+
+  list(): TableSummary[] {
+    const summaries = [...this.#context.rows.heads()].map((head) => this.#summaryOf(head));
+    return summaries.sort((a, b) => (`${a.topic} ${a.id}` < `${b.topic} ${b.id}` ? -1 : 1));
+  }
+
+  async lag(tableId: string): Promise<number | undefined> {
+    const head = this.#head(tableId);
+    return head && knownLag(await this.#endsOf(head), head);
+  }
+
+  async describe(tableId: string): Promise<TableDescription | undefined> {
+    const row = (await this.#read(tableId))?.row;
+    if (row === undefined) return undefined;
+    const ends = await this.#endsOf(row);
+    const [lag, lags] = [knownLag(ends, row), ends === undefined ? [] : lagsOf(ends, row.next)];
+    const shards = ends === undefined ? Object.keys(row.next).map(Number) : [...lags.keys()];
+    return {
+      ...this.#summaryOf(row),
+      ...(lag !== undefined && { lag }),
+      columns: row.columns.schema.fields.map(({ name, type }) => ({ name, type: typeText(type) })),
+      shards: shards.map((shard) => ({
+        shard,
+        next: row.next[shard] ?? 0,
+        ...(lags[shard] !== undefined && { lag: lags[shard] }),
+      })),
+      snapshots: row.snapshots.length,
+      undecoded: row.undecoded,
+      missed: row.missed,
+      readerConfig: await this.#readerConfig(row),
+    };
+  }
+
+  async load(tableId: string): Promise<LoadedTable | undefined> {
+    const row = (await this.#read(tableId))?.row;
+    if (row === undefined || row.version === 0 || row.isDropping) return undefined;
+    return {
+      metadataLocation: `${row.location}/${metadataPath(row.version)}`,
+      metadata: tableMetadata(row),
+      readerConfig: await this.#readerConfig(row),
+    };
+  }
+
+  async drop(tableId: string): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      const stored = await this.#read(tableId);
+      if (stored === undefined || stored.row.isDropping) return;
+      try {
+        await this.#context.rows.write({ ...stored.row, isDropping: true }, stored.revision);
+        return;
+      } catch (error) {
+        if (!isStorageError(error, 'META_GUARD_FAILED') || attempt === MAX_DROP_ATTEMPTS) throw error;
+      }
+    }
+  }
+
+  warnings(): TableWarning[] {
+    return this.#writers.warnings();
+  }
+
+  progress(): TableProgress[] {
+    return this.#writers.progress();
+  }
+
+  async close(): Promise<void> {
+    const { clock, encoder, rows } = this.#context;
+    this.#stopping.abort();
+    await settlesWithin(clock, CLOSE_TIMEOUT_MS, Promise.all([this.#writers.stopped(), encoder.close(), rows.close()]));
+  }
+
+  #head(tableId: string): TableHead | undefined {
+    for (const head of this.#context.rows.heads()) if (head.id === tableId) return head;
+    return undefined;
+  }
+
+  async #read(tableId: string): Promise<StoredTable | undefined> {
+    const head = this.#head(tableId);
+    const stored = head && (await this.#context.rows.read(keyOf(head)));
+    return stored?.row.id === tableId ? stored : undefined;
+  }
+
+  async #endsOf(head: TableHead): Promise<LogEnds | undefined> {
+    const source = head.isDropping ? undefined : sourceOf(this.#context.storage, head);
+    return source && (await readLogEnds(this.#context, source.topic));
+  }
+
+  /** Empty if the store is not configured any more. The table's files may still be readable. */
+  #readerConfig({ store, topic }: TableHead): Promise<LoadedTable['readerConfig']> {
+    return this.#context.stores(store, topic).then(
+      ({ readerConfig }) => readerConfig,
+      () => ({}),
+    );
+  }
+
+  #summaryOf(head: TableHead): TableSummary {
+    const { id, topic, topicId, store, folder, location, totals, committedAt, problem } = head;
+    const state = sourceOf(this.#context.storage, head) === undefined ? 'kept' : 'active';
+    return {
+      id,
+      topic,
+      topicId,
+      state: head.isDropping ? 'dropping' : state,
+      store,
+      ...(head.version > 0 && { folder, location }),
+      ...totals,
+      ...(committedAt !== undefined && { committedAt }),
+      ...(problem !== undefined && { problem }),
+    };
+  }
+}
+
+function knownLag(ends: LogEnds | undefined, { next }: TableHead): number | undefined {
+  return ends === undefined || ends.failure !== undefined ? undefined : totalLag(ends, next);
+}
+
+function typeText(type: IcebergType): string {
+  if (typeof type === 'string') return type;
+  if (type.type === 'list') return `list<${typeText(type.element)}>`;
+  if (type.type === 'map') return `map<${type.key}, ${typeText(type.value)}>`;
+  return `struct<${type.fields.map((field) => `${field.name}: ${typeText(field.type)}`).join(', ')}>`;
+}

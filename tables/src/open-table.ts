@@ -1,0 +1,135 @@
+import { deletionTime, type Topic } from '@robustmq/core';
+import type { TableContext } from './context.ts';
+import { dayOf } from './days.ts';
+import { Draft } from './draft.ts';
+import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
+import { tableMetadata } from './iceberg/metadata.ts';
+import { BASE_COLUMNS } from './schema.ts';
+import { type Horizon, keyOf, type TableRow } from './table-row.ts';
+import type { StoredTable } from './table-rows.ts';
+
+/**
+ * Commits to one table. Any number of nodes may try at once: each commit is guarded by the row that it is based on, so
+ * only one of them succeeds. After an error, read the row again and open the table anew.
+ */
+export class OpenTable {
+  readonly folder: TableFolder;
+  readonly #context: TableContext;
+  #stored: StoredTable;
+
+  private constructor(context: TableContext, stored: StoredTable, folder: TableFolder) {
+    this.folder = folder;
+    this.#context = context;
+    this.#stored = stored;
+  }
+
+  static async open(context: TableContext, stored: StoredTable): Promise<OpenTable> {
+    const { row } = stored;
+    const store = await context.stores(row.store, row.topic);
+    if (row.version > 0) return new OpenTable(context, stored, new TableFolder(store, row, context.signal));
+    const table = new OpenTable(context, stored, await TableFolder.claim(store, row, context.signal));
+    await table.change((draft) => draft.finish('append'));
+    return table;
+  }
+
+  get row(): TableRow {
+    return this.#stored.row;
+  }
+
+  /** Commits the row that `write` returns. */
+  async change(write: (draft: Draft) => Promise<TableRow>): Promise<void> {
+    const draft = await Draft.open(this.#context, this.folder, this.row);
+    let row: TableRow | undefined;
+    try {
+      row = await write(draft);
+      this.#stored = await this.#context.rows.write(row, this.#stored.revision);
+    } catch (error) {
+      // otherwise retries could fill the store before the next sweep; if this fails too, the sweep deletes the files
+      if (row === undefined) await draft.discard().catch(() => {});
+      throw error;
+    }
+    this.#count(draft.base, row);
+    if (row.version !== draft.base.version) await this.#publish();
+  }
+
+  /** Removes the snapshots before the horizon from the metadata, so that their files can be swept. */
+  async expireSnapshots(horizon: Horizon): Promise<void> {
+    const { row, revision } = this.#stored;
+    const snapshots = row.snapshots.filter(({ version }) => version >= horizon.version);
+    if (snapshots.length === row.snapshots.length) return;
+    this.#stored = await this.#context.rows.write({ ...row, snapshots, version: row.version + 1 }, revision);
+    await this.#publish();
+  }
+
+  /** After a sweep, starts the grace period for the snapshots that were replaced in the meantime. */
+  async advanceHorizon(): Promise<void> {
+    const { row, revision } = this.#stored;
+    const current = row.snapshots.at(-1);
+    const horizon =
+      current === undefined || current.version === row.horizon?.version
+        ? undefined
+        : { version: current.version, list: current.list, since: deletionTime(this.#context.clock) };
+    this.#stored = await this.#context.rows.write({ ...row, horizon }, revision);
+  }
+
+  /**
+   * Makes the files for readers without a catalog match the row, since the last writer may have crashed after its
+   * commit.
+   * @returns false if the store is ahead of Meta, as after the restore of a backup. The row is then deleted and the
+   * files are left alone, because the log may now have other records at the same offsets.
+   */
+  async reconcile(): Promise<boolean> {
+    const { folder, row } = this;
+    await folder.checkMark();
+    const hinted = Number(await folder.find(VERSION_HINT));
+    if (hinted > row.version && (await folder.find(metadataPath(hinted)))?.includes(row.id)) {
+      // the guard fails if another node has simply committed since the row was read
+      await this.#context.rows.delete(this.#stored);
+      return false;
+    }
+    if (hinted !== row.version) await this.#publish();
+    return true;
+  }
+
+  async #publish(): Promise<void> {
+    for (let row = this.row; ; ) {
+      await this.folder.put(metadataPath(row.version), Buffer.from(JSON.stringify(tableMetadata(row))));
+      await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));
+      // if this node was paused, it may just have overwritten a newer writer's hint
+      const latest = (await this.#context.rows.read(keyOf(row)))?.row;
+      if (latest?.id !== row.id || latest.version === row.version || latest.isDropping) return;
+      row = latest;
+    }
+  }
+
+  #count(before: TableRow, after: TableRow): void {
+    const { counters, logger } = this.#context;
+    const missed = after.missed - before.missed;
+    counters.commits.value += after.version - before.version;
+    counters.rows.value += Math.max(0, after.totals.rows - before.totals.rows);
+    counters.undecoded.value += after.undecoded - before.undecoded;
+    counters.missed.value += missed;
+    if (missed > 0) logger.warn({ topic: after.topic, missed }, 'offsets left the log before the table had them');
+  }
+}
+
+/** Creates version 0, which needs no store. It gives the table its id, and a place to report problems. */
+export function createRow({ rows, random, clock }: TableContext, topic: Topic, store: string): Promise<StoredTable> {
+  const row: TableRow = {
+    id: random.uuid(),
+    topic: topic.name,
+    topicId: topic.id,
+    store,
+    folder: '',
+    location: '',
+    version: 0,
+    next: {},
+    totals: { rows: 0, files: 0, bytes: 0 },
+    undecoded: 0,
+    missed: 0,
+    compactedDay: dayOf(clock.wall()),
+    columns: BASE_COLUMNS,
+    snapshots: [],
+  };
+  return rows.write(row, 0);
+}

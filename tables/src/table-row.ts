@@ -1,0 +1,72 @@
+/** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
+import { type RowCodec, rowCodec } from '@robustmq/core';
+import type { TableColumns } from './schema.ts';
+
+/** The part of the row that every node keeps in memory. */
+export interface TableHead {
+  readonly id: string;
+  readonly topic: string;
+  readonly topicId: string;
+  readonly store: string;
+  /** Empty, like `location`, in version 0. */
+  readonly folder: string;
+  readonly location: string;
+  /** The N of `vN.metadata.json`. Version 0 has no files. */
+  readonly version: number;
+  /** By shard, the first offset that is not in the table. A shard without an entry begins at the start of its log. */
+  readonly next: Readonly<Record<number, number>>;
+  readonly totals: Totals;
+  readonly undecoded: number;
+  readonly missed: number;
+  readonly committedAt?: number;
+  readonly firstDay?: number | undefined;
+  /** The day on which the last compaction finished. */
+  readonly compactedDay: number;
+  readonly isCompactionDue?: boolean;
+  /** The snapshot from which the next sweep starts. Absent if nothing has changed since the last sweep. */
+  readonly horizon?: Horizon | undefined;
+  readonly problem?: string | undefined;
+  readonly isDropping?: true;
+}
+
+export interface TableRow extends TableHead {
+  readonly columns: TableColumns;
+  /** Oldest first. */
+  readonly snapshots: readonly Snapshot[];
+}
+
+export interface Totals {
+  readonly rows: number;
+  readonly files: number;
+  readonly bytes: number;
+}
+
+export interface Snapshot extends Totals {
+  readonly id: number;
+  /** The version that added the snapshot, which is also its sequence number. */
+  readonly version: number;
+  readonly at: number;
+  readonly operation: 'append' | 'replace' | 'delete';
+  /** The path of its manifest list in the table's folder. */
+  readonly list: string;
+}
+
+export interface Horizon extends Pick<Snapshot, 'version' | 'list'> {
+  /** When the grace period of the older snapshots' readers began. */
+  readonly since: number;
+}
+
+/** A topic has at most one table in each store. */
+export function keyOf({ topicId, store }: Pick<TableHead, 'topicId' | 'store'>): string {
+  return `${topicId}/${store}`;
+}
+
+export const tableCodec: RowCodec<TableRow> = rowCodec('I', 1, (json) => {
+  if (typeof json.id !== 'string' || typeof json.version !== 'number' || !Array.isArray(json.snapshots))
+    throw new Error('a field is missing');
+  return json as unknown as TableRow; // only this package writes the row
+});
+
+export function headOf({ columns: _columns, snapshots: _snapshots, ...head }: TableRow): TableHead {
+  return head;
+}

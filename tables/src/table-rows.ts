@@ -1,0 +1,64 @@
+import { type FollowedRow, FollowedRows, type FollowedRowsOptions, StorageError } from '@robustmq/core';
+import { TABLE_ROWS } from '@robustmq/core/internal';
+import { headOf, keyOf, type TableHead, type TableRow, tableCodec } from './table-row.ts';
+
+export type StoredTable = FollowedRow<TableRow>;
+
+type Options = Pick<FollowedRowsOptions<TableHead>, 'meta' | 'clock' | 'random' | 'logger'>;
+
+/** Reads and changes the tables' rows in Meta, and keeps their heads in memory. */
+export class TableRows {
+  readonly #options: Options;
+  readonly #heads: FollowedRows<TableHead>;
+
+  private constructor(options: Options, heads: FollowedRows<TableHead>) {
+    this.#options = options;
+    this.#heads = heads;
+  }
+
+  static async open(options: Options): Promise<TableRows> {
+    const codec = { ...tableCodec, decode: (value: Uint8Array, key: string) => headOf(tableCodec.decode(value, key)) };
+    return new TableRows(options, await FollowedRows.open<TableHead>({ ...options, prefix: TABLE_ROWS, codec }));
+  }
+
+  head(key: string): TableHead | undefined {
+    return this.#heads.get(key);
+  }
+
+  *heads(): Generator<TableHead> {
+    for (const [, head] of this.#heads.entries()) yield head;
+  }
+
+  async read(key: string): Promise<StoredTable | undefined> {
+    const found = await this.#options.meta.get(TABLE_ROWS + key);
+    return found && { row: tableCodec.decode(found.value, found.key), revision: found.revision };
+  }
+
+  /** @throws META_GUARD_FAILED unless the row still has `revision` (0: there is no row) */
+  async write(row: TableRow, revision: number): Promise<StoredTable> {
+    return { row, revision: await this.#commit(keyOf(row), revision, row) };
+  }
+
+  /** @throws META_GUARD_FAILED */
+  async delete({ row, revision }: StoredTable): Promise<void> {
+    await this.#commit(keyOf(row), revision, undefined);
+  }
+
+  close(): Promise<void> {
+    return this.#heads.close();
+  }
+
+  async #commit(name: string, revision: number, row: TableRow | undefined): Promise<number> {
+    const { meta, random } = this.#options;
+    const key = TABLE_ROWS + name;
+    const result = await meta.commit({
+      id: random.uuid(),
+      guards: [{ key, revision }],
+      ...(row === undefined ? { deletes: [key] } : { puts: [{ key, value: tableCodec.encode(row) }] }),
+    });
+    if (!result.ok)
+      throw new StorageError('META_GUARD_FAILED', 'the table was changed concurrently', { retryable: true });
+    this.#heads.take(name, row && headOf(row), result.revision);
+    return result.revision;
+  }
+}

@@ -1,0 +1,239 @@
+import { deletionTime, isStorageError, type Topic } from '@robustmq/core';
+import type { TableSettings } from '@robustmq/core/internal';
+import { type LogEnds, readLogEnds, totalLag } from './backlog.ts';
+import type { TableContext } from './context.ts';
+import { dayOf } from './days.ts';
+import { TableFolder } from './folder.ts';
+import { type CopyPlan, LogCopy } from './log-copy.ts';
+import { createRow, OpenTable } from './open-table.ts';
+import { RetriedStep } from './retried-step.ts';
+import type { Horizon, TableHead } from './table-row.ts';
+import type { StoredTable } from './table-rows.ts';
+import { compact } from './upkeep/compact.ts';
+import { dropDaysBefore, relocate } from './upkeep/rewrite-manifests.ts';
+import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
+
+/** The topic that currently writes to a table. */
+export interface TableSource {
+  readonly topic: Topic;
+  readonly settings: TableSettings;
+}
+
+/** Decides what one table needs next, on the node that writes it. */
+export class TableWriter {
+  readonly store: string;
+  /** Offsets that the table lacked after the last round. */
+  lag = 0;
+  /** The monotonic time up to which the table has all records. */
+  completeAt: number;
+  readonly #context: TableContext;
+  readonly #key: string;
+  /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
+  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'sweep', RetriedStep>>;
+  #copiedAt = Number.NEGATIVE_INFINITY;
+  /** The table and version that the store's hint is known to name. */
+  #published: Pick<TableHead, 'id' | 'version'> | undefined;
+  #sweptList: string | undefined;
+  #running: Promise<void> | undefined;
+  #sweeping: Promise<void> | undefined;
+
+  constructor(context: TableContext, key: string, store: string) {
+    this.store = store;
+    this.completeAt = context.clock.monotonic();
+    this.#context = context;
+    this.#key = key;
+    const step = (maxDelayMs: number): RetriedStep => new RetriedStep(context, maxDelayMs);
+    this.#steps = { round: step(10_000), read: step(10_000), tidy: step(600_000), sweep: step(600_000) };
+  }
+
+  get isBusy(): boolean {
+    return this.#running !== undefined || this.#sweeping !== undefined;
+  }
+
+  get problem(): string | undefined {
+    return Object.values(this.#steps).find(({ problem }) => problem !== undefined)?.problem;
+  }
+
+  /** Starts a round if there is work. An idle table causes no request to Meta or to its store. */
+  poll(source: TableSource | undefined): void {
+    if (this.#running !== undefined || !this.#steps.round.isReady) return;
+    if (!this.#isCopyDue(source) && !this.#hasUpkeep(source) && !this.#hasUnreportedProblem()) return;
+    this.#running = this.#runRound(source).finally(() => {
+      this.#running = undefined;
+    });
+  }
+
+  async settled(): Promise<void> {
+    await this.#running;
+    await this.#sweeping;
+  }
+
+  #isCopyDue(source: TableSource | undefined): boolean {
+    if (source === undefined) return false;
+    const { round, read } = this.#steps;
+    const isRetry = round.isFailing || (read.isFailing && read.isReady);
+    return isRetry || this.#context.clock.monotonic() - this.#copiedAt >= source.settings.every;
+  }
+
+  #hasUpkeep(source: TableSource | undefined): boolean {
+    const head = this.#context.rows.head(this.#key);
+    if (head === undefined) return source !== undefined;
+    if (head.isDropping || !this.#isPublished(head)) return true;
+    return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
+  }
+
+  #isPublished({ id, version }: TableHead): boolean {
+    return this.#published?.id === id && this.#published.version === version;
+  }
+
+  #isTidyDue({ isCompactionDue, firstDay = Infinity }: TableHead, source: TableSource): boolean {
+    return this.#steps.tidy.isReady && (isCompactionDue === true || firstDay < this.#firstKeptDay(source));
+  }
+
+  #firstKeptDay({ settings: { retention } }: TableSource): number {
+    return retention < 0 ? Number.NEGATIVE_INFINITY : dayOf(deletionTime(this.#context.clock) - retention);
+  }
+
+  #dueHorizon({ horizon }: TableHead): Horizon | undefined {
+    const { clock, graceMs } = this.#context;
+    if (horizon === undefined || this.#sweeping !== undefined || !this.#steps.sweep.isReady) return undefined;
+    return horizon.since + graceMs <= deletionTime(clock) ? horizon : undefined;
+  }
+
+  #hasUnreportedProblem(): boolean {
+    const head = this.#context.rows.head(this.#key);
+    return head !== undefined && head.problem !== this.problem;
+  }
+
+  async #runRound(source: TableSource | undefined): Promise<void> {
+    const { round, read } = this.#steps;
+    // failing tables take turns, so that their timeouts do not hold up the others
+    await this.#context.slots.run(round.isFailing || read.isFailing ? 'retry' : 'round', this.store, async () => {
+      await round.run(() => this.#round(source));
+      // if Meta is unavailable, the next poll tries again
+      if (this.#hasUnreportedProblem()) await this.#reportProblem().catch(() => {});
+    });
+  }
+
+  async #round(source: TableSource | undefined): Promise<void> {
+    const { rows, clock, signal } = this.#context;
+    signal.throwIfAborted();
+    const startedAt = clock.monotonic();
+    const ends = source && this.#isCopyDue(source) ? await readLogEnds(this.#context, source.topic) : undefined;
+    if (ends !== undefined) this.lag = totalLag(ends, rows.head(this.#key)?.next ?? {});
+    const hasRecords = ends !== undefined && this.lag > 0;
+    if (ends !== undefined && !hasRecords) this.#copied(startedAt, ends);
+    if (!hasRecords && !this.#hasUpkeep(source)) return;
+
+    const table = await this.#open(source);
+    if (table === undefined) return;
+    if (source !== undefined && hasRecords)
+      await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
+    await this.#expire(table);
+    const { id, version } = table.row;
+    this.#published = { id, version };
+    if (source !== undefined && this.#isTidyDue(table.row, source))
+      await this.#steps.tidy.run(() => this.#tidy(table, this.#firstKeptDay(source)));
+  }
+
+  /** Undefined if the table does not exist any more. */
+  async #open(source: TableSource | undefined): Promise<OpenTable | undefined> {
+    const context = this.#context;
+    const stored =
+      (await context.rows.read(this.#key)) ?? (source && (await createRow(context, source.topic, this.store)));
+    if (stored === undefined) return undefined;
+    if (stored.row.isDropping || (source === undefined && stored.row.version === 0)) {
+      await this.#drop(stored);
+      return undefined;
+    }
+    const table = await OpenTable.open(context, stored);
+    // a hint is also checked before each sweep, which would delete the version that an outdated hint names
+    const mustReconcile = !this.#isPublished(table.row) || this.#dueHorizon(table.row) !== undefined;
+    if (mustReconcile && !(await table.reconcile())) {
+      const { topic, location } = table.row;
+      context.logger.warn(
+        { topic, location },
+        "the table is newer than this cluster's metadata, so it is left as it is",
+      );
+      this.#startOver();
+      return undefined;
+    }
+    if (table.row.location !== table.folder.url) await table.change(relocate);
+    return table;
+  }
+
+  async #drop(stored: StoredTable): Promise<void> {
+    const { stores, rows, logger, signal } = this.#context;
+    const { row } = stored;
+    await this.#sweeping;
+    try {
+      if (row.version > 0) await deleteTableFiles(new TableFolder(await stores(row.store, row.topic), row, signal));
+    } catch (error) {
+      if (!isStorageError(error, 'ENGINE_UNKNOWN')) throw error;
+      logger.warn(
+        { location: row.location },
+        'the files of a dropped table remain, because its store is not configured',
+      );
+    }
+    await rows.delete(stored);
+    this.#startOver();
+  }
+
+  #startOver(): void {
+    this.#copiedAt = Number.NEGATIVE_INFINITY;
+    for (const step of Object.values(this.#steps)) step.record(undefined);
+  }
+
+  async #copy(table: OpenTable, plan: CopyPlan, startedAt: number): Promise<void> {
+    let copy: LogCopy | undefined;
+    await table.change((draft) => {
+      copy = new LogCopy(this.#context, plan, draft);
+      return copy.run();
+    });
+    this.lag = totalLag(plan.ends, table.row.next);
+    this.#copied(startedAt, { failure: plan.ends.failure ?? copy?.failure });
+    if (copy?.hasMore) this.#copiedAt = Number.NEGATIVE_INFINITY;
+  }
+
+  #copied(startedAt: number, { failure }: Pick<LogEnds, 'failure'>): void {
+    this.#copiedAt = startedAt;
+    this.#steps.read.record(failure);
+    if (failure === undefined && this.lag === 0) this.completeAt = startedAt;
+  }
+
+  async #tidy(table: OpenTable, firstKeptDay: number): Promise<void> {
+    if ((table.row.firstDay ?? Infinity) < firstKeptDay)
+      await table.change((draft) => dropDaysBefore(draft, firstKeptDay));
+    if (table.row.isCompactionDue) await table.change((draft) => compact(this.#context, draft));
+  }
+
+  /** The sweep runs beside later rounds, since it may delete thousands of files. A later round records its end. */
+  async #expire(table: OpenTable): Promise<void> {
+    const { slots, clock } = this.#context;
+    const horizon = this.#dueHorizon(table.row);
+    if (horizon === undefined) return;
+    if (this.#sweptList === horizon.list) return await table.advanceHorizon();
+    await table.expireSnapshots(horizon);
+    const isLast = table.row.snapshots.length === 1;
+    const extent = isLast || dayOf(horizon.since) !== dayOf(deletionTime(clock)) ? 'all' : 'recent';
+    const run = async (): Promise<void> => {
+      await slots.run('sweep', this.store, () => sweep(table.folder, horizon, extent));
+      this.#sweptList = horizon.list;
+    };
+    this.#sweeping = this.#steps.sweep.run(run).finally(() => {
+      this.#sweeping = undefined;
+    });
+  }
+
+  /** Stores the problem in the row, so that every node can show it. */
+  async #reportProblem(): Promise<void> {
+    const { rows, logger, signal } = this.#context;
+    signal.throwIfAborted();
+    const stored = await rows.read(this.#key);
+    if (stored === undefined) return;
+    const { problem } = this;
+    await rows.write({ ...stored.row, problem }, stored.revision);
+    if (problem === undefined) logger.info({ topic: stored.row.topic }, 'the table has recovered');
+    else logger.warn({ topic: stored.row.topic, problem }, 'the table cannot be updated; retrying');
+  }
+}
