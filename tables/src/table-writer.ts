@@ -57,6 +57,7 @@ export class TableWriter {
   /** Starts a round if there is work. An idle table causes no request to Meta or to its store. */
   poll(source: TableSource | undefined): void {
     if (this.#running !== undefined || !this.#steps.round.isReady) return;
+    this.#forgetObsoleteFailures(source);
     if (!this.#isCopyDue(source) && !this.#hasUpkeep(source) && !this.#hasUnreportedProblem()) return;
     this.#running = this.#runRound(source).finally(() => {
       this.#running = undefined;
@@ -66,6 +67,15 @@ export class TableWriter {
   async settled(): Promise<void> {
     await this.#running;
     await this.#sweeping;
+  }
+
+  /** A step that is not needed any more would never run again to clear its failure. */
+  #forgetObsoleteFailures(source: TableSource | undefined): void {
+    const head = this.#context.rows.head(this.#key);
+    const { read, tidy, sweep } = this.#steps;
+    if (source === undefined) read.record(undefined);
+    if (head === undefined || source === undefined || !this.#needsTidying(head, source)) tidy.record(undefined);
+    if (head?.horizon === undefined) sweep.record(undefined);
   }
 
   #isCopyDue(source: TableSource | undefined): boolean {
@@ -86,8 +96,12 @@ export class TableWriter {
     return this.#published?.id === id && this.#published.version === version;
   }
 
-  #isTidyDue({ isCompactionDue, firstDay = Infinity }: TableHead, source: TableSource): boolean {
-    return this.#steps.tidy.isReady && (isCompactionDue === true || firstDay < this.#firstKeptDay(source));
+  #isTidyDue(head: TableHead, source: TableSource): boolean {
+    return this.#steps.tidy.isReady && this.#needsTidying(head, source);
+  }
+
+  #needsTidying({ isCompactionDue, firstDay = Infinity }: TableHead, source: TableSource): boolean {
+    return isCompactionDue === true || firstDay < this.#firstKeptDay(source);
   }
 
   #firstKeptDay({ settings: { retention } }: TableSource): number {
@@ -126,7 +140,11 @@ export class TableWriter {
     if (!hasRecords && !this.#hasUpkeep(source)) return;
 
     const table = await this.#open(source);
-    if (table === undefined) return;
+    if (table === undefined) {
+      // a table that replaces this one begins at once
+      this.#copiedAt = Number.NEGATIVE_INFINITY;
+      return;
+    }
     if (source !== undefined && hasRecords)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
     await this.#expire(table);
@@ -155,7 +173,6 @@ export class TableWriter {
         { topic, location },
         "the table is newer than this cluster's metadata, so it is left as it is",
       );
-      this.#startOver();
       return undefined;
     }
     if (table.row.location !== table.folder.url) await table.change(relocate);
@@ -176,12 +193,6 @@ export class TableWriter {
       );
     }
     await rows.delete(stored);
-    this.#startOver();
-  }
-
-  #startOver(): void {
-    this.#copiedAt = Number.NEGATIVE_INFINITY;
-    for (const step of Object.values(this.#steps)) step.record(undefined);
   }
 
   async #copy(table: OpenTable, plan: CopyPlan, startedAt: number): Promise<void> {

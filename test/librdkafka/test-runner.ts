@@ -26,9 +26,9 @@ export interface Cluster {
   readonly scenario: 'default' | 'noautocreate';
   /** A directory with `bin/kafka-topics.sh` and similar tools, for tests that call them. */
   readonly commandLine: string;
-  /** The multiplier applied to all timeouts in the tests. */
   /** The `group.protocol` of the tests' consumers. */
   readonly groupProtocol: string;
+  /** The multiplier applied to all timeouts in the tests. */
   readonly timeoutFactor: number;
 }
 

@@ -50,6 +50,7 @@ export function openInstanceOf(
   name: string,
   meta: Meta,
   limitBytes = 256 * 1024 * 1024,
+  clock = systemClock,
 ): Promise<EngineInstance> {
   return openInstance(definition, {
     instance: name,
@@ -57,7 +58,7 @@ export function openInstanceOf(
     config: { limitBytes },
     fs: noFiles,
     lock: () => Promise.reject(new Error('no files')),
-    clock: systemClock,
+    clock,
     random: systemRandom,
     logger: silentLogger,
     metrics: noopMetrics,

@@ -1,0 +1,86 @@
+import { expect, test } from 'vitest';
+import { GRACE_MS, openWorld } from './world.ts';
+
+async function withOneRow() {
+  const world = await openWorld();
+  await world.create('t');
+  await world.append('t', ['a']);
+  const tables = await world.start();
+  await world.clock.advance(2000);
+  return { ...world, tables };
+}
+
+test("a deleted topic's table is kept until it is dropped, and a new topic gets another folder", async () => {
+  const { storage, clock, store, tables, create, append } = await withOneRow();
+  await storage.deleteTopic('t');
+  await create('t');
+  await append('t', ['new']);
+  await clock.advance(3 * GRACE_MS);
+  const [kept, active] = ['kept', 'active'].map((wanted) => tables.list().find(({ state }) => state === wanted));
+  expect([store.values(kept.folder), store.values(active.folder)]).toEqual([['a'], ['new']]);
+  expect(store.unused('t')).toEqual([]);
+  await tables.drop(kept.id);
+  await clock.advance(1000);
+  expect([tables.list(), store.names('t/')]).toEqual([[active], []]);
+});
+
+test('a table that is turned off and on again resumes', async () => {
+  const { storage, clock, store, tables, append } = await withOneRow();
+  await storage.alterTopic('t', { table: { to: 'none' } });
+  await append('t', ['b']);
+  await clock.advance(2000);
+  expect(tables.list()).toMatchObject([{ state: 'kept', rows: 1 }]);
+  await storage.alterTopic('t', { table: { to: 'directory' } });
+  await clock.advance(2000);
+  expect(store.values('t')).toEqual(['a', 'b']);
+});
+
+test('a table whose files were deleted says so, and dropping it rebuilds it from the log', async () => {
+  const { clock, store, tables, append } = await withOneRow();
+  store.files.clear();
+  await append('t', ['b']);
+  await clock.advance(10_000);
+  expect(tables.list()[0].problem).toMatch(/is missing.*table drop/s);
+  await tables.drop(tables.list()[0].id);
+  await clock.advance(12_000);
+  expect([store.values('t'), tables.warnings()]).toEqual([['a', 'b'], []]);
+});
+
+test('a table follows its folder to a new location', async () => {
+  const { clock, store, tables, start } = await withOneRow();
+  await tables.close();
+  store.url = '/moved/data/tables';
+  await start();
+  await clock.advance(1000);
+  expect(store.values('t')).toEqual(['a']);
+  expect(store.files.get(`t/${store.plan('t').manifests[0].path}`).includes('/moved/data/tables/t/data/')).toBe(true);
+});
+
+test('a cluster whose Meta went back in time leaves the table alone and begins a new one', async () => {
+  const { meta, clock, store, tables, start, append } = await withOneRow();
+  const backup = (await meta.list({ prefix: 'table/' })).entries;
+  await append('t', ['b']);
+  await clock.advance(2000);
+  await tables.close();
+  await meta.commit({ id: 'restore', puts: backup });
+  const before = new Map(store.files);
+  const restored = await start();
+  await append('t', ['c']);
+  await clock.advance(3 * GRACE_MS);
+  expect(new Map([...store.files].filter(([name]) => name.startsWith('t/')))).toEqual(before);
+  expect(store.values(restored.list()[0].folder)).toEqual(['a', 'b', 'c']);
+});
+
+test('two clusters that claim a folder at once never share it', async () => {
+  const worlds = [await openWorld(1), await openWorld(2)];
+  const [{ store, clock }] = worlds;
+  store.before = () => new Promise((resolve) => clock.timer(10, resolve));
+  const nodes = [];
+  for (const [at, world] of worlds.entries()) {
+    await world.create('t');
+    await world.append('t', [`${at}`]);
+    nodes.push(await world.start({ clock, stores: async () => store }));
+  }
+  await clock.advance(3000);
+  expect(nodes.map((tables) => store.values(tables.list()[0].folder))).toEqual([['0'], ['1']]);
+});
