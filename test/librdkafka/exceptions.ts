@@ -12,6 +12,7 @@ export interface Exception {
 
 const EXPECTS_EAGER_REBALANCE: Exception = {
   reason: 'it expects all partitions to be revoked and assigned again, which the consumer protocol never does',
+  apacheKafka: 'fails',
   groupProtocol: 'consumer',
 };
 
@@ -20,6 +21,7 @@ export const EXCEPTIONS: Readonly<Record<string, Exception>> = {
   '0045_resubscribe_with_regex': {
     reason:
       'it expects the topics of a regular expression one heartbeat after the named ones, and here they come together',
+    apacheKafka: 'passes',
     groupProtocol: 'consumer',
   },
   '0045_subscribe_update_non_exist_and_partchange': EXPECTS_EAGER_REBALANCE,
