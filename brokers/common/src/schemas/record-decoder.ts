@@ -1,7 +1,7 @@
 import { type CheckedRecord, type Clock, Pace, type SchemaClient, type Topic } from '@robustmq/core';
 import { errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { SchemaCatalog } from './catalog.ts';
-import { type Frame, frameOf, type Side } from './framing.ts';
+import { type Frame, frameOf, plainVersionsOf, type Side } from './framing.ts';
 import type { PrintedPayload } from './jobs.ts';
 import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
 import { SCHEMA_LIMITS, type SchemaType, type StoredSchema } from './schema.ts';
@@ -37,8 +37,6 @@ interface Attempt {
 
 type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
 
-/** How many of a subject's newest versions are tried on a payload without a schema id. */
-const PLAIN_VERSIONS = 5;
 const CATCH_UP_MS = 1000;
 
 /** Decodes keys and values with the schemas that the reader may see, in a thread that producers do not share. */
@@ -119,9 +117,7 @@ export class RecordDecoder {
     const plain: Interpretation[] = [];
     // a schema id in a header is never a coincidence
     if (subject !== undefined && frame?.isInHeader !== true) {
-      const versions = this.#store.subjects.get(subject)?.versions.slice(-PLAIN_VERSIONS) ?? [];
-      // records outlive their version, so soft-deleted versions are tried too, but last
-      const ordered = versions.reverse().sort((a, b) => Number(a.deleted ?? 0) - Number(b.deleted ?? 0));
+      const ordered = plainVersionsOf(this.#store.subjects.get(subject)?.versions ?? []);
       if (ordered.length === 0) reasons.push(`the subject ${subject} has no schema`);
       for (const { id } of ordered) plain.push(...interpret(await find(id, subject), bytes, false));
     }

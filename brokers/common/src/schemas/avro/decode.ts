@@ -7,8 +7,11 @@ import type { AvroType, LogicalType } from './types.ts';
 
 const NANOS_PER_UNIT: Readonly<Record<string, bigint>> = { millis: 1_000_000n, micros: 1000n, nanos: 1n };
 
-/** @throws PayloadMismatch */
-export function decodeAvro(root: AvroType, payload: Uint8Array): DecodedValue {
+/**
+ * With `namesBranches`, the value of a union of several types other than null is wrapped in a map, by branch name.
+ * @throws PayloadMismatch
+ */
+export function decodeAvro(root: AvroType, payload: Uint8Array, namesBranches = false): DecodedValue {
   // after this, every length, index and depth is known to be valid
   checkAvro(root, payload);
   const bytes = new PayloadReader(payload);
@@ -46,14 +49,21 @@ export function decodeAvro(root: AvroType, payload: Uint8Array): DecodedValue {
         return bytes.take(type.size);
       case 'enum':
         return type.symbols[bytes.zigzag()] ?? null;
-      case 'union':
-        return read(type.branches[bytes.zigzag()]);
+      case 'union': {
+        const branch = type.branches[bytes.zigzag()];
+        const value = read(branch);
+        const isNamed = namesBranches && branch && value !== null && valueBranches(type.branches).length > 1;
+        return isNamed ? new Map([[branchName(branch), value]]) : value;
+      }
       case 'array':
         return readBlocks(() => read(type.of));
       case 'map':
         return new Map(readBlocks(() => [readText(), read(type.of)] as const));
-      case 'record':
-        return new Map(type.fields.map((field) => [field.name, read(field.type)]));
+      case 'record': {
+        const fields = new Map<string, DecodedValue>();
+        for (const field of type.fields) fields.set(field.name, read(field.type));
+        return fields;
+      }
     }
   }
 
@@ -69,6 +79,15 @@ export function decodeAvro(root: AvroType, payload: Uint8Array): DecodedValue {
     }
     return items;
   }
+}
+
+export function valueBranches(branches: readonly AvroType[]): AvroType[] {
+  return branches.filter(({ kind }) => kind !== 'null');
+}
+
+/** As in Avro's JSON encoding. */
+export function branchName(branch: AvroType): string {
+  return 'name' in branch ? branch.name : branch.kind;
 }
 
 /** As the specification requires, an unknown or misplaced logical type is ignored. */

@@ -1,0 +1,18 @@
+/** The schema parsers and decoders, for worker threads. It is not public API, and may change in any release. */
+
+export { branchName, decodeAvro, valueBranches } from '../schemas/avro/decode.ts';
+export { type AvroType, avroTypeOf } from '../schemas/avro/types.ts';
+export { PayloadReader } from '../schemas/bytes.ts';
+export { printJson } from '../schemas/decoded.ts';
+export { PayloadMismatch, type Source } from '../schemas/format.ts';
+export { frameOf, plainVersionsOf } from '../schemas/framing.ts';
+export { decodeJson } from '../schemas/json/decode.ts';
+export { format as jsonFormat } from '../schemas/json/format.ts';
+export type { SchemaNode } from '../schemas/json/node.ts';
+export { type FieldDescriptor, LABEL, TYPES } from '../schemas/protobuf/descriptor.ts';
+export { format as protobufFormat } from '../schemas/protobuf/format.ts';
+export type { Messages } from '../schemas/protobuf/link.ts';
+export { rootMessage } from '../schemas/protobuf/payload.ts';
+export { withWellKnown } from '../schemas/protobuf/well-known.ts';
+export { SCHEMA_LIMITS, type SubjectVersion } from '../schemas/schema.ts';
+export type { DecodedValue, LogicalValue } from '../schemas/value.ts';

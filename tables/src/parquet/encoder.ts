@@ -1,0 +1,75 @@
+import type { Schemas } from '@robustmq/broker-common';
+import { Semaphore } from '@robustmq/broker-common/internal';
+import { type Clock, Pace } from '@robustmq/core';
+import type { EncodedFile, EncodeRequest, EncodeResult, FileEncoder } from '../data-file.ts';
+import type { TableColumns } from '../schema.ts';
+import { lookUpSubject } from '../values/subject.ts';
+import { EncoderThread } from './thread.ts';
+
+export interface EncoderOptions {
+  readonly schemas: Pick<Schemas, 'registry'>;
+  readonly clock: Clock;
+  /** For the thread's buffers. The input of a call should not exceed an eighth of it. */
+  readonly memoryBytes: number;
+}
+
+const MAX_GROUP_BYTES = 16 * 1024 * 1024;
+const COPY_SLICE_MS = 0.5;
+const COPY_STEP_BYTES = 128 * 1024;
+
+/** Writes Parquet in a worker thread. The main thread only copies the input, for one call at a time. */
+export class ParquetEncoder implements FileEncoder {
+  readonly #options: EncoderOptions;
+  readonly #thread: EncoderThread;
+  readonly #turns = new Semaphore(1);
+
+  constructor(options: EncoderOptions) {
+    const { clock, memoryBytes } = options;
+    const groupBytes = Math.min(memoryBytes / 32, MAX_GROUP_BYTES);
+    this.#options = options;
+    this.#thread = new EncoderThread(clock, { groupBytes, outputBytes: memoryBytes / 8 });
+  }
+
+  /** @throws META_UNAVAILABLE, CLOSED, TIMEOUT, IO_ERROR */
+  async encode(request: EncodeRequest): Promise<EncodeResult> {
+    const { topic, columns } = request;
+    const found = await lookUpSubject(this.#options.schemas, topic);
+    const shards = request.shards.map(({ shard, from, batches }) => ({ shard, from, batchCount: batches.length }));
+    return await this.#turns.run(async () => {
+      const input = await this.#concat(request.shards.map(({ batches }) => batches));
+      const job = { kind: 'encode', input, shards, columns, subject: found?.subject } as const;
+      return await this.#thread.run(job, found?.sourceOf);
+    });
+  }
+
+  /** @throws CLOSED, TIMEOUT, IO_ERROR */
+  merge(files: readonly Uint8Array[], columns: TableColumns): Promise<EncodedFile> {
+    const lengths = files.map(({ length }) => length);
+    return this.#turns.run(async () => {
+      const input = await this.#concat([files]);
+      return await this.#thread.run({ kind: 'merge', input, lengths, columns });
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#thread.close();
+  }
+
+  /** The parts may be shared with a cache, so they cannot be transferred themselves. */
+  async #concat(lists: readonly (readonly Uint8Array[])[]): Promise<Uint8Array<ArrayBuffer>> {
+    const pace = new Pace(this.#options.clock, COPY_SLICE_MS);
+    const bytes = lists.reduce((sum, parts) => parts.reduce((inner, { length }) => inner + length, sum), 0);
+    const all = Buffer.allocUnsafeSlow(bytes);
+    let at = 0;
+    for (const parts of lists)
+      for (const part of parts)
+        for (let from = 0; from < part.length; from += COPY_STEP_BYTES) {
+          const piece = part.length > COPY_STEP_BYTES ? part.subarray(from, from + COPY_STEP_BYTES) : part;
+          all.set(piece, at);
+          at += piece.length;
+          const turn = pace.step(1 + (piece.length >> 12));
+          if (turn !== undefined) await turn;
+        }
+    return all;
+  }
+}

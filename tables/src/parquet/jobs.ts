@@ -1,0 +1,51 @@
+/** Messages between the main thread and the encoder's thread, which runs one job at a time. */
+import type { Source } from '@robustmq/broker-common/internal/schemas';
+import type { EncodedFile, EncodeResult } from '../data-file.ts';
+import type { TableColumns } from '../schema.ts';
+import type { ValueSubject } from '../values/subject.ts';
+
+export interface SizeLimits {
+  /** The uncompressed size of the open row groups. */
+  readonly groupBytes: number;
+  /** A request stops when its files reach this size. */
+  readonly outputBytes: number;
+}
+
+export interface WorkerData {
+  readonly limits: SizeLimits;
+  /** One shared number, which becomes 1 when the job should return what it has. */
+  readonly overdue: Int32Array;
+}
+
+export interface EncodeJob {
+  readonly kind: 'encode';
+  /** All batches, concatenated. */
+  readonly input: Uint8Array<ArrayBuffer>;
+  readonly shards: readonly { readonly shard: number; readonly from: number; readonly batchCount: number }[];
+  readonly columns: TableColumns;
+  readonly subject: ValueSubject | undefined;
+}
+
+export interface MergeJob {
+  readonly kind: 'merge';
+  /** All files, concatenated. */
+  readonly input: Uint8Array<ArrayBuffer>;
+  readonly lengths: readonly number[];
+  readonly columns: TableColumns;
+}
+
+export type Job = EncodeJob | MergeJob;
+
+export interface Results {
+  readonly encode: EncodeResult;
+  readonly merge: EncodedFile;
+}
+
+/** The source is undefined if the schema has been permanently deleted. */
+export type Request = Job | { readonly kind: 'source'; readonly source: Source | undefined };
+
+export type Answer =
+  | { readonly result: Results[Job['kind']] }
+  | { readonly error: unknown }
+  /** Requests the source of the schema with this id. */
+  | { readonly needs: number };

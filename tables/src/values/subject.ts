@@ -1,0 +1,44 @@
+/** What the main thread looks up in the registry for the encoder's thread. */
+import type { Schemas } from '@robustmq/broker-common';
+import { subjectOf } from '@robustmq/broker-common/internal';
+import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
+import type { Topic } from '@robustmq/core';
+
+export interface ValueSubject {
+  readonly name: string;
+  readonly framing: Topic['settings']['schemaFraming'];
+  /** In ascending order, including soft-deleted versions. */
+  readonly versions: readonly (SubjectVersion & { readonly guid: string })[];
+}
+
+export interface FoundSubject {
+  readonly subject: ValueSubject;
+  /** Undefined if the schema, or one that it refers to, has been permanently deleted. */
+  sourceOf(id: number): Source | undefined;
+}
+
+/**
+ * Waits until the registry has caught up, so it knows the schema of every record that was read before the call.
+ * @returns undefined if the topic has no value schema
+ * @throws META_UNAVAILABLE, CLOSED
+ */
+export async function lookUpSubject(
+  schemas: Pick<Schemas, 'registry'>,
+  topic: Topic,
+): Promise<FoundSubject | undefined> {
+  const name = subjectOf(topic, 'value');
+  if (name === undefined) return undefined;
+  const catalog = await (await schemas.registry()).catalog();
+  const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
+  const versions = all.map((version) => ({ ...version, guid: catalog.schema(version.id).guid }));
+  return {
+    subject: { name, framing: topic.settings.schemaFraming, versions },
+    sourceOf(id) {
+      try {
+        return catalog.sourceOf(catalog.schema(id));
+      } catch {
+        return undefined;
+      }
+    },
+  };
+}
