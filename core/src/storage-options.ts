@@ -21,6 +21,8 @@ export interface StorageOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
   /** Whether the instance was added for the whole cluster. Its segments are intact even if no node could open it. */
   readonly isAddedInstance?: (instance: string) => boolean;
+  /** True in a cluster without a shared directory for tables. Requests for `table.to: directory` are then refused. */
+  readonly lacksTableDirectory?: boolean;
   readonly policy: TopicPolicy;
   readonly clock: Clock;
   readonly random: Random;

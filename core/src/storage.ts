@@ -336,7 +336,7 @@ class NodeStorage implements Storage {
   }
 
   async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
-    checkPolicy(policy, this.#environment.engines);
+    checkPolicy(policy, this.#environment.engines, this.#environment.lacksTableDirectory);
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
       await checkAllNodesSupport(settings, this.#environment);
     if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);

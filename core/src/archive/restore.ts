@@ -13,6 +13,7 @@ import type { Meta, MetaMutation } from '../meta/port.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../shard/chain.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
+import { NO_TABLE, TABLE_DIRECTORY } from '../topics/table-settings.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
@@ -259,8 +260,11 @@ function settingsFor({ settings }: ArchivedTopic, instance: string, options: Res
   const tiers =
     colder &&
     usableColderTiers({ engine, archive: { ...settings.archive, to, tiers: colder } }, (name) => engines.has(name));
+  // a table whose store is not configured is turned off, because retention would wait for it forever
+  const store = settings.table?.to ?? TABLE_DIRECTORY;
   return {
     ...settings,
+    ...(store !== TABLE_DIRECTORY && { table: { ...settings.table, to: renamed(store) ?? NO_TABLE } }),
     engine,
     engineSettings: known === undefined ? {} : settings.engineSettings,
     archive: { ...settings.archive, to: to === engine ? NO_ARCHIVE : to, ...(tiers && { tiers }) },

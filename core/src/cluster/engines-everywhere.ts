@@ -1,11 +1,12 @@
 import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
+import { asksForTable, TABLE_DIRECTORY } from '../topics/table-settings.ts';
 import { type Cluster, findNodeWithout } from './cluster.ts';
 
 /**
  * Checks that all nodes can apply these settings. An older release ignores `archive.tiers`: it would move cold segments
- * back to `archive.to`, and drop the setting when it alters the topic.
+ * back to `archive.to`, and drop the setting when it alters the topic. Its retention would not wait for a table.
  * @throws ENGINE_UNKNOWN, NOT_SUPPORTED
  */
 export async function checkAllNodesSupport(
@@ -13,16 +14,17 @@ export async function checkAllNodesSupport(
   { cluster, meta }: { readonly cluster: Cluster | undefined; readonly meta: Meta },
 ): Promise<void> {
   checkEnginesEverywhere(overrides, cluster);
-  if (cluster === undefined || (overrides.archive?.tiers ?? []).length === 0) return;
-  const older = await findNodeWithout(meta, 'archive-tiers');
+  if (cluster === undefined) return;
+  if ((overrides.archive?.tiers ?? []).length > 0) await requireFeature(meta, 'archive-tiers', 'archive.tiers');
+  if (asksForTable(overrides)) await requireFeature(meta, 'tables', 'tables');
+}
+
+async function requireFeature(meta: Meta, feature: string, what: string): Promise<void> {
+  const older = await findNodeWithout(meta, feature);
   if (older !== undefined)
-    throw new StorageError(
-      'NOT_SUPPORTED',
-      `node ${older} runs an older release, which does not support archive.tiers`,
-      {
-        hint: 'Upgrade or remove that node first',
-      },
-    );
+    throw new StorageError('NOT_SUPPORTED', `node ${older} runs an older release, which does not support ${what}`, {
+      hint: 'Upgrade or remove that node first',
+    });
 }
 
 /**
@@ -31,8 +33,9 @@ export async function checkAllNodesSupport(
  * topics.
  * @throws ENGINE_UNKNOWN
  */
-function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cluster | undefined): void {
-  for (const name of [engine, archive?.to, ...(archive?.tiers ?? []).map(({ to }) => to)]) {
+function checkEnginesEverywhere({ engine, archive, table }: TopicOverrides, cluster: Cluster | undefined): void {
+  const tableInstance = table?.to === TABLE_DIRECTORY ? undefined : table?.to;
+  for (const name of [engine, tableInstance, archive?.to, ...(archive?.tiers ?? []).map(({ to }) => to)]) {
     if (typeof name !== 'string' || name === NO_ARCHIVE) continue;
     const lacking = nodesLacking(name, cluster).map((id) => `node ${id}`);
     if (lacking.length > 0)

@@ -9,6 +9,7 @@ import type { AccessValues } from './access-schema.ts';
 import type { ClusterValues } from './cluster-schema.ts';
 import type { Draft } from './draft.ts';
 import type { MetaValues } from './meta-schema.ts';
+import type { TablesValues } from './tables-schema.ts';
 import type { TlsValues } from './tls-schema.ts';
 
 /** A complete, validated configuration, with defaults filled in and plug-ins loaded. */
@@ -49,6 +50,8 @@ export interface Config {
   readonly storage: Partial<StorageTuning> & { readonly maxClockStepMs?: number };
   /** At most one of the two is set. `dir` is absolute. */
   readonly snapshots?: { readonly dir?: string; readonly engine?: string };
+  /** `dir` is absolute. */
+  readonly tables?: TablesValues;
   /** The file it was read from, if any. */
   readonly file: string | undefined;
   /** One line each, for the log. */
@@ -99,4 +102,5 @@ export interface CoreValues {
   readonly later: NonNullable<Config['later']>;
   readonly storage: Config['storage'];
   readonly snapshots?: Config['snapshots'];
+  readonly tables?: TablesValues;
 }

@@ -3,6 +3,7 @@ import { NO_ARCHIVE } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import { type LoadedPlugin, loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
+import { NO_TABLE, TABLE_DIRECTORY } from '../topics/table-settings.ts';
 import { MAX_COLDER_TIERS } from '../topics/tiers.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
@@ -18,6 +19,7 @@ import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
 import { didYouMean, suggest } from './suggest.ts';
+import { tablesOf } from './tables-schema.ts';
 import { applyTypes } from './typed-values.ts';
 import { validatePart } from './validate.ts';
 import { expandVariables, isReferenced, printableMessage, variableWarnings, withVariableIssues } from './variables.ts';
@@ -91,9 +93,9 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
   const warnings = (await withSuggestions(draft, ignored, options.brokers, engines)).map(
     (issue) => `${describeIssue(issue)} (ignored)`,
   );
-  const dataFrom = draft.exactOrigin(['data']).kind === 'file' ? from : options.cwd;
+  const baseOf = (...path: Path): string => (draft.exactOrigin(path).kind === 'file' ? from : options.cwd);
   return {
-    data: resolve(dataFrom, values.data),
+    data: resolve(baseOf('data'), values.data),
     node: values.node,
     roles: values.roles,
     engines,
@@ -112,7 +114,8 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     memory: values.memory,
     later: values.later,
     storage: values.storage,
-    snapshots: snapshotsOf(values, draft.exactOrigin(['snapshots', 'dir']).kind === 'file' ? from : options.cwd),
+    snapshots: snapshotsOf(values, baseOf('snapshots', 'dir')),
+    tables: tablesOf(values.tables, baseOf('tables', 'dir')),
     file,
     warnings: [...warnings, ...variableWarnings(draft).map(describeIssue)],
     draft,
@@ -375,13 +378,16 @@ function unknownEngines(draft: Draft, values: CoreValues): ConfigIssue[] {
   const uses = topicSettingsPaths(values).flatMap((place): Path[] => [
     [...place, 'engine'],
     [...place, 'archive', 'to'],
+    [...place, 'table', 'to'],
     ...Array.from({ length: MAX_COLDER_TIERS }, (_, index) => [...place, 'archive', 'tiers', index, 'to']),
   ]);
   return uses.flatMap((path): ConfigIssue[] => {
     const name = draft.get(path);
     if (typeof name !== 'string' || names.includes(name)) return [];
     if (name === NO_ARCHIVE && path.at(-2) === 'archive') return [];
-    const hint = didYouMean(name, names);
+    const keywords = path.at(-2) === 'table' ? [TABLE_DIRECTORY, NO_TABLE] : [];
+    if (keywords.includes(name)) return [];
+    const hint = didYouMean(name, [...keywords, ...names]);
     return [
       {
         code: 'CONFIG_ENGINE_UNKNOWN',

@@ -7,6 +7,7 @@ import { CLUSTER_SCHEMA } from './cluster-schema.ts';
 import { INSECURE_SCHEMA } from './insecure-schema.ts';
 import { META_SCHEMA } from './meta-schema.ts';
 import { duration, port, section, size } from './schema-builders.ts';
+import { TABLES_SCHEMA } from './tables-schema.ts';
 import { TLS_SCHEMA } from './tls-schema.ts';
 import { TOPIC_SETTINGS, topicOverrides } from './topic-schema.ts';
 
@@ -201,6 +202,7 @@ export const CORE_SCHEMA: JsonSchema = {
       },
       engine: { type: 'string', minLength: 1, description: 'An s3 or azure instance, whose store is used' },
     }),
+    tables: TABLES_SCHEMA,
     storage: section('Storage layer', {
       deleteGraceMs: duration('How long a replaced or dropped segment stays readable', 60_000, 0),
       maintenanceIntervalMs: duration(

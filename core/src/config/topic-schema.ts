@@ -1,6 +1,7 @@
 import { NO_ARCHIVE } from '../adapter.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { DEFAULT_MESSAGE_BYTES } from '../topics/policy.ts';
+import { MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../topics/table-settings.ts';
 import { MAX_COLDER_TIERS } from '../topics/tiers.ts';
 import { duration, orNever, section, size } from './schema-builders.ts';
 
@@ -114,6 +115,24 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
       },
     },
   }),
+  // this section has no default, because an empty one turns the table on
+  table: {
+    type: 'object',
+    description: 'Copy the topic into an Iceberg table; no table unless set',
+    additionalProperties: false,
+    properties: {
+      to: {
+        type: 'string',
+        minLength: 1,
+        description: "Where the topic's Iceberg table is stored: directory, or an s3 or azure instance; none: no table",
+      },
+      every: {
+        ...duration('Commit new records to the table at this interval; 1m unless set', undefined, MIN_TABLE_EVERY_MS),
+        maximum: MAX_TABLE_EVERY_MS,
+      },
+      retention: duration("Drop a day's rows from the table this long after its end; never unless set", undefined, -1),
+    },
+  },
 };
 
 /**

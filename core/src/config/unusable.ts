@@ -12,10 +12,11 @@ import { CORE_SCHEMA } from './schema.ts';
 import { withVariableIssues } from './variables.ts';
 
 export function findUnusableSettings(
-  config: Pick<Config, 'draft' | 'engines' | 'policy'> & Partial<Pick<Config, 'brokers' | 'data' | 'snapshots'>>,
+  config: Pick<Config, 'draft' | 'engines' | 'policy'> &
+    Partial<Pick<Config, 'brokers' | 'data' | 'snapshots' | 'tables' | 'meta'>>,
 ): ConfigIssue[] {
   const { draft, engines, brokers = [] } = config;
-  const resolved = { data: config.data, 'snapshots.dir': config.snapshots?.dir };
+  const resolved = { data: config.data, 'snapshots.dir': config.snapshots?.dir, 'tables.dir': config.tables?.dir };
   return withVariableIssues(draft, [
     ...formatIssues(draft, [], CORE_SCHEMA, resolved),
     ...Object.entries({ engines, brokers }).flatMap(([section, plugins]) =>
@@ -27,7 +28,14 @@ export function findUnusableSettings(
   ]);
 }
 
-function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'engines' | 'policy'>): ConfigIssue[] {
+function topicRuleIssues({
+  draft,
+  engines,
+  policy,
+  meta,
+  tables,
+}: Parameters<typeof findUnusableSettings>[0]): ConfigIssue[] {
+  const isCluster = meta !== undefined && (meta.use === 'raft' || (meta.addrs ?? []).length > 0);
   const engineInfos: EngineInfos = new Map(
     engines.map(({ name, definition }) => [name, { name, definition, capabilities: definition.capabilities }]),
   );
@@ -40,7 +48,7 @@ function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'eng
   });
   const policyIssues = (path: Path, overrides: Parameters<typeof checkPolicyPart>[0]): ConfigIssue[] => {
     try {
-      checkPolicyPart(overrides, policy, engineInfos);
+      checkPolicyPart(overrides, policy, engineInfos, isCluster && tables?.dir === undefined);
       return [];
     } catch (error) {
       if (!(error instanceof RobustError)) throw error;

@@ -100,6 +100,10 @@ class GuardedEngine implements StorageEngine {
     };
   }
 
+  get tableFiles(): StorageEngine['tableFiles'] {
+    return this.#inner.tableFiles?.bind(this.#inner);
+  }
+
   get shelf(): ArchiveShelf | undefined {
     const { shelf } = this.#inner;
     if (shelf === undefined) return undefined;

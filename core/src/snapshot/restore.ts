@@ -14,6 +14,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import { policyFor, type TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
+import { tableSettingsOf } from '../topics/table-settings.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
@@ -55,6 +56,8 @@ export interface TopicRestored {
   readonly engine: string;
   /** Set if the topic was on a different engine. */
   readonly formerEngine?: string;
+  /** Set if the topic's table was turned off, because this instance is not configured. */
+  readonly formerTableStore?: string;
 }
 
 /** @throws DATA_NOT_EMPTY, RESTORE_UNFINISHED, SNAPSHOT_DAMAGED; what engines and the store throw */
@@ -131,7 +134,14 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const topic = topicOf(row, policy);
   const { engine } = topic.settings;
   const former = saved.settings.engine;
-  const report = { name, internal: topic.internal, shards: shards.length, engine };
+  const formerTableStore = tableSettingsOf(topic.settings) ? undefined : tableSettingsOf(saved.settings)?.to;
+  const report = {
+    name,
+    internal: topic.internal,
+    shards: shards.length,
+    engine,
+    ...(formerTableStore && { formerTableStore }),
+  };
   const done = former === engine ? report : { ...report, formerEngine: former };
   const segments = await folder.segments(saved);
   if (tries > 0 && (await meta.get(topicKey(name))) !== undefined) {

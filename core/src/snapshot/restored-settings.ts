@@ -1,11 +1,12 @@
 /** Pure functions that compute the settings of a restored topic and the engines for its segments. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
+import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { internalEngine, isInternal } from '../topics/internal.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
+import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../topics/table-settings.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { SavedTopic } from './format.ts';
 
@@ -19,8 +20,8 @@ type Engines = ReadonlyMap<string, EngineInstance>;
 export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engines: Engines): TopicOverrides {
   const { name, settings } = topic;
   const resolved = resolveSettings(name, topic.overrides, policy).settings;
-  const { shards: _, ...changed } = differences(settings, resolved);
-  let overrides = mergeOverrides(topic.overrides, changed);
+  const { shards: _, table: _table, ...changed } = differences(settings, resolved);
+  let overrides = mergeOverrides(topic.overrides, { ...changed, ...tableChanges(settings, resolved, engines) });
   if (!engines.has(settings.engine)) {
     const engine = isInternal(name) ? internalEngine(engines, policy.defaults.engine) : null;
     overrides = mergeOverrides(overrides, { engine, engineSettings: engine === null ? null : {} });
@@ -40,6 +41,15 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
  */
 export function durableEngine(name: string, engines: Engines): string {
   return engines.get(name)?.capabilities.durability === 'none' ? internalEngine(engines, name) : name;
+}
+
+/** A table whose store is not configured is turned off, because retention would wait for it forever. */
+function tableChanges(saved: TopicSettings, resolved: TopicSettings, engines: Engines): TopicOverrides {
+  const table = tableSettingsOf(saved);
+  if (table === undefined) return {};
+  if (table.to !== TABLE_DIRECTORY && engines.get(table.to)?.definition.tableLocation === undefined)
+    return { table: { ...saved.table, to: NO_TABLE } };
+  return isDeepStrictEqual(table, tableSettingsOf(resolved)) ? {} : { table };
 }
 
 function differences(was: object, now: object): Record<string, unknown> {

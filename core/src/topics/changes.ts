@@ -1,4 +1,4 @@
-import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
+import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides, TopicSettings } from '../adapter.ts';
 import { checkAllNodesSupport } from '../cluster/engines-everywhere.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -15,6 +15,8 @@ import { ALL_INTERNAL_TOPICS, type InternalTopic } from './internal-names.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
+import { asksForTable } from './table-settings.ts';
+import { checkTableStore } from './table-store.ts';
 import {
   checkInternalCleanup,
   checkSettings,
@@ -107,6 +109,7 @@ export class TopicChanges {
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
     checkSettings(settings, this.#environment.engines);
     checkTiersApply(overrides, settings);
+    this.#checkTable(name, overrides, settings);
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     if (!isInternal(name)) await checkAllNodesSupport(overrides, this.#environment);
     await refuseLocalTopic(this.#environment, settings);
@@ -123,6 +126,14 @@ export class TopicChanges {
     });
     if (!result.ok) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     return this.#table.put(row, result.revision);
+  }
+
+  /** Only a request about the table is checked, because a missing table store must not block other changes. */
+  #checkTable(name: string, request: TopicOverrides, settings: TopicSettings): void {
+    if (request.table === undefined) return;
+    if (isInternal(name) && asksForTable(request))
+      throw new StorageError('TOPIC_INVALID', `${name} is an internal topic, so it cannot have a table`);
+    checkTableStore(settings, this.#environment.engines, this.#environment.lacksTableDirectory);
   }
 
   #checkShardLimit(name: string, added: number): void {
@@ -167,6 +178,7 @@ export class TopicChanges {
     const { settings } = changed;
     checkSettings(settings, this.#environment.engines);
     checkTiersApply(changes, settings);
+    this.#checkTable(name, changes, settings);
     if (!isInternal(name)) await checkAllNodesSupport(changes, this.#environment);
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);

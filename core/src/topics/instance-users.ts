@@ -6,13 +6,16 @@ import { intentCodec } from '../shard/rewrite.ts';
 import type { TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
 import { topicCodec } from './table.ts';
+import { TABLE_ROWS } from './table-settings.ts';
 import { instancesOf } from './tiers.ts';
 
 /** What still needs an engine instance, according to Meta, as phrases for a message. Reads the rows of all segments. */
 export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance: string): Promise<string[]> {
   const users = new Set<string>();
-  const isUsedWith = (name: string, overrides: Parameters<typeof resolveSettings>[1], given: TopicPolicy): boolean =>
-    instancesOf(resolveSettings(name, overrides, given).settings).includes(instance);
+  const isUsedWith = (name: string, overrides: Parameters<typeof resolveSettings>[1], given: TopicPolicy): boolean => {
+    const { settings } = resolveSettings(name, overrides, given);
+    return instancesOf(settings).includes(instance) || settings.table?.to === instance;
+  };
   const withoutRules = { ...policy, rules: [] };
   if (isUsedWith('', {}, withoutRules)) users.add('the topic defaults');
   for (const { match, overrides } of policy.rules)
@@ -23,6 +26,11 @@ export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance:
     const { id, name, overrides } = topicCodec.decode(value, key);
     topics.set(id, `topic ${name}`);
     if (isUsedWith(name, overrides, policy)) users.add(`topic ${name}`);
+  }
+  // without the instance, the files of a kept table could not be deleted any more
+  for await (const { key } of rowsOf(meta, TABLE_ROWS)) {
+    const [topicId = '', store] = key.slice(TABLE_ROWS.length).split('/');
+    if (store === instance) users.add(`the table of ${topics.get(topicId) ?? 'a deleted topic'}`);
   }
   // a segment's row moves through these prefixes in this order, so one that moves during the scan is still found
   for (const [prefix, codec] of [

@@ -7,6 +7,7 @@ import { RobustError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { TopicPolicy } from './policy.ts';
 import { type TopicRow, topicOf } from './table.ts';
+import { tableSettingsOf } from './table-settings.ts';
 import { weakerStorage } from './validate.ts';
 
 /** The maximum number of topics listed in a message. */
@@ -46,6 +47,7 @@ function lostProtection(before: Topic, after: Topic): string | undefined {
     ['retention.ms', was.retention.ms, now.retention.ms, now.cleanup !== 'compact'],
     ['retention.bytes', was.retention.bytes, now.retention.bytes, now.cleanup !== 'compact'],
     ['messageTtlMs', was.messageTtlMs ?? -1, now.messageTtlMs ?? -1, true],
+    ['table.retention', was.table?.retention ?? -1, now.table?.retention ?? -1, tableSettingsOf(now) !== undefined],
   ] as const;
   for (const [path, from, to, applies] of limits)
     if (applies && fellBack(path) && to >= 0 && (from < 0 || to < from)) return text(path, from, to);

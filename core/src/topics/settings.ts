@@ -6,6 +6,7 @@
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy } from './policy.ts';
+import { TABLE_DIRECTORY } from './table-settings.ts';
 import { instancesOf } from './tiers.ts';
 
 export interface ResolvedSettings {
@@ -72,6 +73,8 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     ...(values['table.every'] !== undefined && { every: values['table.every'] }),
     ...(values['table.retention'] !== undefined && { retention: values['table.retention'] }),
   };
+  // a default interval or retention alone must not give every topic a table
+  const hasTable = Object.keys(table).some((key) => key === 'to' || origins[`table.${key}`] !== 'default');
   const settings = {
     engine: values.engine,
     engineSettings: values.engineSettings,
@@ -97,7 +100,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       keepLocal: values['archive.keepLocal'],
       ...(values['archive.tiers'] !== undefined && { tiers: values['archive.tiers'] }),
     },
-    ...(Object.keys(table).length > 0 && !isInternal(name) && { table }),
+    ...(hasTable && !isInternal(name) && { table }),
   } as TopicSettings; // each path was taken from a value of the same shape
   if (origins.maxMessageBytes !== 'default' || settings.maxMessageBytes !== DEFAULT_MESSAGE_BYTES)
     return { settings, origins };
@@ -152,6 +155,8 @@ function valueAt(value: object, path: string): unknown {
   let found: unknown = value;
   for (const key of path.split('.')) {
     if (typeof found !== 'object' || found === null) return undefined;
+    // `table: {}` is short for `table: { to: directory }`
+    if (path === 'table.to' && key === 'to' && Object.keys(found).length === 0) return TABLE_DIRECTORY;
     found = (found as Record<string, unknown>)[key]; // checked above to be an object
   }
   return found;

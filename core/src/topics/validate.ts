@@ -5,6 +5,7 @@ import type { Durability } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isInternal } from './internal.ts';
+import { MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from './table-settings.ts';
 import { instancesOf, MAX_COLDER_TIERS } from './tiers.ts';
 
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
@@ -71,6 +72,9 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
     });
   checkEngineSettings(settings, engine);
   checkArchive(settings, engines);
+  const { every = MIN_TABLE_EVERY_MS, retention = -1 } = settings.table ?? {};
+  checkIntegerRange('table.every', every, MIN_TABLE_EVERY_MS, MAX_TABLE_EVERY_MS);
+  checkIntegerRange('table.retention', retention, -1, Number.MAX_SAFE_INTEGER);
 }
 
 function checkDeadLetterTopic(name: string): void {

@@ -1,10 +1,18 @@
 /** Stores segments in Azure Blob Storage, within a request budget. See README.md. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectBlobs, openObjects } from '@robustmq/engine-objects';
+import {
+  forecast,
+  MAX_BATCH_BYTES,
+  openObjectArchive,
+  openObjectBlobs,
+  openObjects,
+  tablePrices,
+} from '@robustmq/engine-objects';
 import { backendOf } from './backend.ts';
 import { billingOf } from './billing.ts';
 import { checkSettings } from './check-settings.ts';
 import { type AzureSettings, SETTINGS_SCHEMA } from './settings.ts';
+import { tableLocation } from './table-location.ts';
 
 export type { AzureSettings } from './settings.ts';
 
@@ -20,6 +28,8 @@ const engine: EngineDefinition<AzureSettings> = defineEngine<AzureSettings>({
   open: async (ctx) => await openObjects(ctx, await backendOf(ctx)),
   forecast: (settings, load) => forecast(settings, load, billingOf(settings)),
   openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx)),
+  tableLocation,
+  tablePrices: (settings) => tablePrices(settings, billingOf(settings)),
   openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx)),
 });
 

@@ -1,11 +1,12 @@
 /**
- * Stores whole named objects directly in the store, under `<prefix>snapshots/`. That folder is next to the cluster
- * folders, and no engine reads it.
+ * Stores whole named objects directly in the store, under `<prefix>snapshots/` or `<prefix>tables/`. Those folders are
+ * next to the cluster folders, and no engine reads them.
  */
-import { type ArchiveContext, type BlobStore, isStorageError } from '@robustmq/core';
+import { type ArchiveContext, type BlobStore, isStorageError, type Random } from '@robustmq/core';
 import { operatorStore } from './archive.ts';
 import type { ObjectBackend } from './backend.ts';
 import type { ObjectSettings } from './settings.ts';
+import type { RetryingOptions, RetryingStore } from './store/retrying-store.ts';
 
 const LIST_PAGE_SIZE = 1000;
 
@@ -14,11 +15,26 @@ export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: Ob
   const store = operatorStore(ctx, backend);
   const root = `${config.prefix}snapshots/`;
   return {
+    ...blobsIn(store, root, random, { signal }),
+    // ignores the signal, so that locks can still be released after an abort
+    delete: (name) => store.delete(root + name),
+    close: () => store.close(),
+  };
+}
+
+/** `store` must not use conditional creates, because a put replaces the object. */
+export function blobsIn(
+  store: RetryingStore,
+  root: string,
+  random: Random,
+  options: RetryingOptions,
+): Omit<BlobStore, 'close'> {
+  return {
     where: `${store.where}/${root}`,
-    put: (name, bytes) => store.put(root + name, [bytes], random.uuid(), { signal }),
+    put: (name, bytes) => store.put(root + name, [bytes], random.uuid(), options),
     async get(name, maxBytes) {
       try {
-        return (await store.getTail(root + name, maxBytes, { signal })).bytes;
+        return (await store.getTail(root + name, maxBytes, options)).bytes;
       } catch (error) {
         if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
         throw error;
@@ -32,7 +48,7 @@ export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: Ob
           prefix,
           delimiter: '/',
           limit: LIST_PAGE_SIZE,
-          signal,
+          ...options,
           ...(after && { after }),
         });
         const keys = [...page.objects.map(({ key }) => key), ...page.prefixes].sort();
@@ -42,8 +58,6 @@ export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: Ob
         if (!page.more || after === undefined) return [...names];
       }
     },
-    // ignores the signal, so that locks can still be released after an abort
-    delete: (name) => store.delete(root + name),
-    close: () => store.close(),
+    delete: (name) => store.delete(root + name, options),
   };
 }

@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import {
   type ArchivePlace,
   type ArchiveShelf,
+  type BlobStore,
   type CreateOptions,
   type IngestOptions,
   type IngestResult,
@@ -30,6 +31,7 @@ import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
 import type { StoreOwnership } from './store-ownership.ts';
 import type { Sweeper } from './sweeper.ts';
+import type { TableFiles } from './table-files.ts';
 
 export interface EngineParts {
   readonly incarnation: string;
@@ -41,6 +43,7 @@ export interface EngineParts {
   readonly log: LogWriter;
   readonly window: Window;
   readonly ownership: StoreOwnership;
+  readonly tables: TableFiles;
   /** Files that are appended to. */
   readonly growing: readonly GrowingFile[];
 }
@@ -68,6 +71,10 @@ export class ObjectEngine implements StorageEngine {
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
       deleteManifest: (number) => this.#deleteManifest(number),
     };
+  }
+
+  tableFiles(usageId: string): Omit<BlobStore, 'close'> {
+    return this.#parts.tables.chargedTo(usageId);
   }
 
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
@@ -218,7 +225,8 @@ export class ObjectEngine implements StorageEngine {
     this.#parts.ownership.close();
     meta.close();
     const growing = this.#parts.growing.map((file) => file.close());
-    await Promise.all([this.#parts.log.close(), this.#parts.images.close(), store.close(), ...growing]);
+    const { log, images, tables } = this.#parts;
+    await Promise.all([log.close(), images.close(), tables.close(), store.close(), ...growing]);
   }
 
   /** Returns the location of a sealed segment's image, compacting the segment first if it has none. */

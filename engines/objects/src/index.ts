@@ -41,5 +41,7 @@ export {
   type TailOptions,
   wasNeverSent,
 } from './store/port.ts';
+export { maxConnections } from './store/priorities.ts';
 export { checkRange, checkTail, type RangeResponse, readBody } from './store/ranges.ts';
 export { toSingleBuffer } from './store/single-buffer.ts';
+export { tablePrices, tablesFolder } from './table-files.ts';

@@ -28,6 +28,7 @@ import { PROBE_REQUESTS, probeConditionalCreates } from './store/probe.ts';
 import { retryingStore } from './store/retrying.ts';
 import { clusterOf, StoreOwnership } from './store-ownership.ts';
 import { Sweeper } from './sweeper.ts';
+import { TableFiles } from './table-files.ts';
 
 /** The fraction of the cache's memory that is used for image indexes. */
 const INDEX_CACHE_FRACTION = 1 / 8;
@@ -44,14 +45,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   let checks = 0;
   let reportUnknownPut = (_object: string): void => {};
   let lost = (_error: StorageError): void => {};
+  const shared = { store: backend.store, settings, hints: backend.hints, budget, meter, clock, random };
+  const tables = new TableFiles(shared);
   const store = retryingStore({
-    store: backend.store,
-    settings,
-    hints: backend.hints,
-    budget,
-    meter,
-    clock,
-    random,
+    ...shared,
     isConditional: () => isConditional,
     // Check reads against the marker, the only object that always exists, because a store may deny access to a missing
     // object.
@@ -67,6 +64,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   const giveUp = (): void => {
     meta.close();
     void store.close();
+    void tables.close();
   };
   ctx.signal.addEventListener('abort', giveUp, { once: true });
   let keyOf = (object: string): string => object;
@@ -207,6 +205,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       compaction,
       window,
       ownership,
+      tables,
       growing: [files?.pack, logFile].filter((file) => file !== undefined),
       sweeper: new Sweeper(environment, compaction, settings.orphanGraceMs),
       log: new LogWriter({

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { ObjectBackend } from '../src/backend.ts';
 import { openObjects } from '../src/open.ts';
 import type { ObjectSettings } from '../src/settings.ts';
-import type { CallOptions } from '../src/store/port.ts';
+import { type CallOptions, StoreError } from '../src/store/port.ts';
 import { PROBE_REQUESTS } from '../src/store/probe.ts';
 import { batch } from './batches.ts';
 import { backendOf, fileBackendOf } from './support/backend.ts';
@@ -279,6 +279,53 @@ describe('health', () => {
     for (let i = 0; i < 200; i++) await clock.advance(100);
     expect(health.at(-1)).toEqual({ status: 'ok', detail: '' });
     await engine.create('a-1', CREATE_OPTIONS);
+    await engine.close();
+  });
+});
+
+describe('the files of tables', () => {
+  const HINT = 't/metadata/version-hint.text';
+
+  test('are replaced by a put, and outlast the sweeps of the engine', async () => {
+    const { clock, open } = world();
+    const engine = await advanceUntilSettled(clock, open());
+    const files = engine.tableFiles('');
+    for (const version of ['1', '2']) await advanceUntilSettled(clock, files.put(HINT, Buffer.from(version)));
+    for (let day = 0; day < 3; day++) {
+      await clock.advance(86_400_000);
+      await advanceUntilSettled(clock, engine.maintain({ requestBudget: 1000, signal: new AbortController().signal }));
+    }
+    expect(Buffer.from(await advanceUntilSettled(clock, files.get(HINT, 10))).toString()).toBe('2');
+    await engine.close();
+  });
+
+  test("can fail without changing the instance's health", async () => {
+    const { clock, open, store, health } = world();
+    const engine = await advanceUntilSettled(clock, open());
+    store.put = () => Promise.reject(new StoreError('denied', 'AccessDenied', { mayBeApplied: false }));
+    const put = engine.tableFiles('').put(HINT, Buffer.from('1'));
+    await expect(advanceUntilSettled(clock, put)).rejects.toThrow('AccessDenied');
+    await clock.advance(600_000);
+    expect(health.filter(({ status }) => status !== 'ok')).toEqual([]);
+    await engine.close();
+  });
+
+  test('use the request budget, leave a reserve for the log, and time out waiting for more', async () => {
+    const { clock, open } = world({}, { requestBudget: { putsPerHour: 100 } });
+    const engine = await advanceUntilSettled(clock, open());
+    const writer = await advanceUntilSettled(clock, engine.create('s', CREATE_OPTIONS));
+    await clock.advance(3_600_000);
+    const files = engine.tableFiles('');
+    const puts = Promise.allSettled(Array.from({ length: 50 }, (_, i) => files.put(`t/${i}`, Buffer.from('1'))));
+    await clock.advance(1000);
+    const startedAt = clock.monotonic();
+    await advanceUntilSettled(clock, writer.append([batch({ base: 0 })], { base: 0 }));
+    // the budget's next request would take 40 s
+    expect(clock.monotonic() - startedAt).toBeLessThan(1000);
+    await clock.advance(200_000);
+    const results = await puts;
+    expect(results[0].status).toBe('fulfilled');
+    expect(results.at(-1).reason).toMatchObject({ code: 'IO_ERROR', hint: expect.stringContaining('requestBudget') });
     await engine.close();
   });
 });

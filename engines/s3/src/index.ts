@@ -1,9 +1,17 @@
 /** Stores segments in S3, MinIO or any S3-compatible store, within a request budget. See README.md. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectBlobs, openObjects } from '@robustmq/engine-objects';
+import {
+  forecast,
+  MAX_BATCH_BYTES,
+  openObjectArchive,
+  openObjectBlobs,
+  openObjects,
+  tablePrices,
+} from '@robustmq/engine-objects';
 import { backendOf } from './backend.ts';
 import { billingOf } from './billing.ts';
 import { checkSettings, type S3Settings, SETTINGS_SCHEMA } from './settings.ts';
+import { tableLocation } from './table-location.ts';
 
 export type { S3Settings } from './settings.ts';
 
@@ -21,6 +29,8 @@ const engine: EngineDefinition<S3Settings> = defineEngine<S3Settings>({
   },
   forecast: (settings, load) => forecast(settings, load, billingOf(settings)),
   openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx.config, ctx.clock)),
+  tableLocation,
+  tablePrices: (settings) => tablePrices(settings, billingOf(settings)),
   openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx.config, ctx.clock)),
 });
 

@@ -12,7 +12,7 @@ import { forecastTopic, type TopicForecastJson } from './topic-forecast.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
 
-const POLICY_SETTINGS = ['engine', 'retention', 'segment', 'archive'];
+const POLICY_SETTINGS = ['engine', 'retention', 'segment', 'archive', 'table'];
 const POLICY: JsonSchema = {
   type: 'object',
   additionalProperties: false,

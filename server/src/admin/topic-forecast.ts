@@ -8,8 +8,10 @@ import {
   type Load,
   type PolicyForecast,
   pricedRetentionMs,
+  withTable,
 } from '../cost/policy.ts';
 import { nodeCountOf } from '../cost/prices.ts';
+import { forecastTable } from '../cost/table-cost.ts';
 import type { AdminContext } from './context.ts';
 
 const MIN_RECORD_BYTES = 1024;
@@ -34,8 +36,11 @@ export async function forecastTopic(
   bytesPerSecond: number,
 ): Promise<TopicForecastJson> {
   const forecaster = forecasterOf(context.engines(), context.clock);
-  const forecastOf = (settings: TopicSettings): Promise<PolicyForecast> =>
-    forecastPolicy(forecaster, settings, loadOf(context, topic.shards, settings, bytesPerSecond));
+  const forecastOf = async (settings: TopicSettings): Promise<PolicyForecast> => {
+    const load = loadOf(context, topic.shards, settings, bytesPerSecond);
+    const table = forecastTable(context.engines(), settings, { ...load, tables: 1 });
+    return withTable(await forecastPolicy(forecaster, settings, load), table);
+  };
   const current = await forecastOf(topic.settings);
   if (proposedSettings === undefined) return { bytesPerSecond, current };
   const proposed = await forecastOf(proposedSettings);

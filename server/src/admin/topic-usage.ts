@@ -2,6 +2,7 @@
 import type { Topic } from '@robustmq/core';
 import { archiveTiers } from '@robustmq/core/internal';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
+import { tablePricesOf } from '../cost/table-cost.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import type { TopicUsageReport } from './own-reports.ts';
@@ -12,6 +13,8 @@ export interface TopicUsageJson {
   readonly engine: string;
   /** The instances that hold data: the topic's engine, its archive tiers in order, then instances it no longer uses. */
   readonly stored: readonly TierUsageJson[];
+  /** The data files of its Iceberg tables, by store. Absent if it has none. */
+  readonly tables?: readonly StoredCost[];
   /** The cost of storing all of these bytes. Instances without a price add nothing. */
   readonly perMonth: number;
   /** Cost of requests to stores since the nodes started. */
@@ -32,10 +35,21 @@ export async function usageOfTopics(
   const { answers, ...silent } = withAbsentOwners(await context.reports.all('topics', ids), storage, topics);
   const prices = storagePrices(context.engines(), storage);
   const reportsOf = ({ id }: Topic): TopicUsageReport[] => answers.flatMap(({ answer }) => answer[id] ?? []);
-  return { topics: topics.map((topic) => usageOf(topic, reportsOf(topic), prices)), ...silent };
+  const tables = Map.groupBy(context.tables?.()?.list() ?? [], ({ topicId }) => topicId);
+  const tablePrices = new Map(
+    context.engines().map(({ name }) => [name, tablePricesOf(context.engines(), name)?.perGbMonth]),
+  );
+  const tablesOf = ({ id }: Topic): StoredCost[] =>
+    (tables.get(id) ?? []).map(({ store, bytes }) => storedCost(store, bytes, tablePrices));
+  return { topics: topics.map((topic) => usageOf(topic, reportsOf(topic), prices, tablesOf(topic))), ...silent };
 }
 
-function usageOf(topic: Topic, reports: readonly TopicUsageReport[], prices: StoragePrices): TopicUsageJson {
+function usageOf(
+  topic: Topic,
+  reports: readonly TopicUsageReport[],
+  prices: StoragePrices,
+  tables: readonly StoredCost[],
+): TopicUsageJson {
   const { engine } = topic.settings;
   const ages = new Map(archiveTiers(topic.settings).map(({ to, after }) => [to, after]));
   // the responding node may lack an instance that another node has
@@ -50,7 +64,8 @@ function usageOf(topic: Topic, reports: readonly TopicUsageReport[], prices: Sto
     shardCount: topic.shards,
     engine,
     stored,
-    perMonth: stored.reduce((sum, { perMonth = 0 }) => sum + perMonth, 0),
+    ...(tables.length > 0 && { tables }),
+    perMonth: [...stored, ...tables].reduce((sum, { perMonth = 0 }) => sum + perMonth, 0),
     requestCost: reports.reduce((sum, { requestCost }) => sum + requestCost, 0),
   };
 }

@@ -4,21 +4,24 @@ import type { TopicForecastJson } from '../admin/topic-forecast.ts';
 import type { TierUsageJson, TopicUsageJson } from '../admin/topic-usage.ts';
 import { formatMoney, roughDuration } from '../cost/format.ts';
 import type { PolicyForecast } from '../cost/policy.ts';
+import type { TableForecast } from '../cost/table-cost.ts';
 import { table } from './table.ts';
 
 export function storedText(topics: readonly TopicUsageJson[]): string {
   const rows = topics.flatMap((topic) =>
-    topic.stored.map((tier) => [
+    [...topic.stored, ...(topic.tables ?? [])].map((tier) => [
       topic.name,
       tier.instance,
-      roleOf(tier, topic),
+      topic.stored.includes(tier) ? roleOf(tier, topic) : 'table',
       tier.bytes,
       tier.perMonth === undefined ? 'not priced' : formatMoney(tier.perMonth),
     ]),
   );
   if (rows.length === 0) return 'No records are stored.\n';
   const total = topics.reduce((sum, { perMonth }) => sum + perMonth, 0);
-  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month.\n`;
+  const requests = topics.reduce((sum, { requestCost }) => sum + requestCost, 0);
+  const requestText = requests > 0 ? `Requests have cost $${formatMoney(requests)} since the nodes started.\n` : '';
+  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month.\n${requestText}`;
 }
 
 export function forecastText({ bytesPerSecond, current, proposed, savingPerMonth = 0 }: TopicForecastJson): string {
@@ -39,8 +42,8 @@ function roleOf({ instance, afterMs }: TierUsageJson, { engine }: TopicUsageJson
   return instance === engine ? 'engine' : 'former';
 }
 
-function policyRows(label: string, { tiers }: PolicyForecast): string[][] {
-  return tiers.map(({ instance, fromMs, toMs, forecast, holdsOnlyMs }) => {
+function policyRows(label: string, policy: PolicyForecast): string[][] {
+  const rows = policy.tiers.map(({ instance, fromMs, toMs, forecast, holdsOnlyMs }) => {
     const short = holdsOnlyMs === undefined ? '' : ` (holds only ${roughDuration(holdsOnlyMs)})`;
     const figures =
       forecast === undefined
@@ -52,4 +55,12 @@ function policyRows(label: string, { tiers }: PolicyForecast): string[][] {
           ];
     return [label, instance, `${formatUnit('ms', fromMs)} to ${formatUnit('ms', toMs)}${short}`, ...figures];
   });
+  return policy.table === undefined ? rows : [...rows, [label, ...tableCells(policy.table)]];
+}
+
+function tableCells({ store, retentionMs, storedBytes, requestsPerMonth, storagePerMonth }: TableForecast): string[] {
+  const costs = [requestsPerMonth, storagePerMonth].map((cost) =>
+    cost === undefined ? 'not priced' : formatMoney(cost),
+  );
+  return [`${store} (table)`, `up to ${roughDuration(retentionMs)}`, (storedBytes / 2 ** 30).toFixed(1), ...costs];
 }

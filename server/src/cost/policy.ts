@@ -3,6 +3,7 @@ import { type Clock, type EngineForecast, type ForecastLoad, Pace, type TopicSet
 import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
 import { archiveTiers, maxRunLength, mergeWindowMs } from '@robustmq/core/internal';
 import { formatMoney, roughDuration } from './format.ts';
+import type { TableForecast } from './table-cost.ts';
 
 /** Unlimited retention is priced as one year. */
 const YEAR_MS = 365 * 86_400_000;
@@ -36,7 +37,8 @@ export interface TierForecast extends InstanceForecast {
 export interface PolicyForecast {
   /** The topic's engine, then the archive tiers that data reaches. Until `keepLocal`, data is also on the first. */
   readonly tiers: readonly TierForecast[];
-  /** The total of all tiers; an engine without a price adds nothing. */
+  readonly table?: TableForecast;
+  /** The total of all tiers and the table; an engine without a price adds nothing. */
   readonly perMonth: number;
   readonly warnings: readonly string[];
 }
@@ -80,6 +82,11 @@ export async function forecastPolicy(
         `the forecast omits ${to}: its age of ${formatUnit('ms', after)} is not below the priced retention of ${formatUnit('ms', load.retentionMs)}`,
     );
   return { tiers, perMonth: monthlyCostOf(tiers), warnings: [...costly, ...unreached] };
+}
+
+export function withTable(policy: PolicyForecast, table: TableForecast | undefined): PolicyForecast {
+  if (table === undefined) return policy;
+  return { ...policy, table, perMonth: policy.perMonth + (table.requestsPerMonth ?? 0) + (table.storagePerMonth ?? 0) };
 }
 
 /** One warning for each archive tier without which the policy would be cheaper. */

@@ -5,6 +5,7 @@ import {
   findNodeWithout,
   JSON_CODEC,
   Service,
+  TABLE_DIRECTORY,
   usersOfInstance,
   waitForEngine,
 } from '@robustmq/core/internal';
@@ -20,7 +21,7 @@ const MAX_NAMES = 100;
 const MAX_NAMED_USERS = 10;
 const CALL_TIMEOUT_MS = 30_000;
 /** A single node gets its journal when it creates a cluster. */
-const RESERVED_NAMES: readonly string[] = [NO_ARCHIVE, 'journal'];
+const RESERVED_NAMES: readonly string[] = [NO_ARCHIVE, TABLE_DIRECTORY, 'journal'];
 
 type Request =
   | { readonly step: 'probe'; readonly entry: AddedEngine; readonly object: string | undefined }
@@ -173,7 +174,7 @@ export class EngineChanges {
     const more = users.length > MAX_NAMED_USERS ? ` and ${users.length - MAX_NAMED_USERS} more` : '';
     throw refused(
       `${name} is still used by ${users.slice(0, MAX_NAMED_USERS).join(', ')}${more}`,
-      'Move or delete the topics, and wait until their segments have been deleted from the instance',
+      'Move or delete the topics, and wait until their segments have been deleted from the instance. Delete tables with `robust-server table drop`',
     );
   }
 

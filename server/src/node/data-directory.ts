@@ -18,6 +18,7 @@ export const DATA_FORMAT = 1;
  *     meta/               the Meta Service's database
  *     raft/               the metadata and Raft state of a cluster member
  *     engines/<instance>/ the data of each engine instance
+ *     tables/             Iceberg tables, unless `tables.dir` is set
  */
 export interface DataDirectory {
   readonly path: string;

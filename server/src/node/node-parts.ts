@@ -14,6 +14,7 @@ import {
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { Bootstrap, MetaMember } from '@robustmq/meta';
+import type { Tables } from '@robustmq/tables';
 import type { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AdminServer } from '../admin/server.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
@@ -68,6 +69,8 @@ export class NodeParts {
   snapshots: NodeSnapshots | undefined;
   schemas: Schemas | undefined;
   later: DelayedMessages | undefined;
+  /** Undefined until the cluster has a table. */
+  tables: Tables | undefined;
   readonly #startedAt: number;
 
   constructor(config: Config, world: NodeWorld) {

@@ -3,6 +3,7 @@ import { type Config, ConfigError } from '@robustmq/core/config';
 import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
+import { startTables } from '../tables/start-tables.ts';
 import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
 import { journalOf, withJournal } from './journal.ts';
@@ -91,6 +92,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
+  await steps.run('tables', () => startTables(parts, { common, storage, schemas, engines }));
 
   const reloadRules = (now: Config): readonly string[] => {
     const effective = withClusterDefaults(now);

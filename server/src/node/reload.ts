@@ -16,6 +16,7 @@ const NEEDS_RESTART = [
   'memory',
   'storage',
   'snapshots',
+  'tables',
   'later',
 ] as const;
 

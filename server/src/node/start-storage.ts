@@ -105,6 +105,7 @@ export async function startStorage(
       logger,
       metrics,
       tuning: config.storage,
+      lacksTableDirectory: links !== undefined && config.tables?.dir === undefined,
       ...(links !== undefined && { peers: links.peers, pings: links.nodes.pings }),
       ...(config.node.failureTimeoutMs !== undefined && { failureTimeoutMs: config.node.failureTimeoutMs }),
       ...(config.node.removeAfterMs !== undefined && { removeAfterMs: config.node.removeAfterMs }),

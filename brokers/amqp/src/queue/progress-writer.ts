@@ -6,7 +6,7 @@
 import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
 import { newQueueCounters, type QueueCounters, type Steps, validateRecord } from '@robustmq/broker-common/internal';
 import { RobustError, StorageError, sleep, type Timer } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin, tablePositionsOf } from '@robustmq/core/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';
@@ -302,9 +302,12 @@ export class ProgressWriter {
     if (topic === undefined || this.#isStopped) return;
     if (keepAcknowledgedMs < 0 || !isCreatedFor(topic, this.#spec.identity))
       return await moveHold(storage, topic, this.#spec, floors);
-    for (const [at, floor] of floors.entries())
-      if (floor > 0 && !this.#isStopped)
-        await this.#readyLists[at]?.shard.trim(floor).catch((error: unknown) => this.#logFailure(error));
+    for (const [at, floor] of floors.entries()) {
+      // messages that the topic's table still lacks are trimmed by a later round
+      const before = Math.min(floor, tablePositionsOf(storage)?.of(topic, at) ?? floor);
+      if (before > 0 && !this.#isStopped)
+        await this.#readyLists[at]?.shard.trim(before).catch((error: unknown) => this.#logFailure(error));
+    }
   }
 
   #logFailure(err: unknown): void {

@@ -1,4 +1,5 @@
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
+import { tablePositionsOf } from '@robustmq/core/internal';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
@@ -250,6 +251,18 @@ test('a topic is trimmed up to the oldest message that is not acknowledged', asy
   const topic = storage.topic('q');
   await expect.poll(async () => (await storage.shard(topic, 0).offsets()).logStart).toBe(2);
   expect(topic.settings.retention).toEqual({ ms: -1, bytes: -1 });
+});
+
+test("acknowledged messages are trimmed only once the topic's table has them, even in an idle queue", async () => {
+  const { declare, storage } = await openTestNode({ config: { keepAcknowledgedMs: 0 } });
+  const q = await declare('q');
+  const topic = await storage.alterTopic('q', { table: {} });
+  await q.putAll('0123');
+  for (const _ of '0123') (await q.get()).settle('ack');
+  for (const copied of [1, 3, 4]) {
+    tablePositionsOf(storage).source = () => copied;
+    await expect.poll(async () => (await storage.shard(topic, 0).offsets()).logStart).toBe(copied);
+  }
 });
 
 test('a queue on an existing topic reads new records from all shards, and the topic outlives it', async () => {

@@ -10,6 +10,11 @@ export interface PrioritySettings {
 /** Maximum number of concurrent housekeeping requests. */
 const HOUSEKEEPING_REQUESTS = 4;
 
+/** The size of a client's connection pool. Tables have their own share, so they never take one from the log. */
+export function maxConnections(settings: PrioritySettings & { readonly uploads: number }): number {
+  return settings.hotRequests + settings.coldRequests + settings.uploads + HOUSEKEEPING_REQUESTS;
+}
+
 /** Limits concurrent requests separately for each priority, so that reads of old data do not delay other requests. */
 export class Priorities {
   readonly #limits: Readonly<Record<Priority, ConcurrencyLimit>>;

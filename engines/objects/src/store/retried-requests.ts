@@ -21,8 +21,9 @@ export interface RetryingParts {
   /** Whether the probe found that conditional creates may be used. */
   isConditional(): boolean;
   /** Returns a key that is safe to use for a health check request. */
-  checkKey(access: Access): string;
-  health(report: EngineHealth): void;
+  checkKey?(access: Access): string;
+  /** Without it, the store's health is not tracked and no checks are sent. */
+  health?(report: EngineHealth): void;
 }
 
 /** A truncated response may be the network's fault once or twice. After this many, the object is considered damaged. */
@@ -45,18 +46,14 @@ export class RetriedRequests {
   readonly #priorities: Priorities;
   readonly #closing = new AbortController();
   readonly #running = new Set<Promise<unknown>>();
-  readonly #health: StoreHealth;
+  readonly #health: StoreHealth | undefined;
 
   /** @param check sends one request of a kind that has failed, to see whether it still fails */
   constructor(parts: RetryingParts, check: (access: Access) => Promise<void>) {
     this.#parts = parts;
     this.#where = parts.store.where;
     this.#priorities = new Priorities(parts.settings, parts.clock);
-    this.#health = new StoreHealth({
-      clock: parts.clock,
-      report: (health) => parts.health(health),
-      check,
-    });
+    this.#health = parts.health && new StoreHealth({ clock: parts.clock, report: parts.health, check });
   }
 
   request<T>(
@@ -74,7 +71,7 @@ export class RetriedRequests {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#health.close();
+    this.#health?.close();
     this.#parts.budget.close();
     await Promise.allSettled([...this.#running]);
     this.#parts.store.close();
@@ -99,7 +96,7 @@ export class RetriedRequests {
       let failure: StoreError;
       try {
         const result = await this.#attempt(request, options, signal, run);
-        this.#health.recordSuccess(access);
+        this.#health?.recordSuccess(access);
         return result;
       } catch (error) {
         if (!(error instanceof StoreError) && !signal.aborted) throw error;
@@ -112,7 +109,7 @@ export class RetriedRequests {
       backoff ??= beginBackoff();
       const { trouble } = failure;
       // these responses show that the store is reachable and grants access
-      if (trouble === 'not-found' || trouble === 'exists') this.#health.recordSuccess(access);
+      if (trouble === 'not-found' || trouble === 'exists') this.#health?.recordSuccess(access);
       if (trouble === 'truncated') damaged++;
       const isFinal =
         !isTransient(trouble) ||
@@ -128,7 +125,7 @@ export class RetriedRequests {
         isUnsure,
         hints: this.#parts.hints,
       });
-      this.#health.recordFailure(access, trouble, error);
+      this.#health?.recordFailure(access, trouble, error);
       throw error;
     }
   }

@@ -215,7 +215,8 @@ class DefaultRetryingStore implements RetryingStore {
   /** Sends one request of a kind that has failed, to see whether it still fails. */
   async #check(access: Access): Promise<void> {
     const options: RetryingOptions = { retryTimeoutMs: 0, priority: 'upkeep' };
-    const key = this.#parts.checkKey(access);
+    const key = this.#parts.checkKey?.(access);
+    if (key === undefined) return;
     if (access === 'read') await this.head(key, options);
     else if (access === 'list') await this.list({ ...options, prefix: key, limit: 1 });
     else {

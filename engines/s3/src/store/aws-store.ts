@@ -15,6 +15,7 @@ import {
   COMPLETION_MS,
   checkRange,
   checkTail,
+  maxConnections,
   readBody,
   StoreError,
   toSingleBuffer,
@@ -34,7 +35,7 @@ type Sdk = typeof import('@aws-sdk/client-s3');
 export async function openAwsStore(settings: S3Settings, clock: Clock, current?: () => S3Settings): Promise<S3Store> {
   const sdk = await import('@aws-sdk/client-s3');
   const { endpoint, region } = settings;
-  const sockets = settings.hotRequests + settings.coldRequests + settings.uploads;
+  const sockets = maxConnections(settings);
   const agents = {
     httpAgent: new HttpAgent({ keepAlive: true, maxSockets: sockets }),
     httpsAgent: new HttpsAgent({ keepAlive: true, maxSockets: sockets }),

@@ -8,6 +8,7 @@ import {
   checkRange,
   checkTail,
   type ListOptions,
+  maxConnections,
   type ObjectInfo,
   type ObjectStore,
   type PutOptions,
@@ -51,7 +52,7 @@ export async function openMinioStore(settings: S3Settings, clock: Clock, current
   const isTls = url.protocol === 'https:';
   const agent = new (isTls ? HttpsAgent : HttpAgent)({
     keepAlive: true,
-    maxSockets: settings.hotRequests + settings.coldRequests + settings.uploads,
+    maxSockets: maxConnections(settings),
   });
   const exchanges = new AsyncLocalStorage<Exchange>();
   const client = new MinioClient({

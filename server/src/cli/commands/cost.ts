@@ -11,6 +11,7 @@ import {
   pricedRetentionMs,
   type TierForecast,
 } from '../../cost/policy.ts';
+import { forecastTable, type TableForecast } from '../../cost/table-cost.ts';
 import { printCostOfTopic, printCostOfTopics, printWarnings } from '../actual-cost.ts';
 import { ADMIN_FLAG, type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { configure } from '../configure.ts';
@@ -37,7 +38,8 @@ const FORECAST_FLAGS: Readonly<Record<string, Flag>> = {
 /** The flags of `topic alter` that change what a topic costs. `--retention` is listed separately. */
 const POLICY_FLAGS: Readonly<Record<string, Flag>> = Object.fromEntries(
   Object.entries(SETTING_FLAGS).filter(
-    ([name, { path }]) => name !== 'retention' && ['engine', 'retention', 'segment', 'archive'].includes(path[0] ?? ''),
+    ([name, { path }]) =>
+      name !== 'retention' && ['engine', 'retention', 'segment', 'archive', 'table'].includes(path[0] ?? ''),
   ),
 );
 
@@ -90,7 +92,8 @@ export const cost: Command = {
 async function printForecast(call: Call): Promise<number> {
   const config = await configure(call);
   const name = call.flags.get('topic');
-  const settings = name === undefined ? config.policy.defaults : resolveSettings(name, {}, config.policy).settings;
+  const rules = name === undefined ? [] : config.policy.rules;
+  const { settings } = resolveSettings(name ?? '', {}, { ...config.policy, rules });
   const { segment, retention, archive } = settings;
   const load: Load = {
     nodes: countFlag(call, 'nodes'),
@@ -111,7 +114,21 @@ async function printForecast(call: Call): Promise<number> {
   const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, load);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, policy.warnings);
-  return printResult(call, { load, kept: tiered, forecasts: lines }, () => textOf(load, tiered, lines));
+  const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics });
+  const result = { load, kept: tiered, forecasts: lines, table: tables };
+  return printResult(
+    call,
+    result,
+    () => textOf(load, tiered, lines) + (tables === undefined ? '' : tablesText(tables)),
+  );
+}
+
+function tablesText(forecast: TableForecast): string {
+  const { store, putsPerHour, getsPerHour, storedBytes, retentionMs, requestsPerMonth, storagePerMonth = 0 } = forecast;
+  const size = `${(storedBytes / 2 ** 30).toFixed(1)} GiB for ${roughDuration(retentionMs)}`;
+  if (requestsPerMonth === undefined) return `Tables in ${store} add ${size}, not priced.\n`;
+  const requests = `${formatCount(putsPerHour)} PUT/h and ${formatCount(getsPerHour)} GET/h`;
+  return `Tables in ${store} add $${formatMoney(requestsPerMonth)} a month for ${requests}, and $${formatMoney(storagePerMonth)} to store ${size}.\n`;
 }
 
 /** @returns undefined if archiving is off, or no data gets old enough to be archived */

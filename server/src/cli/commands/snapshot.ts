@@ -159,12 +159,14 @@ const restore: Command = {
       );
       const snapshot = snapshotJson(manifest);
       const absent = new Set(topics.flatMap(({ formerEngine = [] }) => formerEngine));
+      const absentStores = new Set(topics.flatMap(({ formerTableStore = [] }) => formerTableStore));
       return printResult(call, { snapshot, topics }, () =>
         [
           `Restored snapshot ${name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
           ...[...absent].map(
             (engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`,
           ),
+          ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
           `Start with: robust-server start --data ${config.data} and the same configuration\n`,
         ].join(''),
       );

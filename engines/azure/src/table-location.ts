@@ -1,0 +1,16 @@
+import type { TableLocation } from '@robustmq/core';
+import { tablesFolder } from '@robustmq/engine-objects';
+import { accountOf } from './account.ts';
+import type { AzureSettings } from './settings.ts';
+
+export function tableLocation(settings: AzureSettings): TableLocation {
+  const { hostname } = new URL(accountOf(settings).endpoint);
+  const [, account, cloud] = /^([a-z0-9]+)\.(?:privatelink\.)?blob\.(.+)$/.exec(hostname) ?? [];
+  const [container, folder] = [settings.container, tablesFolder(settings)];
+  // the URL cannot name an emulator or a gateway, so readers take it from their own connection string
+  if (account === undefined) return { url: `abfs://${container}/${folder}`, readerConfig: {} };
+  return {
+    url: `abfss://${container}@${account}.dfs.${cloud}/${folder}`,
+    readerConfig: { 'adls.account-name': account },
+  };
+}

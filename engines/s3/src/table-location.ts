@@ -1,0 +1,17 @@
+import type { TableLocation } from '@robustmq/core';
+import { tablesFolder } from '@robustmq/engine-objects';
+import type { S3Settings } from './settings.ts';
+
+export function tableLocation(settings: S3Settings): TableLocation {
+  const { bucket, endpoint, region, pathStyle = endpoint !== undefined } = settings;
+  return {
+    url: `s3://${bucket}/${tablesFolder(settings)}`,
+    readerConfig: {
+      // PyIceberg reads the first, and Iceberg's Java library the second
+      's3.region': region,
+      'client.region': region,
+      ...(endpoint !== undefined && { 's3.endpoint': new URL(endpoint).origin }),
+      's3.path-style-access': String(pathStyle),
+    },
+  };
+}

@@ -1,0 +1,83 @@
+/** Prices Iceberg tables, and forecasts their requests by the rules that the tables package follows. */
+import type { EngineDefinition, EngineForecast, TopicSettings } from '@robustmq/core';
+import type { ConfiguredEngine } from '@robustmq/core/config';
+import { tableSettingsOf } from '@robustmq/core/internal';
+
+const HOUR_MS = 3_600_000;
+const MONTH_HOURS = 730;
+/** Unlimited retention is priced as one year. Rows outlast a limited one by half a day on average. */
+const YEAR_MS = 365 * 24 * HOUR_MS;
+const HALF_DAY_MS = 12 * HOUR_MS;
+/** Besides data files, a version has a manifest, a manifest list, a metadata file and the version hint. */
+const PUTS_PER_VERSION = 4;
+const COMMITS_PER_COMPACTION = 15;
+/** The records of one data file, at the default `tables.memoryBytes`. Files below an eighth of it are merged. */
+const FILE_BYTES = 16 * 1024 * 1024;
+const SMALL_FILE_BYTES = FILE_BYTES / 8;
+
+export interface TableLoad {
+  readonly bytesPerSecond: number;
+  readonly recordBytes: number;
+  /** The number of tables that share the load. */
+  readonly tables: number;
+}
+
+export interface TableForecast extends Pick<EngineForecast, 'putsPerHour' | 'getsPerHour'> {
+  readonly store: string;
+  readonly retentionMs: number;
+  /** Assumes that the table is as large as the same records in the log. */
+  readonly storedBytes: number;
+  /** Both are absent if the store has no prices. */
+  readonly requestsPerMonth?: number;
+  readonly storagePerMonth?: number;
+}
+
+/** Undefined if the settings have no table. */
+export function forecastTable(
+  engines: readonly ConfiguredEngine[],
+  settings: TopicSettings,
+  load: TableLoad,
+): TableForecast | undefined {
+  const table = tableSettingsOf(settings);
+  if (table === undefined) return undefined;
+  const { putsPerHour, getsPerHour } = hourlyRequests(table.every, load);
+  const retentionMs = table.retention < 0 ? YEAR_MS : table.retention + HALF_DAY_MS;
+  const storedBytes = Math.round((load.bytesPerSecond * retentionMs) / 1000);
+  const prices = tablePricesOf(engines, table.to);
+  return {
+    store: table.to,
+    retentionMs,
+    storedBytes,
+    putsPerHour: Math.round(putsPerHour),
+    getsPerHour: Math.round(getsPerHour),
+    ...(prices !== undefined && {
+      requestsPerMonth: (putsPerHour * prices.perPut + getsPerHour * prices.perGet) * MONTH_HOURS,
+      storagePerMonth: (storedBytes / 1e9) * prices.perGbMonth,
+    }),
+  };
+}
+
+/** Undefined for the directory, and for an engine without prices. */
+export function tablePricesOf(
+  engines: readonly ConfiguredEngine[],
+  store: string,
+): ReturnType<NonNullable<EngineDefinition['tablePrices']>> | undefined {
+  const engine = engines.find(({ name }) => name === store);
+  return engine?.definition.tablePrices?.(engine.config);
+}
+
+function hourlyRequests(
+  everyMs: number,
+  { bytesPerSecond, recordBytes, tables }: TableLoad,
+): Pick<TableForecast, 'putsPerHour' | 'getsPerHour'> {
+  const bytesPerHour = bytesPerSecond * 3600;
+  // an interval without a record has no commit
+  const commits = Math.min((tables * HOUR_MS) / everyMs, bytesPerHour / recordBytes);
+  const commitBytes = bytesPerHour / commits;
+  const compactions = commits / COMMITS_PER_COMPACTION;
+  const versions = commits + compactions;
+  const isMerged = commitBytes < SMALL_FILE_BYTES;
+  const files = commits * Math.ceil(commitBytes / FILE_BYTES) + (isMerged ? compactions : 0);
+  // each version's manifest list and manifest are read once, and so is a data file that is merged
+  return { putsPerHour: versions * PUTS_PER_VERSION + files, getsPerHour: 2 * versions + (isMerged ? files : 0) };
+}
