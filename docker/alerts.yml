@@ -47,6 +47,15 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: '{{ $labels.instance }} writes no manifest into {{ $labels.exported_instance }}' }
+      - alert: RobustTableBehind
+        expr: robust_table_behind_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The table of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind' }
+      - alert: RobustTableMissingRecords
+        expr: increase(robust_table_missed_offsets_total[15m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: 'Records left the log before {{ $labels.instance }} copied them into a table' }
       - alert: RobustGroupFallingBehind
         expr: robust_group_lag_records > 10000 and deriv(robust_group_lag_records[10m]) > 0
         for: 15m

@@ -28,6 +28,7 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['delayed', { title: 'Delayed', section: 'Data', show: delayed }],
   ['retained', { title: 'Retained', show: retained }],
   ['schemas', { title: 'Schemas', show: schemas }],
+  ['tables', { title: 'Tables', show: tables }],
   ['clients', { title: 'Clients', section: 'Operations', show: clients }],
   ['engines', { title: 'Engines', show: async () => h((await import('./engines.ts')).Engines, null) }],
   ['cluster', { title: 'Cluster', show: async () => h((await import('./cluster.ts')).Cluster, null) }],
@@ -70,6 +71,10 @@ async function retained([name = '', tab]: readonly string[]): Promise<View> {
 async function schemas([name, version]: readonly string[]): Promise<View> {
   const { Schemas, Subject } = await import('./schemas.ts');
   return name ? h(Subject, { name, version }) : h(Schemas, null);
+}
+
+async function tables([name]: readonly string[]): Promise<View> {
+  return name ? h((await import('./table.ts')).TablePage, { name }) : h((await import('./tables.ts')).Tables, null);
 }
 
 async function clients([id]: readonly string[]): Promise<View> {

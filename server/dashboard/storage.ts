@@ -8,6 +8,7 @@ import { count, duration, money, size, time } from './format.ts';
 import { EngineName, figures, link, note, table, type View } from './layout.ts';
 import { useRates } from './live.ts';
 import { Timeline } from './timeline.ts';
+import { writesTable } from './topic-settings.ts';
 
 interface StorageProps {
   readonly topic: TopicJson;
@@ -42,9 +43,11 @@ export function TopicStorage({ topic, layout }: StorageProps): View {
         copyBytes > 0 && h('div', { class: 'muted' }, `+ ${size(copyBytes)} copies`),
       ],
       '#Cost/month': ({ perMonth }) => money(perMonth),
-      Next: (tier) => nextSteps(tier, now),
+      Next: (tier) => nextSteps(tier, now, holderOf(topic)),
     }),
     note(retentionText(topic, retentionMs)),
+    writesTable(topic) &&
+      note(['Records are kept until they are in the ', link('table', 'topics', topic.name, 'table'), '.']),
   ];
 }
 
@@ -71,7 +74,7 @@ export function StorageTotals({ topic, layout: { tiers } }: StorageProps): View 
   });
 }
 
-function nextSteps({ next, segments }: TierJson, now: number): View {
+function nextSteps({ next, segments }: TierJson, now: number, holder: string): View {
   if (next.length === 0) return segments > 0 && h('span', { class: 'muted' }, 'Stays here');
   return next
     .toSorted((a, b) => (a.at ?? 0) - (b.at ?? 0))
@@ -82,11 +85,16 @@ function nextSteps({ next, segments }: TierJson, now: number): View {
         delete: `Next deletion ${when}`,
         'waiting-move': `${size(bytes)} waiting to move to ${to}${now - at >= 1000 ? ` for ${duration(now - at)}` : ''}`,
         'waiting-delete': `${size(bytes)} waiting to be deleted`,
-        held: `${size(bytes)} past retention, kept for a reader`,
+        held: `${size(bytes)} past retention, kept for ${holder}`,
         uncompacted: `${size(bytes)} will move to ${to} once compacted`,
       }[kind];
       return h('div', { class: kind === 'move' || kind === 'delete' ? '' : 'warn' }, text);
     });
+}
+
+function holderOf(topic: TopicJson): string {
+  if (!writesTable(topic)) return 'a reader';
+  return topic.heldBy === undefined ? 'the table' : 'a reader or the table';
 }
 
 function retentionText({ settings: { retention, cleanup } }: TopicJson, retentionMs: number | undefined): string {

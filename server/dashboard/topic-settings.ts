@@ -5,17 +5,18 @@
 import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
-import type { TopicJson, TopicSettingsJson } from '../src/admin/topic-routes.ts';
+import type { TopicJson, TopicSettingsJson, TopicTablesJson } from '../src/admin/topic-routes.ts';
+import type { EnginesJson } from '../src/admin/usage-routes.ts';
 import { call, url, useJson } from './api.ts';
-import { Confirm } from './confirm.ts';
 import { Field, Form, type Values } from './form.ts';
 import { exact } from './format.ts';
 import { card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
 import { LiveContext } from './live.ts';
 import { usePermissions } from './permissions.ts';
+import { DeleteTopic } from './topic-delete.ts';
 
 export interface AlterProps {
-  readonly topic: TopicJson;
+  readonly topic: TopicJson & TopicTablesJson;
   altered(): void;
 }
 
@@ -72,7 +73,7 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
     };
     return h(Form, { action: 'Save', submit }, h(Fields, { all }));
   });
-  return [card('Settings', form), !topic.internal && operations?.includes('delete') && deleteCard(topic)];
+  return [card('Settings', form), !topic.internal && operations?.includes('delete') && h(DeleteTopic, { topic })];
 }
 
 /** @returns false if the user declines to move to a less durable engine */
@@ -89,18 +90,23 @@ export async function alter({ topic, altered }: AlterProps, settings: object): P
   return true;
 }
 
-function deleteCard({ name }: TopicJson): View {
-  const run = async (): Promise<void> => {
-    await call('DELETE', url(['topics', name]));
-    location.hash = hrefOf('topics');
-  };
-  const effect = 'All messages of the topic are deleted permanently, including archived ones.';
-  return card('Delete this topic', note(effect), h(Confirm, { action: 'Delete', name, run }, effect));
+export function writesTable({ settings }: TopicJson): boolean {
+  return settings.table !== undefined && settings.table.to !== 'none';
+}
+
+/** The choices for `table.to`. */
+export function useTableStores(): string[] {
+  const engines = useJson<EnginesJson>(url(['engines'])).data?.engines ?? [];
+  return ['directory', ...engines.filter(({ canStoreTables }) => canStoreTables).map(({ instance }) => instance)];
 }
 
 function Fields({ all }: { readonly all: readonly Setting[] }): View {
   const engines = useContext(LiveContext).status?.engines.map(({ instance }) => instance) ?? [];
-  const choices: Record<string, string[]> = { engine: engines, 'archive.to': ['none', ...engines] };
+  const choices: Record<string, string[]> = {
+    engine: engines,
+    'archive.to': ['none', ...engines],
+    'table.to': ['none', ...useTableStores()],
+  };
   const fields = all.map(({ path, schema, text, own, origin }) => {
     const options = choices[path] ?? (Array.isArray(schema.enum) ? schema.enum.filter(Boolean) : undefined);
     return h(Field, {

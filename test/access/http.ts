@@ -3,6 +3,7 @@ import { eventually } from '../support/wait.ts';
 import { managementRows } from './http-amqp.ts';
 import { connectHttp, route } from './http-client.ts';
 import { prepareRegistry, registryRows } from './http-registry.ts';
+import { prepareTables, tableRows } from './http-tables.ts';
 import { commitOffset } from './kafka.ts';
 import { retain } from './mqtt.ts';
 import { createTopic, delayed, isCreated, isDeleted, isWritten, longPoll, mustShow, Refused } from './row.ts';
@@ -354,7 +355,19 @@ const deadLetters = [
 export const http = {
   name: 'HTTP',
   connect: connectHttp,
-  rows: [node, access, topics, reading, writing, groups, queues, deadLetters, registryRows, managementRows].flat(),
+  rows: [
+    node,
+    access,
+    topics,
+    reading,
+    writing,
+    groups,
+    queues,
+    deadLetters,
+    registryRows,
+    tableRows,
+    managementRows,
+  ].flat(),
   exempt: {
     'public: they expose no user data': ['GET /livez', 'GET /readyz', 'GET /readyz/node', 'GET /dashboard/{file}'],
     'any user may ask what the node is, and who they are': [
@@ -362,6 +375,9 @@ export const http = {
       'GET /contexts',
       'GET /v1/metadata/id',
       'GET /mode',
+      'GET /iceberg/v1/config',
+      'GET /iceberg/v1/namespaces',
+      'GET /iceberg/v1/namespaces/{namespace}',
       'GET /api/whoami',
       'GET /api/feature-flags',
       'GET /api/cluster-name',
@@ -385,6 +401,7 @@ export const http = {
   },
   async prepare(site) {
     await prepareRegistry(site);
+    await prepareTables(site);
     await site.createTopic('t-compact', { cleanup: 'compact' });
     await site.api('POST', 'topics/t-compact/records', { records: [{ key: 'k', value: 'newest' }] });
     await site.api('POST', 'topics/t-sink/later', { cron: '0 0 29 2 *', records: [{ value: 'rare' }] });

@@ -31,6 +31,7 @@ export class Site {
         `access.auditFile=${join(this.#folder, 'audit')}`,
         `access.rules=${JSON.stringify([OPEN_TO_ALL])}`,
         `brokers.mqtt.mappings=${JSON.stringify(MAPPINGS)}`,
+        `tables.dir=${join(this.#folder, 'tables')}`,
         'later.topic=later',
         'brokers.kafka.groupInitialRebalanceDelayMs=0',
         'brokers.amqp.virtualHosts=["shop"]',

@@ -31,6 +31,8 @@ const CASES = {
   RobustArchiveFailing: ['robust_archive_failing_shards', '0+0', '1+0'],
   RobustArchiveBehind: ['robust_archive_lag_seconds', '60+0', '3000+60'],
   RobustManifestOld: ['robust_archive_manifest_age_seconds', '60+0', '0+60'],
+  RobustTableBehind: ['robust_table_behind_seconds', '5+0', '0+60'],
+  RobustTableMissingRecords: ['robust_table_missed_offsets_total', '5+0', '0+1'],
   RobustGroupFallingBehind: ['robust_group_lag_records', '90000-100', '0+1000'],
   RobustQueueNotConsumed: ['robust_queue_ready_messages', '0+0', '5+0'],
   RobustQueueGrowing: ['robust_queue_ready_messages', '90000-100', '0+1000'],
@@ -162,6 +164,7 @@ test("each panel's query returns data from a real node", () =>
     const node = await startBusyNode(['engines.journal.use=journal']);
     onTestFinished(node.stop);
     const consumer = node.kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
+    await node.api('topics/orders', { settings: { table: { to: 'directory' } } }, 'PATCH');
     await node.api('queues/workers', { from: 'earliest' }, 'PATCH');
     await node.api('queues/workers/receive', { topic: 'orders', waitMs: 20_000 });
     await consumer.subscribe({ topic: 'orders' });

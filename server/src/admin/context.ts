@@ -2,6 +2,7 @@ import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-
 import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
+import type { Tables } from '@robustmq/tables';
 import type { EngineChanges } from '../engines/engine-changes.ts';
 import type { History } from '../metrics/history.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
@@ -42,6 +43,8 @@ export interface AdminParts {
   readonly schemas?: () => Schemas | undefined;
   /** Available once the storage is open. */
   readonly later?: () => DelayedMessages | undefined;
+  /** Available once a table exists or a topic asks for one. */
+  readonly tables?: () => Tables | undefined;
   /** Available once the MQTT broker is open. */
   readonly retained?: () => RetainedStore | undefined;
   /** Routes of the brokers that are open. */

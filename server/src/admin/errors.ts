@@ -12,6 +12,7 @@ export interface ErrorBody {
 const STATUS_BY_CODE: Readonly<Record<string, number>> = {
   NOT_FOUND: 404,
   TOPIC_UNKNOWN: 404,
+  TABLE_UNKNOWN: 404,
   SHARD_UNKNOWN: 404,
   KEY_UNKNOWN: 404,
   MESSAGE_UNKNOWN: 404,

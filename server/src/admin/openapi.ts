@@ -21,6 +21,8 @@ export interface RouteDescription {
   readonly isBodyOptional?: boolean;
   /** A description for each status code. */
   readonly responses: Readonly<Record<number, string>>;
+  /** JSON Schema of error responses, for a route that implements another product's API. */
+  readonly errorSchema?: object;
   /** The rest of the route's configuration, such as `isPublic`. */
   readonly config?: FastifyContextConfig;
 }
@@ -33,10 +35,10 @@ const ERROR_SCHEMA = {
 
 /** Route options that list the route in the OpenAPI document. */
 export function documented(description: RouteDescription): RouteOptions {
-  const { summary, query, body, isBodyOptional = false, responses, config } = description;
+  const { summary, query, body, isBodyOptional = false, responses, errorSchema, config } = description;
   const operation = {
     summary,
-    responses: responsesOf(responses),
+    responses: responsesOf(responses, errorSchema),
     ...(query && { parameters: queryParameters(query) }),
     ...(body && { requestBody: { required: !isBodyOptional, content: jsonContent(body) } }),
   };
@@ -80,8 +82,8 @@ export function jsonContent(schema: object): object {
   return { 'application/json': { schema } };
 }
 
-function responsesOf(responses: RouteDescription['responses']): object {
-  const content = jsonContent({ $ref: '#/components/schemas/Error' });
+function responsesOf(responses: RouteDescription['responses'], errorSchema: object | undefined): object {
+  const content = jsonContent(errorSchema ?? { $ref: '#/components/schemas/Error' });
   return Object.fromEntries(
     Object.entries(responses).map(([status, description]) => [
       status,

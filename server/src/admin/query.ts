@@ -20,3 +20,12 @@ export function parseLimit(text: string, max: number): number {
   if (/^\d+$/.test(text) && limit >= 1 && limit <= max) return limit;
   throw invalidRequest(`limit must be 1 to ${max}`);
 }
+
+/**
+ * A parameter without a value is true.
+ * @throws REQUEST_INVALID
+ */
+export function parseSwitch(name: string, text = 'false'): boolean {
+  if (text === '' || text === 'true' || text === 'false') return text !== 'false';
+  throw invalidRequest(`${name} must be true or false, not ${JSON.stringify(text.slice(0, 40))}`);
+}

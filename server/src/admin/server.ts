@@ -29,6 +29,7 @@ import { eventRoutes } from './event-routes.ts';
 import { explainError } from './explain-error.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
+import { icebergRoutes } from './iceberg-routes.ts';
 import { layoutRoutes } from './layout-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
 import { collectPaths, openApi } from './openapi.ts';
@@ -42,6 +43,7 @@ import { searchRoutes } from './search-routes.ts';
 import { sessionRoutes } from './session-routes.ts';
 import { snapshotRoutes } from './snapshot-routes.ts';
 import { subjectOverviewRoutes } from './subject-overview-routes.ts';
+import { tableRoutes } from './table-routes.ts';
 import { topicRoutes } from './topic-routes.ts';
 import { usageRoutes } from './usage-routes.ts';
 
@@ -147,6 +149,8 @@ export class AdminServer {
     subjectOverviewRoutes(this.#app, context);
     layoutRoutes(this.#app, context);
     schemaRoutes(this.#app, context);
+    tableRoutes(this.#app, context);
+    icebergRoutes(this.#app, context);
     brokerRoutes(this.#app, context);
     dashboardRoutes(this.#app);
     permissionRoutes(this.#app);

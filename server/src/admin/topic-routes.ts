@@ -10,14 +10,15 @@ import {
 } from '@robustmq/core';
 import type { JsonObject } from '@robustmq/core/config';
 import { topicOverrides, validateData } from '@robustmq/core/config';
-import { holdOn } from '@robustmq/core/internal';
+import { holdOn, NO_TABLE } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from './paths.ts';
-import { parseCount } from './query.ts';
+import { parseCount, parseSwitch } from './query.ts';
+import { type NamedTable, tablesOf, tablesOfTopic, withName } from './table-lookup.ts';
 import { scheduleWarnings } from './topic-forecast.ts';
 
 const settings: JsonSchema = {
@@ -74,6 +75,11 @@ export interface ShardJson {
   readonly segments: readonly SegmentInfo[];
 }
 
+export interface TopicTablesJson {
+  /** Absent if the topic has no table. */
+  readonly tables?: readonly NamedTable[];
+}
+
 export interface TopicSettingsJson {
   readonly schema: JsonSchema;
   readonly defaults: Topic['settings'];
@@ -121,6 +127,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request, reply) => {
       const { name, settings, validateOnly } = checkBody<CreateBody>(request.body, CREATE_TOPIC);
       allow(request, 'create', name);
+      allowTable(request, name, settings);
       const topic = await context.storage().createTopic(name, {
         ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
         ...(validateOnly === undefined ? {} : { validateOnly }),
@@ -132,7 +139,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<ByName & { Querystring: { skip?: string; limit?: string } }>(
     `${TOPICS}/:name`,
     documented({
-      summary: 'One topic with its shards and their segments',
+      summary: 'One topic with its shards, their segments, and its tables',
       query: { skip: 'Number of shards to skip', limit: 'Maximum number of shards' },
       responses: { 200: 'the topic', 404: 'error' },
     }),
@@ -142,7 +149,12 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const topic = findTopic(context, request.params.name);
       const { skip = '0', limit = `${topic.shards}` } = request.query;
       const shards = storage.shards(topic).slice(parseCount('skip', skip)).slice(0, parseCount('limit', limit));
-      return { ...describeTopic(topic), shards: await Promise.all(shards.map(describeShard)) };
+      const tables = tablesOfTopic(context, topic.id);
+      return {
+        ...describeTopic(topic),
+        shards: await Promise.all(shards.map(describeShard)),
+        ...(tables.length > 0 && { tables }),
+      };
     },
   );
 
@@ -166,6 +178,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request) => {
       const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
       allow(request, 'alter', request.params.name);
+      allowTable(request, request.params.name, settings);
       const changes = withDeadLetterAuthor(request, context, settings);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
       return describeChanged(context, topic, request.query);
@@ -186,15 +199,38 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.delete<ByName>(
+  app.delete<ByName & { Querystring: { dropTable?: string } }>(
     `${TOPICS}/:name`,
-    documented({ summary: 'Deletes a topic', responses: { 204: 'deleted', 404: 'error' } }),
+    documented({
+      summary: 'Deletes a topic. By default its tables are kept, without the records that have not been copied yet',
+      query: { dropTable: 'true: also delete its tables and their files' },
+      responses: {
+        200: 'deleted; the tables that are kept or being dropped',
+        204: 'deleted; it had no table',
+        404: 'error',
+      },
+    }),
     async (request, reply) => {
       allow(request, 'delete', request.params.name);
-      await context.storage().deleteTopic(request.params.name);
-      return reply.code(204).send();
+      const dropsTables = parseSwitch('dropTable', request.query.dropTable);
+      const tables = await deleteTopic(context, request.params.name, dropsTables);
+      return tables.length === 0 ? reply.code(204).send() : { tables };
     },
   );
+}
+
+/** Returns the topic's tables. They are dropped last, because a table whose topic exists would be rebuilt. */
+async function deleteTopic(context: AdminContext, name: string, dropsTables: boolean): Promise<NamedTable[]> {
+  const dropFrom = dropsTables ? tablesOf(context) : undefined;
+  const topic = context.storage().topic(name);
+  await context.storage().deleteTopic(name);
+  const tables = topic === undefined ? [] : tablesOfTopic(context, topic.id);
+  for (const { id } of tables) await dropFrom?.drop(id);
+  return tables.map((table) => {
+    // a table that never reached its store is removed in any case
+    const isKept = !dropsTables && table.state !== 'dropping' && table.location !== undefined;
+    return withName({ ...table, state: isKept ? 'kept' : 'dropping' });
+  });
 }
 
 async function describeChanged(
@@ -204,6 +240,11 @@ async function describeChanged(
 ): Promise<object> {
   const warnings = query.warnings === undefined ? [] : await scheduleWarnings(context, topic);
   return { ...describeTopic(topic), ...(warnings.length > 0 && { warnings }) };
+}
+
+/** A table exports the topic's records to everyone who can read its store. */
+function allowTable(request: FastifyRequest, topic: string, { table }: TopicOverrides = {}): void {
+  if (table && table.to !== NO_TABLE) allow(request, 'read', topic);
 }
 
 /** The node writes dead letters with the permissions of the user who set the dead-letter topic. */

@@ -31,6 +31,7 @@ export interface EngineJson {
   readonly durability: string;
   readonly placement: string;
   readonly isDefault: boolean;
+  readonly canStoreTables: boolean;
   readonly perGbMonth: number | undefined;
   /** For the whole cluster, not counting extra copies. Only set with `?stored`, because it reads all chains. */
   readonly storedBytes: number | undefined;
@@ -110,6 +111,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
           durability: definition.capabilities.durability,
           placement: definition.capabilities.placement,
           isDefault: name === storage.topicDefaults.settings.engine,
+          canStoreTables: definition.tableLocation !== undefined,
           perGbMonth: perGb.get(name),
           storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
           health: status.engines.find(({ instance }) => instance === name)?.health,

@@ -43,6 +43,7 @@ const ENTRIES: readonly Entry[] = [
         m.topicRecover,
       ]),
   ],
+  [['table'], () => import('./commands/table.ts').then((m) => [m.tableLs, m.tableDescribe, m.tableDrop])],
   [
     ['group'],
     () => import('./commands/group.ts').then((m) => [m.groupLs, m.groupDescribe, m.groupReset, m.groupDelete]),

@@ -14,6 +14,7 @@ import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { addNodeMetrics } from '../metrics/node-metrics.ts';
 import { addQueueMetrics } from '../metrics/queues.ts';
 import { addStoredMetrics } from '../metrics/stored.ts';
+import { addTableMetrics } from '../metrics/tables.ts';
 import { LocalQueues } from '../queues/local-queues.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
@@ -93,6 +94,7 @@ export async function startAdmin(
   addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
   addQueueMetrics(metrics, queues, clock);
   addStoredMetrics(metrics, { storage: () => readiness.storage, engines: () => nodeEngines, clock, logger });
+  addTableMetrics(metrics, () => parts.tables?.progress() ?? []);
   addMetaMetrics(metrics, { member: () => parts.member, clock: machineClock });
   const admin = await openAdmin(config, {
     readiness,
@@ -114,6 +116,7 @@ export async function startAdmin(
     engineChanges: () => parts.engineChanges,
     snapshots: () => parts.snapshots,
     schemas: () => parts.schemas,
+    tables: () => parts.tables,
     later: () => parts.later,
     retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,
     brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),

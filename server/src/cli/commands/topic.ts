@@ -2,7 +2,7 @@ import type { Json } from '@robustmq/core/config';
 import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
 import { TOPICS } from '../../admin/paths.ts';
 import type { RecordJson } from '../../admin/record-json.ts';
-import type { ShardJson } from '../../admin/topic-routes.ts';
+import type { ShardJson, TopicTablesJson } from '../../admin/topic-routes.ts';
 import { costIfAvailable, printWarnings } from '../actual-cost.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, type Flag, JSON_FLAG, printResult } from '../command.ts';
@@ -10,6 +10,7 @@ import { storedText } from '../cost-text.ts';
 import { WAIT_FLAG, waitForMoves } from '../moves.ts';
 import { usage } from '../parse.ts';
 import { table } from '../table.ts';
+import { deletedTopicNote, topicTablesText } from '../table-text.ts';
 import { formatTiers, parseTiers } from '../tiers-flag.ts';
 import { topicNotes } from '../topic-notes.ts';
 
@@ -55,6 +56,21 @@ export const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: read
     help: "Keep a copy on the topic's own engine this long, such as 1h; never: as long as the retention",
     path: ['archive', 'keepLocal'],
   },
+  'table-to': {
+    value: 'STORE',
+    help: 'Copy the topic into an Iceberg table: directory, or an engine instance on an object store; none stops copying',
+    path: ['table', 'to'],
+  },
+  'table-every': {
+    value: 'TIME',
+    help: 'How often new records are committed to the table (default 1m)',
+    path: ['table', 'every'],
+  },
+  'table-retention': {
+    value: 'TIME',
+    help: 'How long the table keeps rows, such as 365d (default never: no limit)',
+    path: ['table', 'retention'],
+  },
   'dead-letter-topic': {
     value: 'TOPIC',
     help: 'Topic for messages that consumers reject or fail to process too often',
@@ -84,13 +100,23 @@ export const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: read
   },
 };
 
-const DURATION_FLAGS: readonly string[] = ['retention', 'segment-time', 'archive-after', 'keep-local', 'message-ttl'];
+const DURATION_FLAGS: readonly string[] = [
+  'retention',
+  'segment-time',
+  'archive-after',
+  'keep-local',
+  'message-ttl',
+  'table-every',
+  'table-retention',
+];
+const TEXT_FLAGS: readonly string[] = ['engine', 'cleanup', 'archive-to', 'table-to', 'dead-letter-topic'];
 
 /** Hints for the flags whose limit can be switched off. */
 const VALUE_HINTS: Readonly<Record<string, string>> = {
   retention: 'Use a duration such as 7d, or never',
   'retention-bytes': 'Use a size such as 10GiB, or unlimited',
   'keep-local': 'Use a duration such as 1h, or never',
+  'table-retention': 'Use a duration such as 365d, or never',
   'message-ttl': 'Use a duration such as 5m, or never',
 };
 
@@ -123,7 +149,7 @@ interface TopicJson {
   readonly warnings?: readonly string[];
 }
 
-interface TopicWithShards extends TopicJson {
+interface TopicWithShards extends TopicJson, TopicTablesJson {
   readonly shards: readonly ShardJson[];
 }
 
@@ -220,11 +246,20 @@ export const topicDelete: Command = {
   ...TOPIC_OPERAND,
   name: 'topic delete',
   summary: 'Delete a topic with all its records',
-  flags: { ...ADMIN_FLAG, json: JSON_FLAG },
+  flags: {
+    ...ADMIN_FLAG,
+    'drop-table': { help: "Also delete the topic's Iceberg table and its files" },
+    json: JSON_FLAG,
+  },
+  notes: [
+    'A table is kept by default. It lacks the records that had not been copied yet, so check its lag first: table ls',
+  ],
   async run(call) {
-    await new AdminClient(call).json('DELETE', topicPath(call));
+    const path = `${topicPath(call)}${call.flags.has('drop-table') ? '?dropTable=true' : ''}`;
+    const result = await new AdminClient(call).json<TopicTablesJson | undefined>('DELETE', path);
+    const notes = result?.tables?.map(deletedTopicNote).join('') ?? '';
     const [name] = call.operands;
-    return printResult(call, { deleted: name }, () => `Topic ${name} deleted.\n`);
+    return printResult(call, { deleted: name, ...result }, () => `Topic ${name} deleted.\n${notes}`);
   },
 };
 
@@ -285,7 +320,7 @@ function settingFrom(flag: string, text: string, command: Command): Json {
       `--${flag} can't be "none"`,
       'Remove the setting with: topic alter TOPIC --reset deadLetterTopic',
     );
-  if (flag === 'engine' || flag === 'cleanup' || flag === 'archive-to' || flag === 'dead-letter-topic') return text;
+  if (TEXT_FLAGS.includes(flag)) return text;
   if (flag === 'archive-tiers') return parseTiers(text, command);
   if (flag.includes('schema')) return text;
   if (flag === 'engine-settings')
@@ -354,6 +389,7 @@ function describe(topic: TopicWithShards): string {
     table(['SETTING', 'VALUE', 'FROM'], settings),
     table(['SHARD', 'OWNER', 'START', 'END', 'EPOCH', 'STATE'], shards),
     table(['SHARD', 'BASE', 'END', 'STATE', 'ENGINE', 'EPOCH', 'BYTES', 'SEGMENT'], segments),
+    ...(topic.tables ? [topicTablesText(topic.tables)] : []),
   ].join('\n');
 }
 
@@ -374,6 +410,6 @@ function formatSettingValue(path: string, value: Json): string {
   // the node has validated the list
   if (path === 'archive.tiers') return formatTiers(value as ReturnType<typeof parseTiers>);
   if (typeof value !== 'number') return typeof value === 'string' ? value : JSON.stringify(value);
-  if (/(^|\.)ms$|Ms$|^archive\./.test(path)) return formatUnit('ms', value);
+  if (/(^|\.)ms$|Ms$|^(archive|table)\./.test(path)) return formatUnit('ms', value);
   return /(^|\.)bytes$|Bytes$/.test(path) ? formatUnit('bytes', value) : String(value);
 }

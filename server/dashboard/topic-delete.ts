@@ -1,0 +1,26 @@
+import { h } from 'preact';
+import { useState } from 'preact/hooks';
+import type { TopicJson, TopicTablesJson } from '../src/admin/topic-routes.ts';
+import { call, url } from './api.ts';
+import { Confirm } from './confirm.ts';
+import { card, hrefOf, note, type View } from './layout.ts';
+
+const EFFECT = 'All messages of the topic are deleted permanently, including archived ones.';
+const TABLE_KEPT = ' Its table is kept, without the records that have not been copied yet.';
+const TABLE_DROPPED = ' Its table is deleted too, with all its files.';
+
+export function DeleteTopic({ topic: { name, tables } }: { readonly topic: TopicJson & TopicTablesJson }): View {
+  const [dropsTable, setDropsTable] = useState(false);
+  const run = async (): Promise<void> => {
+    await call('DELETE', url(['topics', name], { dropTable: dropsTable ? 'true' : undefined }));
+    location.hash = hrefOf('topics');
+  };
+  const effect = [EFFECT, tables && (dropsTable ? TABLE_DROPPED : TABLE_KEPT)];
+  const checkbox = h('input', { type: 'checkbox', checked: dropsTable, onChange: () => setDropsTable(!dropsTable) });
+  return card(
+    'Delete this topic',
+    note(effect),
+    tables && h('label', null, checkbox, ' Also drop its table'),
+    h(Confirm, { action: 'Delete', name, run }, effect),
+  );
+}

@@ -1,0 +1,57 @@
+/** Iceberg tables as the `table` and `topic` commands print them. */
+import type { NamedTable } from '../admin/table-lookup.ts';
+import type { TableDescriptionJson, TableJson } from '../admin/table-routes.ts';
+import { printable, table } from './table.ts';
+
+export function tableListText(tables: readonly TableJson[]): string {
+  const rows = tables.map((each) => [
+    each.name,
+    each.state,
+    each.store,
+    each.rows,
+    lagText(each, each.lag),
+    each.files,
+    each.bytes,
+    each.committedAt === undefined ? 'never' : new Date(each.committedAt).toISOString(),
+  ]);
+  const head = ['TABLE', 'STATE', 'STORE', 'ROWS', 'LAG', 'FILES', 'BYTES', 'LAST COMMIT'];
+  return table(head, rows) + tables.map(problemLine).join('');
+}
+
+export function tableText(described: TableDescriptionJson): string {
+  const { topic, location, snapshots, undecoded, missed, query } = described;
+  const facts = [
+    ['Location', location ?? 'none yet'],
+    ['Snapshots', snapshots],
+    ...(undecoded > 0 ? [['Undecoded rows', `${undecoded} (see their error column)`]] : []),
+    ...(missed > 0 ? [['Missed offsets', `${missed} (removed from the log before they were copied)`]] : []),
+  ];
+  const columns = described.columns.map(({ name, type }) => [name, type]);
+  const shards = described.shards.map(({ shard, next, lag }) => [shard, next, lagText(described, lag)]);
+  return [
+    tableListText([described]),
+    table(['Topic', topic], facts),
+    table(['COLUMN', 'TYPE'], columns),
+    table(['SHARD', 'NEXT OFFSET', 'LAG'], shards),
+    ...(query === undefined ? [] : [`Query it with DuckDB:\n${query}\n`]),
+  ].join('\n');
+}
+
+export function topicTablesText(tables: readonly NamedTable[]): string {
+  const rows = tables.map(({ name, state, rows, location = '' }) => [name, state, rows, location]);
+  return table(['TABLE', 'STATE', 'ROWS', 'LOCATION'], rows) + tables.map(problemLine).join('');
+}
+
+/** What has become of a table after its topic was deleted. */
+export function deletedTopicNote({ name, state }: NamedTable): string {
+  if (state === 'dropping') return `Its table ${name} is dropped.\n`;
+  return `Its table is kept as ${name}, without the records that had not been copied yet.\nDelete it with: robust-server table drop ${name}\n`;
+}
+
+function lagText({ state }: NamedTable, lag: number | undefined): string {
+  return state === 'active' ? String(lag ?? '?') : '-';
+}
+
+function problemLine({ name, problem }: NamedTable): string {
+  return problem === undefined ? '' : `Table ${name} cannot be updated: ${printable(problem)}\n`;
+}

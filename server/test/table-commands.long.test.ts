@@ -1,0 +1,95 @@
+import { existsSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { eventually } from '../../test/support/wait.ts';
+import { urlOf, withNode } from './node-fixture.ts';
+import { tablesAt } from './table-fixture.ts';
+
+const withTables = (run) => withNode({}, (node) => run(tablesAt(urlOf(node)), urlOf(node)));
+const hintOf = ({ location }) => `${location}/metadata/version-hint.text`;
+
+test('without tables, the commands say how to add one and refuse invalid settings', () =>
+  withTables(async ({ run, attempt, request }) => {
+    await run('topic create orders');
+    expect(await run('table ls')).toMatch(/No tables yet.*--table-to/);
+    for (const verb of ['describe', 'drop'])
+      expect((await attempt(`table ${verb} orders`)).error).toMatch(/no table "orders".*--table-to/s);
+    expect((await attempt('topic alter orders --table-every 5ms')).error).toMatch(/table\.every/);
+    expect((await attempt('topic alter orders --table-retention long')).error).toMatch(/365d, or never/);
+    expect((await attempt('topic alter orders --table-to nowhere')).error).toMatch(/nowhere/);
+    expect(await request('DELETE', '/api/v1/topics/orders?dropTable=no')).toMatchObject({ status: 400 });
+    expect(await request('DELETE', '/api/v1/topics/orders?dropTable')).toEqual({ status: 204 });
+  }));
+
+test('a table is listed and described with its lag, columns and query', () =>
+  withTables(async ({ run, createTable, request }) => {
+    const [{ location }] = await Promise.all(['orders', 'payments'].map(createTable));
+    await run('topic alter orders --table-every 1h --table-retention 365d');
+    await run('pub orders later');
+    expect(await run('table ls')).toMatch(/^orders +active +directory +1 +1 .*\npayments +active +directory +1 +0 /m);
+    const text = await run('table describe orders');
+    expect(text).toMatch(/^offset +long$.*^0 +1 +1$/ms);
+    expect(text).toContain(`SELECT * FROM iceberg_scan('${location}') LIMIT 10;`);
+    expect(await run('topic describe orders')).toMatch(
+      /table\.every +1h.*table\.retention +365d.*^orders +active +1 /ms,
+    );
+    const page = (query) => request('GET', `/api/v1/tables?${query}`);
+    expect(await page('limit=1')).toMatchObject({ tables: [{ name: 'orders', lag: 1 }], next: 'orders' });
+    for (const query of ['limit=1&after=orders', 'search=PAY'])
+      expect(await page(query)).toEqual({ status: 200, tables: [expect.objectContaining({ name: 'payments' })] });
+    expect(await page('limit=1001')).toMatchObject({ status: 400 });
+  }));
+
+test("a deleted topic's table is kept, and a new topic with the same name cannot drop it by accident", () =>
+  withTables(async ({ run, attempt, list, createTable }) => {
+    const first = await createTable('orders');
+    const kept = `orders@${first.id.slice(-12)}`;
+    expect(await run('topic delete orders')).toContain(`kept as ${kept}, without the records that had not been copied`);
+    await run('topic create orders');
+    expect((await attempt('table drop orders')).error).toContain(`Did you mean ${kept}?`);
+    expect(await run('topic delete orders --drop-table')).toBe('Topic orders deleted.\n');
+
+    const second = await createTable('orders');
+    expect(await run('topic delete orders --drop-table')).toMatch(/Its table orders@\w+ is dropped/);
+    expect(await eventually(list, ({ length }) => length === 1)).toMatchObject([
+      { name: kept, state: 'kept', rows: 1 },
+    ]);
+    expect([first, second].map(hintOf).map(existsSync)).toEqual([true, false]);
+
+    await createTable('orders');
+    await run('topic delete orders');
+    expect((await attempt('table drop orders')).error).toMatch(/Did you mean orders@\w+ or orders@\w+\?/);
+    expect(await run(`table drop ${kept}`)).not.toMatch(/rebuilt/);
+    await eventually(list, ({ length }) => length === 1);
+    expect(existsSync(hintOf(first))).toBe(false);
+  }));
+
+test('a dropped table is rebuilt unless its topic has stopped writing to it', () =>
+  withTables(async ({ run, list, createTable, waitForTable }) => {
+    const first = await createTable('orders');
+    expect(await run('table drop orders')).toMatch(/rebuilt from the log/);
+    await waitForTable('orders', ({ id, rows }) => id !== first.id && rows === 1);
+    await run('topic alter orders --table-to none');
+    expect(await run('table drop orders')).not.toMatch(/rebuilt/);
+    await eventually(list, ({ length }) => length === 0);
+  }));
+
+test("a failing table shows its error, and the dashboard's warning hides its topic and folder from other users", () =>
+  withTables(async ({ run, createTable, breakTable }, url) => {
+    await createTable('salaries');
+    await run('topic delete salaries');
+    expect((await breakTable(await createTable('salaries'))).problem).toMatch(/salaries-\w{12}/);
+    for (const line of ['table ls', 'table describe salaries', 'topic describe salaries'])
+      expect(await run(line)).toContain('Table salaries cannot be updated: ');
+
+    const body = JSON.stringify({ role: 'none', password: 'secret-of-ann' });
+    await fetch(`${url}/api/v1/users/ann`, { method: 'PUT', headers: { 'content-type': 'application/json' }, body });
+    await run('acl add allow ann describe cluster');
+    const headers = { authorization: `Basic ${btoa('ann:secret-of-ann')}` };
+    let events = '';
+    for await (const chunk of (await fetch(`${url}/api/v1/events`, { headers })).body) {
+      events += Buffer.from(chunk);
+      if (/event: status\n.*\n/.test(events)) break;
+    }
+    expect(events).toContain('TABLE_FAILING');
+    expect(events).not.toContain('salaries');
+  }));
