@@ -5,6 +5,7 @@ import { sasFor } from '../../engines/azure/test/support/sas.ts';
 import { errorOf, run, withNodes } from '../../server/test/engine-nodes.ts';
 import { command, urlOf } from '../../server/test/node-fixture.ts';
 import { append, numberedValues, recordsOf, Site, shardOf } from '../../server/test/snapshot/site.ts';
+import { POLL, tablesOf, tableWith } from '../../server/test/table-stores/tables.ts';
 import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../support/servers/azurite.ts';
 
 const azurite = await startAzurite();
@@ -117,4 +118,17 @@ test('two nodes add an instance from a template, and the export omits its secret
       },
       hot: { use: 'azure', endpoint, sasToken: variable('HOT_SAS_TOKEN'), container: 'added', prefix: 'hot/' },
     });
+  }));
+
+test('writes and drops a table in a container that only tables use', () =>
+  withNodes(undefined, async ({ start }) => {
+    const node = await start(1, instance({ container: 'lake', createContainer: true }));
+    await run(node, 'topic create t --table-to cold --table-every 1s');
+    for (const rows of [1, 2]) {
+      await run(node, 'pub t record');
+      expect((await tableWith(node, rows)).location).toBe('abfs://lake/tables/t');
+    }
+    await node.storage.deleteTopic('t');
+    await run(node, 'table drop t');
+    await expect.poll(() => tablesOf(node), POLL).toEqual([]);
   }));

@@ -55,8 +55,8 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
   const origins: Record<string, string> = {};
   const values: Record<string, unknown> = {};
   for (const path of SETTING_PATHS) {
-    const own = valueAt(overrides, path);
-    const fromRule = rule === undefined ? undefined : valueAt(rule.overrides, path);
+    const own = overrideAt(overrides, path);
+    const fromRule = rule === undefined ? undefined : overrideAt(rule.overrides, path);
     if (own !== undefined && own !== null) {
       values[path] = own;
       origins[path] = 'topic';
@@ -114,7 +114,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
 export function mergeOverrides(before: TopicOverrides, changes: TopicOverrides): TopicOverrides {
   const merged: Record<string, unknown> = {};
   for (const path of SETTING_PATHS) {
-    const changed = valueAt(changes, path);
+    const changed = overrideAt(changes, path);
     const value = changed === undefined ? valueAt(before, path) : changed;
     if (value === undefined || value === null) continue;
     const [section, key] = path.split('.') as [string, string | undefined]; // a path has one or two parts
@@ -151,12 +151,19 @@ export function globMatches(pattern: string, name: string): boolean {
   return p === pattern.length;
 }
 
+/**
+ * `table: {}` is short for `table: { to: directory }`. This does not apply to the defaults, where a mistyped
+ * environment variable can leave an empty section.
+ */
+function overrideAt(overrides: TopicOverrides, path: string): unknown {
+  const { table } = overrides;
+  return path === 'table.to' && table && Object.keys(table).length === 0 ? TABLE_DIRECTORY : valueAt(overrides, path);
+}
+
 function valueAt(value: object, path: string): unknown {
   let found: unknown = value;
   for (const key of path.split('.')) {
     if (typeof found !== 'object' || found === null) return undefined;
-    // `table: {}` is short for `table: { to: directory }`
-    if (path === 'table.to' && key === 'to' && Object.keys(found).length === 0) return TABLE_DIRECTORY;
     found = (found as Record<string, unknown>)[key]; // checked above to be an object
   }
   return found;
