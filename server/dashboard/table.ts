@@ -33,7 +33,13 @@ export function TableDetails({ name }: { readonly name: string }): View {
     }),
     notices(one),
     one.query !== undefined && h(QueryCard, { query: one.query }),
-    card('Columns', table(one.columns, { Name: (column) => column.name, Type: ({ type }) => h('code', null, type) })),
+    card(
+      'Columns',
+      table(one.columns, {
+        Name: (column) => column.name,
+        Type: ({ type }) => h('span', { class: 'column-type' }, type),
+      }),
+    ),
     one.state !== 'dropping' && h(DropCard, one),
   ]);
 }

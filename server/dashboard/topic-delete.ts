@@ -20,7 +20,7 @@ export function DeleteTopic({ topic: { name, tables } }: { readonly topic: Topic
   return card(
     'Delete this topic',
     note(effect),
-    tables && h('label', null, checkbox, ' Also drop its table'),
+    tables && h('p', null, h('label', null, checkbox, ' Also drop its table')),
     h(Confirm, { action: 'Delete', name, run }, effect),
   );
 }

@@ -129,7 +129,7 @@ function Fields({ all }: { readonly all: readonly Setting[] }): View {
 function settingsIn(group: JsonSchema, values: object, origins: Values, prefix = ''): Setting[] {
   return Object.entries(group.properties ?? {}).flatMap(([name, schema]) => {
     const [path, value] = [prefix + name, Reflect.get(values, name) ?? ''];
-    if (schema.properties) return settingsIn(schema, value, origins, `${path}.`);
+    if (schema.properties) return settingsIn(schema, value || {}, origins, `${path}.`);
     const plain = typeof value === 'object' ? JSON.stringify(value) : `${value}`;
     const text = schema.unit && typeof value === 'number' ? exact(schema.unit, value) : plain;
     const origin = origins[path] ?? 'default';

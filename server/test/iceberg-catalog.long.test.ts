@@ -83,6 +83,7 @@ test('a user cannot tell a hidden table from one that does not exist', () =>
         failure(403, 'ForbiddenException', 'may not read'),
       );
     }
+    expect((await request('GET', `${NAMESPACES}/topics%1Forders/tables/snapshots`, ann)).status).toBe(404);
     for (const method of ['GET', 'POST'])
       expect(await request(method, TABLES, { login: 'ann:wrong' })).toEqual(failure(401, 'NotAuthorizedException'));
   }));

@@ -21,7 +21,7 @@ test('without tables, the commands say how to add one and refuse invalid setting
   }));
 
 test('a table is listed and described with its lag, columns and query', () =>
-  withTables(async ({ run, createTable, request }) => {
+  withTables(async ({ run, list, createTable, request }) => {
     const [{ location }] = await Promise.all(['orders', 'payments'].map(createTable));
     await run('topic alter orders --table-every 1h --table-retention 365d');
     await run('pub orders later');
@@ -32,6 +32,10 @@ test('a table is listed and described with its lag, columns and query', () =>
     expect(await run('topic describe orders')).toMatch(
       /table\.every +1h.*table\.retention +365d.*^orders +active +1 /ms,
     );
+    await run('topic create new --table-every 1h');
+    expect(await run('table describe new')).toContain('iceberg_scan');
+    await run('topic delete new --drop-table');
+    await eventually(list, ({ length }) => length === 2);
     const page = (query) => request('GET', `/api/v1/tables?${query}`);
     expect(await page('limit=1')).toMatchObject({ tables: [{ name: 'orders', lag: 1 }], next: 'orders' });
     for (const query of ['limit=1&after=orders', 'search=PAY'])

@@ -23,6 +23,8 @@ test('a table is enabled and its query is copied with the keyboard', async () =>
   await open('tables');
   await expectText(/No tables yet.*choose Table/);
   await run('pub orders hello');
+  await open('topics/orders/settings');
+  expect(await field('table.to').inputValue()).toBe('');
   await open('topics/orders/table');
   await field('Store').focus();
   expect(await field('Store').locator('option').allInnerTexts()).toEqual(['directory']);

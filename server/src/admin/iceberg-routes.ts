@@ -1,7 +1,7 @@
 /** The read-only part of Iceberg's REST catalog (`open-api/rest-catalog-open-api.yaml` in apache/iceberg). */
 import type { Operation } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { allow } from './allow.ts';
+import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { ICEBERG_ERROR_SCHEMA, IcebergError, sendIcebergError } from './iceberg-errors.ts';
@@ -141,7 +141,10 @@ function findLoadable(request: FastifyRequest<ByTable>, context: AdminContext, o
   // clients split an unquoted `topics.orders.eu` into the namespace `topics.orders` and the table `eu`
   const [namespace = '', ...levels] = request.params.namespace.split(LEVEL_SEPARATOR);
   checkNamespace(namespace);
-  const table = findTable(request, context, operation, [...levels, request.params.table].join('.'));
+  const name = [...levels, request.params.table].join('.');
+  // Spark tries `topics.orders.snapshots` as a table first, and only after a 404 as a metadata table of `orders`
+  if (levels.length > 0 && !mayDo(request, operation, { type: 'topic', name })) throw unknownTable(name);
+  const table = findTable(request, context, operation, name);
   if (isLoadable(table)) return table;
   const state = table.state === 'dropping' ? 'is being dropped' : 'has no files yet';
   throw new IcebergError(

@@ -1,6 +1,8 @@
-import { settlesWithin } from '@robustmq/core/internal';
+import { sleep } from '@robustmq/core';
+import { settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import type { TableDescription } from '@robustmq/tables';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
 import { TABLES } from './paths.ts';
@@ -11,6 +13,7 @@ import {
   type TablePage,
   tablePage,
   tablesOf,
+  tablesOfTopic,
   unknownTable,
   visibleTables,
   withName,
@@ -39,6 +42,8 @@ type ByName = { Params: { name: string } };
 const MAX_LIMIT = 1000;
 const LAGS_AT_ONCE = 16;
 const LAG_TIMEOUT_MS = 3000;
+const NEW_TABLE_TIMEOUT_MS = 10_000;
+const NEW_TABLE_POLL_MS = 250;
 
 export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { search?: string; after?: string; limit?: string } }>(
@@ -68,6 +73,7 @@ export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 200: 'the table', 404: 'error' },
     }),
     async (request): Promise<TableDescriptionJson> => {
+      await waitForNewTable(request, context);
       const { id, name } = findTable(request, context, 'describe', request.params.name);
       const table = await tablesOf(context)?.describe(id);
       if (table === undefined) throw unknownTable(name);
@@ -90,6 +96,24 @@ export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
       return { dropped: name, isRebuilt: state === 'active' };
     },
   );
+}
+
+/** A table appears a moment after its topic gets the setting, and a script may ask for it at once. */
+async function waitForNewTable(request: FastifyRequest<ByName>, context: AdminContext): Promise<void> {
+  const { name } = request.params;
+  const until = context.clock.monotonic() + NEW_TABLE_TIMEOUT_MS;
+  while (mayDo(request, 'describe', { type: 'topic', name }) && isBeingCreated(context, name)) {
+    if (context.signal.aborted || context.clock.monotonic() >= until) return;
+    await sleep(context, NEW_TABLE_POLL_MS);
+  }
+}
+
+function isBeingCreated(context: AdminContext, name: string): boolean {
+  const topic = context.storage().topic(name);
+  const settings = topic && tableSettingsOf(topic.settings);
+  if (topic === undefined || settings === undefined) return false;
+  const table = tablesOfTopic(context, topic.id).find(({ store }) => store === settings.to);
+  return table?.location === undefined && table?.problem === undefined;
 }
 
 /** A node that does not answer must not hold up the list, so lags that are not known in time are left out. */
