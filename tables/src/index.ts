@@ -1,2 +1,3 @@
+export { openTables, type TablesOptions } from './open-tables.ts';
 export type { TableStore, TableStores } from './store.ts';
-export type { LoadedTable, TableDescription, TableSummary, Tables, TableWarning } from './tables.ts';
+export type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';

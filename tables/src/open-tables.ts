@@ -1,0 +1,30 @@
+import type { Schemas } from '@robustmq/broker-common';
+import type { Clock, Logger, Meta, Metrics, Random, StorageAdapter } from '@robustmq/core';
+import { NodeTables } from './node-tables.ts';
+import { ParquetEncoder } from './parquet/encoder.ts';
+import { CHUNKS_AT_ONCE } from './slots.ts';
+import type { TableStores } from './store.ts';
+import type { Tables } from './tables.ts';
+
+export interface TablesOptions {
+  readonly nodeId: number;
+  readonly storage: StorageAdapter;
+  readonly meta: Meta;
+  readonly schemas: Schemas;
+  readonly stores: TableStores;
+  /** For the records and files of all tables together. */
+  readonly memoryBytes: number;
+  /** How long readers can still use a snapshot after a newer one has replaced it. */
+  readonly graceMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+/** Starts copying the topics that have the `table` setting. @throws META_UNAVAILABLE */
+export function openTables({ schemas, memoryBytes, ...options }: TablesOptions): Promise<Tables> {
+  // half is for the encoder's thread, and half for the chunks, each as batches and as Parquet
+  const encoder = new ParquetEncoder({ schemas, clock: options.clock, memoryBytes: memoryBytes / 2 });
+  return NodeTables.open({ ...options, encoder, chunkBytes: Math.floor(memoryBytes / 4 / CHUNKS_AT_ONCE) });
+}
