@@ -66,6 +66,11 @@ export class ClusterNodes {
     await this.grow(2);
   }
 
+  /** Starts a single node that is not part of a cluster, instead of {@link begin}. */
+  async beginAlone(): Promise<void> {
+    await this.start(await this.#add());
+  }
+
   /** Joins new nodes, and waits until as many nodes vote as the cluster's size allows. */
   async grow(count: number): Promise<void> {
     const [seed = 0] = this.ids;
@@ -207,7 +212,7 @@ export class ClusterNodes {
   }
 
   /** Returns the port of a different node on each call, round-robin. */
-  port(protocol: 'kafka' | 'mqtt' | 'amqp'): number {
+  port(protocol: 'kafka' | 'mqtt' | 'amqp' | 'remoting'): number {
     return this.portsOf(this.#nextId())[protocol];
   }
 

@@ -6,7 +6,7 @@ export interface CodeBlock {
   readonly text: string;
 }
 
-/** The code blocks of the section `## heading` in a page of docs/. */
+/** The code blocks of the section `## heading` in a page of docs/. `# Title` selects the introduction. */
 export function codeBlocksOf(page: string, heading: string): CodeBlock[] {
   const sections = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8').split(/^## /m);
   const section = sections.find((text) => text.startsWith(`${heading}\n`));

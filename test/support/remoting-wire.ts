@@ -78,6 +78,12 @@ export class RemotingWire {
     await this.must(CODES.setTopic, { topic, readQueueNums: queues, writeQueueNums: queues, ...kind });
   }
 
+  /** Sends a message without properties to queue 0. */
+  async send(topic: string, body: string): Promise<void> {
+    const route = { producerGroup: 'wire', topic, queueId: 0, defaultTopic: 'TBW102', defaultTopicQueueNums: 4 };
+    await this.must(CODES.send, { ...route, sysFlag: 0, flag: 0, bornTimestamp: Date.now(), properties: '' }, body);
+  }
+
   close(): void {
     this.#socket.destroy();
   }

@@ -90,6 +90,16 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['dashboard'],
     run: 'vitest run --project dashboard',
   },
+  tables: {
+    what: 'PyIceberg and DuckDB read from tables what a consumer reads from topics, also after faults',
+    needs: ['commands mosquitto_pub', 's3-servers minio', 'table-readers'],
+    run: 'vitest run --project tables',
+  },
+  'tables-spark': {
+    what: 'the same with Spark as a third reader',
+    needs: ['commands mosquitto_pub', 's3-servers minio', 'table-readers spark'],
+    run: 'ROBUST_TEST_SPARK=1 vitest run --project tables',
+  },
   'kafka-clients': {
     what: 'all features of ten Kafka clients, and invalid requests',
     needs: ['kafka-clients'],
@@ -278,7 +288,7 @@ export const PACKAGES: Readonly<Record<string, Part>> = {
     run: `${tests('meta')} && vitest run --project native meta/ && ${CRASH} --rounds 5`,
   },
   proto: { what: 'its tests', run: tests('proto') },
-  tables: { what: 'its tests', run: tests('tables') },
+  iceberg: withSuites('the tests of tables/, PyIceberg and DuckDB', tests('tables'), 'tables'),
   server: withSuites('its tests, kcat and mosquitto', tests('server'), 'interop'),
   suite: { what: 'the conformance suite itself, and the generator', run: tests('conformance', 'create-robust-engine') },
 };

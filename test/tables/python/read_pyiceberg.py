@@ -1,0 +1,35 @@
+"""Reads a table with PyIceberg. `table` is a TableAddress of python-clients.ts."""
+
+from pyiceberg.catalog.rest import RestCatalog
+from pyiceberg.table import StaticTable
+
+
+def scan(table, way, filters):
+    loaded = load(table, way)
+    return [loaded.scan(condition).to_arrow().to_pylist(maps_as_pydicts="strict") for condition in filters]
+
+
+def planned_files(table, condition):
+    return [task.file.file_path for task in load(table, "catalog").scan(condition).plan_files()]
+
+
+def is_hint_current(table):
+    return load(table, "folder").metadata_location == load(table, "catalog").metadata_location
+
+
+def load(table, way):
+    properties = {}
+    if s3 := table.get("s3"):
+        properties = {
+            "s3.endpoint": s3["endpoint"],
+            "s3.region": s3["region"],
+            "s3.resolve-region": "false",
+            "s3.access-key-id": s3["accessKeyId"],
+            "s3.secret-access-key": s3["secretAccessKey"],
+        }
+    if way == "folder":
+        return StaticTable.from_metadata(table["location"], properties)
+    properties["auth"] = {"type": "noop"}
+    if login := table.get("login"):
+        properties["auth"] = {"type": "basic", "basic": login}
+    return RestCatalog("robust", uri=table["catalog"], **properties).load_table(("topics", table["topic"]))

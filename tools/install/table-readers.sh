@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Installs PyIceberg, DuckDB and librdkafka for Python into .cache/table-readers: tools/install/table-readers.sh [spark]. With `spark`, it installs
+# Spark and Iceberg's runtime as well. Does nothing when they are there.
+set -euo pipefail
+
+cd "$(dirname "$0")/../.."
+requirements=test/tables/python/requirements.txt
+home=$PWD/.cache/table-readers
+spark=4.1.1
+iceberg=1.12.0
+
+if ! cmp -s "$requirements" "$home/requirements.txt"; then
+  python3 -c 'import ensurepip' 2>/dev/null || tools/install/apt-install.sh "Python" python3-venv ca-certificates
+  echo "fetching PyIceberg and DuckDB"
+  rm -rf "$home"
+  python3 -m venv "$home"
+  "$home/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: -r "$requirements"
+  # The tests give DuckDB this folder as its HOME. It checks its makers' signature whenever it loads an extension.
+  cat >"$home/.duckdbrc" <<SQL
+SET autoinstall_known_extensions = false;
+SET custom_extension_repository = '/nonexistent';
+SQL
+  find "$home/lib" -name '*.duckdb_extension' -print0 | HOME=$home xargs -0 "$home/bin/python" -c '
+import duckdb, sys
+for file in sys.argv[1:]: duckdb.install_extension(file)'
+  cp "$requirements" "$home/"
+fi
+
+if [ "${1:-}" = spark ] && [ ! -f "$home/spark-$spark-$iceberg" ]; then
+  hash java mvn 2>/dev/null || tools/install/apt-install.sh "Java 17 or newer, Maven" default-jre-headless maven
+  echo "fetching Spark $spark"
+  "$home/bin/pip" install --quiet --disable-pip-version-check "pyspark==$spark"
+  rm -rf "$home/jars"
+  for artifact in "iceberg-spark-runtime-${spark%.*}_2.13" iceberg-aws-bundle; do
+    mvn -q -B -Dstyle.color=never dependency:copy "-Dartifact=org.apache.iceberg:$artifact:$iceberg" "-DoutputDirectory=$home/jars"
+  done
+  touch "$home/spark-$spark-$iceberg"
+fi
