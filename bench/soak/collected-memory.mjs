@@ -1,16 +1,16 @@
 /**
- * Preloaded into the node under test. Each minute it forces a garbage collection, which V8 would not run for hours
+ * Preloaded into each node under test. Each minute it forces a garbage collection, which V8 would not run for hours
  * under light load, and reports heap usage. SIGUSR2 writes a heap snapshot; compare two taken hours apart to see what
  * grows.
  */
 import { renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setFlagsFromString, writeHeapSnapshot } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 
-const folder = process.env.SOAK_FOLDER;
-if (isMainThread && folder !== undefined && process.argv[2] === 'start') {
+if (isMainThread && process.argv[2] === 'start') {
+  const folder = dirname(process.argv[process.argv.indexOf('--data') + 1]);
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc');
   const look = () => {

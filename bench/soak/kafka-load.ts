@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Consumer, type EachBatchPayload, Kafka, logLevel } from 'kafkajs';
+import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';
 
 const VALUE_BYTES = 1024;
@@ -19,8 +20,15 @@ export class KafkaLoad {
   readonly #written = new Map<string, number>();
   readonly #read = new Map<string, number>();
 
-  constructor(port: number, topics: readonly string[], partitions: number, tally: Tally) {
-    this.#kafka = new Kafka({ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING });
+  constructor(ports: readonly number[], topics: readonly string[], partitions: number, tally: Tally) {
+    const brokers = ports.map((port) => `127.0.0.1:${port}`);
+    // the default of one second to connect is too short on a busy machine
+    this.#kafka = new Kafka({
+      brokers,
+      connectionTimeout: TIMEOUT_MS,
+      retry: { retries: 10 },
+      logLevel: logLevel.NOTHING,
+    });
     this.#topics = topics;
     this.#partitions = partitions;
     this.#tally = tally;
@@ -34,7 +42,7 @@ export class KafkaLoad {
     const admin = this.#kafka.admin();
     await admin.connect();
     const topics = this.#topics.map((topic) => ({ topic, numPartitions: this.#partitions }));
-    await admin.createTopics({ topics });
+    await admin.createTopics({ topics, timeout: TIMEOUT_MS });
     await admin.disconnect();
     const permanentMember = await this.#member();
     const transientMember = this.#runTransientMember(memberMs, signal);
@@ -44,6 +52,14 @@ export class KafkaLoad {
     while (this.#unread() > 0 && performance.now() < end) await sleep(100);
     this.#tally.lost('kafka', this.#unread());
     await permanentMember.disconnect();
+  }
+
+  written(topic: string): Written[] {
+    return Array.from({ length: this.#partitions }, (_, shard) => ({
+      topic,
+      where: `shard = ${shard}`,
+      count: this.#written.get(`${topic}/${shard}`) ?? 0,
+    }));
   }
 
   /** Reads all that a topic still holds from the start, including records that exist only in the archive. */

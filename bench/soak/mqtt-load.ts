@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqtt, { type IClientOptions, type MqttClient, Store } from 'mqtt';
+import type { Written } from './sequence.ts';
 import type { Tally } from './tally.ts';
 
 const PAYLOAD_BYTES = 200;
@@ -13,16 +14,26 @@ type Qos = (typeof QOS_LEVELS)[number];
  * and reconnects, and new clients check the retained messages.
  */
 export class MqttLoad {
-  readonly #port: number;
+  readonly #nextPort: () => number;
   readonly #tally: Tally;
   /** The number of acknowledged messages, indexed by QoS. */
   readonly #written = [0, 0, 0];
   /** For each retained topic name, the sequence number of the latest acknowledged message. */
   readonly #retained = Array.from({ length: RETAINED_NAMES }, () => -1);
 
-  constructor(port: number, tally: Tally) {
-    this.#port = port;
+  constructor(nextPort: () => number, tally: Tally) {
+    this.#nextPort = nextPort;
     this.#tally = tally;
+  }
+
+  /** QoS 0 is left out, because it has no acknowledgements. */
+  get written(): Written[] {
+    return [1, 2].map((qos) => ({
+      topic: 'mqtt',
+      where: `key = 'soak/${qos}'`,
+      count: this.#written[qos] ?? 0,
+      mayRepeat: qos === 1,
+    }));
   }
 
   /**
@@ -55,7 +66,7 @@ export class MqttLoad {
   }
 
   async #connect(clientId: string, options: IClientOptions): Promise<MqttClient> {
-    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${this.#port}`, { clientId, ...options });
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${this.#nextPort()}`, { clientId, ...options });
     client.on('error', (error) => {
       // a disconnecting client still tries to acknowledge messages
       if (!client.disconnecting) this.#tally.failed(clientId, error);

@@ -41,7 +41,7 @@ export class Samples {
     this.#tally = tally;
   }
 
-  async take(): Promise<void> {
+  async take(): Promise<Sample> {
     const metrics = await (await fetch(`http://127.0.0.1:${this.#admin}/metrics`)).text();
     const metric = (name: string): number => Number(new RegExp(`^${name} (.+)$`, 'm').exec(metrics)?.[1]);
     const held = JSON.parse(await readFile(join(this.#folder, 'memory.json'), 'utf8'));
@@ -79,6 +79,7 @@ export class Samples {
     this.all.push(sample);
     const line = Object.values(sample).map((value) => Number(value.toFixed(3)));
     await appendFile(this.#file, `${line.join()}\n`);
+    return sample;
   }
 }
 

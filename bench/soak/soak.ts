@@ -1,120 +1,142 @@
 /**
- * `npm run soak -- --hours 24`: runs a node under a light, steady load of Kafka and MQTT clients. Topics are stored in
- * memory, on disk, on a real S3 server (MinIO), or archived there. Retention is only minutes, so resource use must stay
- * flat. Clients verify everything they receive. One line per minute is written to `--out`. Exits with 1 if memory grew
- * by more than `--limit` MB per hour after the warm-up, or if anything was lost or failed.
+ * `npm run soak -- --hours 24 --nodes 3`: runs one node or three under a light, steady load of all four protocols.
+ * Topics are stored in memory, on disk or on a real S3 server (MinIO), and some also have two archive tiers and a table
+ * there. Retention is only minutes, so resource use must stay flat. Clients verify everything they receive, and DuckDB
+ * verifies the tables. Exits with 1 if a node's memory grew by more than `--limit` MB per hour after the warm-up, if a
+ * table had too many objects, or if anything was lost or failed.
  */
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { ServerProcess } from '../../test/support/server-process.ts';
 import { startMinio } from '../../test/support/servers/s3-server.ts';
+import { install } from '../../tools/install/install.ts';
 import { machineFacts } from '../support/machine.ts';
+import { runAmqpLoad } from './amqp-load.ts';
 import { KafkaLoad } from './kafka-load.ts';
 import { MqttLoad } from './mqtt-load.ts';
+import { BUCKETS, createNodes, KAFKA_TOPICS } from './nodes.ts';
+import { runRocketMqLoad } from './rocketmq-load.ts';
 import { type Sample, Samples, slope } from './samples.ts';
+import { Sequence } from './sequence.ts';
+import { StoreCheck } from './store-check.ts';
 import { Tally } from './tally.ts';
 
 const { values: flags } = parseArgs({
   options: {
     hours: { type: 'string', default: '24' },
-    /** Records and messages per second, split equally between the protocols. */
+    /** 1 or 3. */
+    nodes: { type: 'string', default: '1' },
+    /** Messages per second: 45% each for Kafka and MQTT, and 5% each for AMQP and RocketMQ. */
     rate: { type: 'string', default: '100' },
     /** MB per hour. */
     limit: { type: 'string', default: '4' },
     /** Hours at the start that are excluded from the memory growth check, at most a quarter of the run. */
     'warm-up': { type: 'string', default: '1' },
+    /** With three nodes, each has its own file, such as `soak-1.csv`. Their logs are kept beside it. */
     out: { type: 'string', default: '.cache/soak.csv' },
   },
 });
 const [hours, rate, limit] = [Number(flags.hours), Number(flags.rate), Number(flags.limit)];
 const warmUp = Math.min(Number(flags['warm-up']), hours / 4);
 const out = resolve(flags.out);
-const BUCKET = 'soak';
 const PARTITIONS = 2;
 /** How long a group member or a session stays connected, and how long it stays away. */
 const RECONNECT_INTERVAL_MS = 45_000;
 const READ_ALL_INTERVAL_MINUTES = 5;
 const MEMORY_METRICS = ['residentMB', 'heapMB', 'externalMB'] as const;
 
+if (!['1', '3'].includes(flags.nodes) || !(hours > 0 && rate > 0 && limit >= 0 && warmUp >= 0)) {
+  console.error('--nodes must be 1 or 3, and --hours, --rate, --limit and --warm-up must be positive numbers.');
+  process.exit(2);
+}
+const isCluster = flags.nodes === '3';
+install('table-readers');
 process.removeAllListeners('warning'); // kafkajs computes a negative timeout now and then
 const folder = await mkdtemp(join(tmpdir(), 'robust-soak-'));
 await mkdir(dirname(out), { recursive: true });
-console.log(
-  `${await machineFacts(folder)}\n${rate} messages/s for ${hours} hours; one sample per minute is written to ${out}`,
-);
+console.log(await machineFacts(folder));
+console.log(`${rate} messages/s for ${hours} hours; data and logs are in ${folder}, samples in ${dirname(out)}`);
 const minio = await startMinio({ dir: join(folder, 'minio') });
-await minio.createBucket(BUCKET);
-const cold = {
-  use: 's3',
-  bucket: BUCKET,
-  endpoint: minio.endpoint,
-  accessKeyId: minio.accessKeyId,
-  secretAccessKey: minio.secretAccessKey,
-  flushIntervalMs: '1s',
-  // small enough to fill up during the warm-up
-  cacheBytes: '8MiB',
-};
-const archive = 'archive: {to: cold, after: 1m, keepLocal: 2m}';
-const sets = [
-  ...Object.entries(cold).map(([name, value]) => `engines.cold.${name}=${value}`),
-  'engines.ram.use=memory',
-  'engines.ram.limitBytes=32MiB',
-  `topics=[{match: memory, engine: ram}, {match: s3, engine: cold}, {match: archived, ${archive}}, {match: mqtt, ${archive}}]`,
-  'defaults.segment.ms=1m',
-  'defaults.retention.ms=8m',
-];
-process.env.SOAK_FOLDER = folder;
-process.env.NODE_OPTIONS = `--import=${pathToFileURL(join(import.meta.dirname, 'collected-memory.mjs'))}`;
-const server = new ServerProcess({ data: join(folder, 'data'), sets });
-const deadline = AbortSignal.timeout(hours * 3_600_000);
+const nodes = createNodes(Number(flags.nodes), folder, minio);
+process.on('exit', () => void Promise.all([nodes.kill(), minio.kill()]));
+process.on('SIGTERM', () => process.exit(1));
 let isGood = false;
 try {
-  await server.ready();
-  const { ports } = server;
-  const tally = new Tally();
-  const samples = new Samples(out, folder, ports.admin, tally);
-  const kafka = new KafkaLoad(ports.kafka, ['local', 'memory', 's3', 'archived'], PARTITIONS, tally);
-  const load = Promise.all([
-    kafka.run(rate / 2, RECONNECT_INTERVAL_MS, deadline),
-    new MqttLoad(ports.mqtt, tally).run(rate / 2, RECONNECT_INTERVAL_MS, deadline),
-  ]);
-  let reading = Promise.resolve();
-  const minute = async (): Promise<void> => {
-    if (!server.running) throw new Error('the node exited unexpectedly');
-    await samples.take();
-    if (samples.all.length % READ_ALL_INTERVAL_MINUTES === 0)
-      reading = kafka.readAll('archived').catch((error) => tally.failed('kafka read again', error));
-  };
-  await new Promise<void>((done, fail) => {
-    load.then(() => done(), fail);
-    const timer = setInterval(() => minute().catch(fail), 60_000);
-    deadline.addEventListener('abort', () => clearInterval(timer));
-  });
-  await reading;
-  console.log(Object.fromEntries(tally.counts));
-  isGood = isFlat(samples.all.filter((sample) => sample.hours > warmUp)) && tally.lostCount + tally.errorCount === 0;
-  console.log(`${tally.lostCount} lost, ${tally.errorCount} errors`);
-  const code = await server.stop();
-  if (code !== 0) console.error(`the node exited with code ${code}`);
-  isGood &&= code === 0;
+  for (const bucket of BUCKETS) await minio.createBucket(bucket);
+  await (isCluster ? nodes.begin() : nodes.beginAlone());
+  const hasPassed = await soak();
+  await Promise.all(nodes.ids.map((id) => nodes.stop(id)));
+  for (const id of nodes.ids) await copyFile(join(folder, `${id}.log`), outputOf(id, 'log'));
+  isGood = hasPassed;
 } catch (error) {
-  console.error(error, server.log);
+  console.error(error, nodes.log);
 } finally {
-  await server.kill();
+  await nodes.kill();
   await minio.stop();
   if (isGood) await rm(folder, { recursive: true });
   else console.error(`The data is kept in ${folder}`);
 }
 process.exit(isGood ? 0 : 1);
 
-function isFlat(samples: readonly Sample[]): boolean {
+async function soak(): Promise<boolean> {
+  const deadline = AbortSignal.timeout(Math.round(hours * 3_600_000));
+  const tally = new Tally();
+  const samples = nodes.ids.map(
+    (id) => new Samples(isCluster ? outputOf(id, 'csv') : out, nodes.diskOf(id), nodes.portsOf(id).admin, tally),
+  );
+  const store = new StoreCheck(minio, nodes.portsOf(1).admin, tally);
+  const kafkaPorts = nodes.ids.map((id) => nodes.portsOf(id).kafka);
+  const kafka = new KafkaLoad(kafkaPorts, KAFKA_TOPICS, PARTITIONS, tally);
+  const mqtt = new MqttLoad(() => nodes.port('mqtt'), tally);
+  const [amqp, rocketmq] = [new Sequence('amqp', tally), new Sequence('rocketmq', tally)];
+  const loads = [
+    kafka.run(rate * 0.45, RECONNECT_INTERVAL_MS, deadline),
+    mqtt.run(rate * 0.45, RECONNECT_INTERVAL_MS, deadline),
+    runAmqpLoad(() => nodes.port('amqp'), amqp, rate * 0.05, deadline),
+    runRocketMqLoad(() => nodes.port('remoting'), rocketmq, rate * 0.05, deadline),
+  ].map((load) => load.catch((error) => tally.failed('a load stopped', error)));
+  let reading = Promise.resolve();
+  let minute = 0;
+  const everyMinute = async (): Promise<void> => {
+    if (++minute % READ_ALL_INTERVAL_MINUTES === 0)
+      reading = kafka.readAll('archived').catch((error) => tally.failed('kafka read again', error));
+    const taken = await Promise.all(samples.map((ofNode) => ofNode.take()));
+    console.log(`minute ${minute}: ${progressOf(taken)}, ${await store.checkObjects(minute)}`);
+  };
+  await new Promise((done, fail) => {
+    Promise.all(loads).then(done, fail);
+    const timer = setInterval(() => {
+      if (nodes.ids.some((id) => !nodes.node(id).running)) fail(new Error('a node exited unexpectedly'));
+      else everyMinute().catch((error) => tally.failed('sampling', error));
+    }, 60_000);
+    deadline.addEventListener('abort', () => clearInterval(timer));
+  });
+  await reading;
+  console.log(Object.fromEntries(tally.counts));
+  await store.checkRows([...kafka.written('archived'), ...mqtt.written, ...amqp.written, ...rocketmq.written]);
+  const growing = nodes.ids.filter((id, at) => !isFlat(id, samples[at].all));
+  console.log(`${tally.lostCount} lost, ${tally.errorCount} errors`);
+  return growing.length + tally.lostCount + tally.errorCount === 0;
+}
+
+function outputOf(id: number, extension: string): string {
+  return `${out.replace(/\.csv$/, '')}-${id}.${extension}`;
+}
+
+function progressOf(taken: readonly Sample[]): string {
+  const each = (key: keyof Sample): string => taken.map((sample) => sample[key].toFixed(0)).join('/');
+  const [{ writtenPerSecond, lost, errors }] = taken;
+  const usage = `resident ${each('residentMB')} MB, heap ${each('heapMB')} MB, CPU ${each('processorPercent')}%`;
+  return `${writtenPerSecond.toFixed(0)} messages/s, ${lost} lost, ${errors} errors, ${usage}`;
+}
+
+function isFlat(id: number, all: readonly Sample[]): boolean {
+  const samples = all.filter((sample) => sample.hours > warmUp);
   const first = samples[0];
   const last = samples.at(-1);
   if (first === undefined || last === undefined) return false;
-  console.log(`after ${warmUp} hours of warm-up, from the first to the last minute:`);
+  console.log(`node ${id}, after ${warmUp} hours of warm-up, from the first to the last minute:`);
   const show = (key: keyof Sample): string =>
     `  ${key}: ${first[key].toFixed(1)} to ${last[key].toFixed(1)}, growth ${slope(samples, key).toFixed(2)} per hour`;
   for (const key of [...MEMORY_METRICS, 'openFiles', 'diskMB', 'loopDelayP99Ms'] as const) console.log(show(key));

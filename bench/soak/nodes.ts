@@ -1,0 +1,43 @@
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import type { S3Server } from '../../test/support/servers/s3-server.ts';
+
+export const BUCKETS = ['warm', 'cold', 'lake'] as const;
+export const KAFKA_TOPICS = ['local', 'memory', 's3', 'archived'] as const;
+/** One for each protocol. They also move through both archive tiers. */
+export const TABLE_TOPICS = ['archived', 'mqtt', 'amqp', 'rocketmq'] as const;
+const START_TIMEOUT_MS = 180_000;
+
+/** The nodes under test, not yet started. Their logs are `folder/ID.log`. */
+export function createNodes(count: number, folder: string, s3: S3Server): ClusterNodes {
+  const { endpoint, region, accessKeyId, secretAccessKey } = s3;
+  // the cache is small enough to fill up during the warm-up
+  const engine = {
+    use: 's3',
+    endpoint,
+    region,
+    accessKeyId,
+    secretAccessKey,
+    flushIntervalMs: '1s',
+    cacheBytes: '8MiB',
+  };
+  const archive = { to: 'warm', after: '1m', keepLocal: '2m', tiers: [{ to: 'cold', after: '4m' }] };
+  const topics = [
+    { match: 'memory', engine: 'ram' },
+    { match: 's3', engine: 'warm' },
+    ...TABLE_TOPICS.map((match) => ({ match, archive, table: { to: 'lake', every: '10s' } })),
+  ];
+  const sets = [
+    ...BUCKETS.map((bucket) => `engines.${bucket}=${JSON.stringify({ ...engine, bucket })}`),
+    'engines.ram={use: memory, limitBytes: 32MiB}',
+    ...(count > 1 ? ['engines.journal.use=journal', 'defaults.engine=journal'] : []),
+    `topics=${JSON.stringify(topics)}`,
+    'defaults.segment.ms=1m',
+    'defaults.retention.ms=8m',
+    'brokers.amqp.keepAcknowledgedMs=4m',
+    'tables.graceMs=1m',
+  ];
+  process.env.NODE_OPTIONS = `--import=${pathToFileURL(join(import.meta.dirname, 'collected-memory.mjs'))}`;
+  return new ClusterNodes({ folder, sets, amqp: true, rocketmq: true, startMs: START_TIMEOUT_MS });
+}
