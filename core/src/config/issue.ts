@@ -45,7 +45,10 @@ export class ConfigError extends RobustError {
   constructor(issues: readonly [ConfigIssue, ...ConfigIssue[]], cause?: unknown) {
     super(issues[0].code, issues.map((issue) => describeIssue(issue)).join('\n'), { cause });
     this.name = 'ConfigError';
-    this.issues = issues;
+    // `--json` prints the issues, so their flags are masked like the message's
+    this.issues = issues.map((issue) =>
+      issue.origin.kind === 'flag' ? { ...issue, origin: { kind: 'flag', text: describeOrigin(issue.origin) } } : issue,
+    );
   }
 }
 

@@ -101,6 +101,7 @@ test('an error does not repeat a map from --set, which may contain a secret', as
   const loading = load({ sets: ['meta={use: etcd, password: SECRET, usr: robust}'] });
   await expect(loading).rejects.toThrow('--set meta=********: meta.usr: ');
   await expect(loading).rejects.not.toThrow('SECRET');
+  await expect(loading).rejects.toMatchObject({ issues: [{ origin: { text: '--set meta=********' } }] });
 });
 
 test('--set can index into lists and accepts whole maps and lists', async () => {
