@@ -87,3 +87,16 @@ test('a user cannot tell a hidden table from one that does not exist', () =>
     for (const method of ['GET', 'POST'])
       expect(await request(method, TABLES, { login: 'ann:wrong' })).toEqual(failure(401, 'NotAuthorizedException'));
   }));
+
+test.each([
+  ['admin', 200],
+  ['refused', 401],
+])('PyIceberg without credentials is anonymous: %s', (role, status) =>
+  withNode({ sets: [`access.anonymous=${role}`] }, async (node) => {
+    const statusOf = async (path, authorization) =>
+      (await fetch(urlOf(node) + path, { headers: { authorization } })).status;
+    expect(await statusOf(TABLES, 'Bearer None')).toBe(status);
+    expect(await statusOf(TABLES, 'Bearer other')).toBe(401);
+    expect(await statusOf('/api/v1/tables', 'Bearer None')).toBe(401);
+  }),
+);

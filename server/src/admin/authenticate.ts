@@ -3,6 +3,7 @@ import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Permission } from './allow.ts';
 import type { BrowserGuard } from './browser-guard.ts';
+import { ICEBERG } from './paths.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -40,7 +41,7 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
     if (early !== undefined) throw early;
     const { isPublic, isLoginOptional, isGuestAnonymous } = request.routeOptions.config;
     if (isPublic === true) return;
-    const { authorization } = request.headers;
+    const authorization = authorizationOf(request);
     const credentials = credentialsIn(authorization);
     const connection = { protocol: 'admin', host: request.ip, ...certificateOf(request) };
     const isGuest = credentials.user === GUEST && credentials.password === GUEST && !access.hasUser(GUEST);
@@ -59,6 +60,11 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
   });
 }
 
+/** PyIceberg sends `Bearer None` when it has no credentials. */
+function authorizationOf({ url, headers: { authorization } }: FastifyRequest): string | undefined {
+  return authorization === 'Bearer None' && url.startsWith(`${ICEBERG}/`) ? undefined : authorization;
+}
+
 function credentialsIn(header: string | undefined): { user?: string; password?: string; token?: string } {
   const [, scheme = '', value = ''] = /^(\S+) +(\S+)$/.exec(header ?? '') ?? [];
   if (scheme.toLowerCase() === 'bearer') return { token: value };
@@ -75,11 +81,11 @@ function certificateOf({ socket }: FastifyRequest): { certificate?: string } {
 
 function authenticationError(request: FastifyRequest, reply: FastifyReply): RobustError {
   reply.header('www-authenticate', 'Basic realm="RobustMQ", charset="UTF-8"');
-  if (credentialsIn(request.headers.authorization).token !== undefined)
+  if (credentialsIn(authorizationOf(request)).token !== undefined)
     return new RobustError('NOT_AUTHENTICATED', 'the token was rejected', {
       hint: 'It may have expired. If access.tokens is configured, the node logs the reason',
     });
-  const hasCredentials = request.headers.authorization !== undefined;
+  const hasCredentials = authorizationOf(request) !== undefined;
   return new RobustError(
     'NOT_AUTHENTICATED',
     hasCredentials ? 'wrong user name or password' : 'this node requires authentication',

@@ -1,4 +1,4 @@
-/** How the Admin API and the Iceberg catalog name, list and find tables. A table has the permissions of its topic's name. */
+/** Names, lists and finds tables for the routes. A table has the permissions of its topic's name. */
 import { type Operation, RobustError } from '@robustmq/core';
 import { tableSettingsOf } from '@robustmq/core/internal';
 import type { TableSummary, Tables } from '@robustmq/tables';
