@@ -14,7 +14,7 @@ const SETS = [
   'tables.graceMs=3s',
 ];
 
-test('readers return what a read_committed consumer reads', { timeout: 600_000 }, async () => {
+test('readers return what a read_committed consumer reads', { timeout: 900_000 }, async () => {
   const minio = await startMinio();
   onTestFinished(() => minio.stop());
   await minio.createBucket('lake');

@@ -11,6 +11,8 @@ import { eventually, until } from '../support/wait.ts';
 import { PythonClients, READERS_ENV, type S3Access, type TableAddress } from './python-clients.ts';
 import { comparable, expectedRow, type Filter, matches, type NewRecord, type Row, sqlOf } from './rows.ts';
 
+/** On a busy machine, a node has needed more than a minute. */
+const START_TIMEOUT_MS = 180_000;
 const HAS_SPARK = process.env.ROBUST_TEST_SPARK === '1';
 export const READERS: readonly (readonly [reader: string, way: 'catalog' | 'folder'])[] = [
   ['pyiceberg', 'catalog'],
@@ -47,7 +49,7 @@ export class Site {
   readonly #s3: S3Access | undefined;
 
   private constructor(folder: string, sets: readonly string[], s3: S3Access | undefined) {
-    this.nodes = new ClusterNodes({ folder, sets, amqp: true, rocketmq: true });
+    this.nodes = new ClusterNodes({ folder, sets, amqp: true, rocketmq: true, startMs: START_TIMEOUT_MS });
     this.#folder = folder;
     this.#s3 = s3;
   }

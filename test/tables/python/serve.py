@@ -7,14 +7,14 @@ import json
 import sys
 import traceback
 
-EPOCH = datetime.datetime.fromtimestamp(0, datetime.timezone.utc)
+EPOCH = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
 
 def to_json(value):
     if isinstance(value, (bytes, bytearray)):
         return value.decode("latin1")
     if isinstance(value, datetime.datetime):
-        return (value.astimezone(datetime.timezone.utc) - EPOCH) / datetime.timedelta(milliseconds=1)
+        return (value.astimezone(datetime.UTC) - EPOCH) / datetime.timedelta(milliseconds=1)
     if isinstance(value, (datetime.date, decimal.Decimal)):
         return str(value)
     raise TypeError(f"unexpected value: {value!r}")
