@@ -36,6 +36,7 @@ test('days past the retention are dropped without traffic, also from full manife
   const tables = await start();
   await clock.advance(3 * GRACE_MS);
   expect(store.values('t')).toHaveLength(601);
+  await expect(storage.alterTopic('t', { table: { retention: 2 } })).rejects.toThrow('must be at least 1d');
   await storage.alterTopic('t', { table: { retention: 2 * DAY_MS } });
   await clock.advance(3 * GRACE_MS);
   expect([store.values('t'), store.unused('t')]).toEqual([['2', '1', '0'], []]);

@@ -11,6 +11,7 @@ import { instancesOf, MAX_COLDER_TIERS } from './tiers.ts';
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;
 const MIN_SEGMENT_BYTES = 1024;
+const MIN_TABLE_RETENTION_MS = 86_400_000;
 
 /** Durability levels, from weakest to strongest. */
 const DURABILITY_RANK: Readonly<Record<Durability, number>> = {
@@ -75,6 +76,10 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
   const { every = MIN_TABLE_EVERY_MS, retention = -1 } = settings.table ?? {};
   checkIntegerRange('table.every', every, MIN_TABLE_EVERY_MS, MAX_TABLE_EVERY_MS);
   checkIntegerRange('table.retention', retention, -1, Number.MAX_SAFE_INTEGER);
+  if (retention >= 0 && retention < MIN_TABLE_RETENTION_MS)
+    throw new StorageError('TOPIC_INVALID', `table.retention is ${formatUnit('ms', retention)}, it must be at least 1d`, {
+      hint: 'A table drops whole days. Write a duration such as 7d, or never',
+    });
 }
 
 function checkDeadLetterTopic(name: string): void {
