@@ -29,7 +29,6 @@ def load(table, way):
         }
     if way == "folder":
         return StaticTable.from_metadata(table["location"], properties)
-    properties["auth"] = {"type": "noop"}
     if login := table.get("login"):
         properties["auth"] = {"type": "basic", "basic": login}
     return RestCatalog("robust", uri=table["catalog"], **properties).load_table(("topics", table["topic"]))
