@@ -77,9 +77,13 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
   checkIntegerRange('table.every', every, MIN_TABLE_EVERY_MS, MAX_TABLE_EVERY_MS);
   checkIntegerRange('table.retention', retention, -1, Number.MAX_SAFE_INTEGER);
   if (retention >= 0 && retention < MIN_TABLE_RETENTION_MS)
-    throw new StorageError('TOPIC_INVALID', `table.retention is ${formatUnit('ms', retention)}, it must be at least 1d`, {
-      hint: 'A table drops whole days. Write a duration such as 7d, or never',
-    });
+    throw new StorageError(
+      'TOPIC_INVALID',
+      `table.retention is ${formatUnit('ms', retention)}, it must be at least 1d`,
+      {
+        hint: 'A table drops whole days. Write a duration such as 7d, or never',
+      },
+    );
 }
 
 function checkDeadLetterTopic(name: string): void {

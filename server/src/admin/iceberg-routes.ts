@@ -33,7 +33,7 @@ const ENDPOINTS = [
 
 export function icebergRoutes(server: FastifyInstance, context: AdminContext): void {
   server.register(
-    async (app) => {
+    (app, _options, done) => {
       // no route uses a body
       app.removeAllContentTypeParsers();
       app.addContentTypeParser('*', { parseAs: 'buffer' }, async () => undefined);
@@ -47,6 +47,7 @@ export function icebergRoutes(server: FastifyInstance, context: AdminContext): v
       });
       namespaceRoutes(app);
       catalogTableRoutes(app, context);
+      done();
     },
     { prefix: ICEBERG },
   );
