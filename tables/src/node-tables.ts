@@ -48,7 +48,7 @@ export class NodeTables implements Tables {
   }
 
   async lag(tableId: string): Promise<number | undefined> {
-    const head = this.#head(tableId);
+    const head = this.#context.rows.headById(tableId);
     return head && knownLag(await this.#endsOf(head), head);
   }
 
@@ -111,13 +111,8 @@ export class NodeTables implements Tables {
     await settlesWithin(clock, CLOSE_TIMEOUT_MS, Promise.all([this.#writers.stopped(), encoder.close(), rows.close()]));
   }
 
-  #head(tableId: string): TableHead | undefined {
-    for (const head of this.#context.rows.heads()) if (head.id === tableId) return head;
-    return undefined;
-  }
-
   async #read(tableId: string): Promise<StoredTable | undefined> {
-    const head = this.#head(tableId);
+    const head = this.#context.rows.headById(tableId);
     const stored = head && (await this.#context.rows.read(keyOf(head)));
     return stored?.row.id === tableId ? stored : undefined;
   }

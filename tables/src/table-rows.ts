@@ -10,6 +10,8 @@ type Options = Pick<FollowedRowsOptions<TableHead>, 'meta' | 'clock' | 'random' 
 export class TableRows {
   readonly #options: Options;
   readonly #heads: FollowedRows<TableHead>;
+  /** By table id. Rebuilt when an id is missing. */
+  #keys = new Map<string, string>();
 
   private constructor(options: Options, heads: FollowedRows<TableHead>) {
     this.#options = options;
@@ -23,6 +25,12 @@ export class TableRows {
 
   head(key: string): TableHead | undefined {
     return this.#heads.get(key);
+  }
+
+  headById(id: string): TableHead | undefined {
+    if (!this.#keys.has(id)) this.#keys = new Map([...this.#heads.entries()].map(([key, head]) => [head.id, key]));
+    const head = this.head(this.#keys.get(id) ?? '');
+    return head?.id === id ? head : undefined;
   }
 
   *heads(): Generator<TableHead> {
