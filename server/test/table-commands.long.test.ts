@@ -20,6 +20,15 @@ test('without tables, the commands say how to add one and refuse invalid setting
     expect(await request('DELETE', '/api/v1/topics/orders?dropTable')).toEqual({ status: 204 });
   }));
 
+test('creating or altering a topic with a table flag says whether its table is on', () =>
+  withTables(async ({ run }) => {
+    expect(await run('topic create orders --table-every 1h --dry-run')).not.toContain('table');
+    expect(await run('topic create orders --table-every 1h')).toContain('table describe orders');
+    expect(await run('topic alter orders --retention 1d')).not.toContain('table');
+    await run('topic alter orders --table-to none');
+    expect(await run('topic alter orders --table-every 2h')).toContain('table.to is none');
+  }));
+
 test('a table is listed and described with its lag, columns and query', () =>
   withTables(async ({ run, list, createTable, request }) => {
     const [{ location }] = await Promise.all(['orders', 'payments'].map(createTable));

@@ -1,10 +1,11 @@
+import type { Json } from '@robustmq/core/config';
 import { RobustError } from '@robustmq/core/internal/cli';
 import { AdminClient } from './admin-client.ts';
 import type { Call } from './command.ts';
 import { printable } from './table.ts';
 
-/** Warnings about settings that are valid but usually a mistake. */
-export async function topicNotes(call: Call, topic: string): Promise<string> {
+/** Warnings about settings that are valid but usually a mistake, and the effect of the table flags. */
+export async function topicNotes(call: Call, topic: string, table: Json | undefined): Promise<string> {
   const { flags } = call;
   const notes: string[] = [];
   const ttl = flags.get('message-ttl') ?? '';
@@ -22,7 +23,16 @@ export async function topicNotes(call: Call, topic: string): Promise<string> {
     if (subject !== 'none' && (await isUnknownSubject(call, subject)))
       notes.push(`Subject ${printable(subject)} has no schema yet. The topic refuses records until one is added.`);
   }
+  if (!flags.has('dry-run') && ['table-to', 'table-every', 'table-retention'].some((flag) => flags.has(flag)))
+    notes.push(tableNote(topic, table));
   return notes.map((note) => `${note}\n`).join('');
+}
+
+function tableNote(topic: string, table: Json | undefined): string {
+  const isOff = typeof table !== 'object' || table === null || ('to' in table && table.to === 'none');
+  return isOff
+    ? 'It is not copied to a table, because table.to is none. Name a store with --table-to to start copying.'
+    : `It is copied to a table. For the location and a query, run: robust-server table describe ${topic}`;
 }
 
 async function isUnknownSubject(call: Call, subject: string): Promise<boolean> {

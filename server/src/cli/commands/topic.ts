@@ -347,7 +347,7 @@ function setPath(settings: Record<string, Json>, path: readonly string[], value:
 /** Prints what was done, or what would be done with `--dry-run`. */
 async function printTopicChange(call: Call, topic: TopicJson, done: string): Promise<number> {
   printWarnings(call, topic.warnings ?? []);
-  const notes = call.flags.has('json') ? '' : await topicNotes(call, topic.name);
+  const notes = call.flags.has('json') ? '' : await topicNotes(call, topic.name, topic.settings.table);
   const could = call.flags.has('dry-run') ? 'could be ' : '';
   const shards = `${topic.shardCount} ${topic.shardCount === 1 ? 'shard' : 'shards'}`;
   return printResult(
