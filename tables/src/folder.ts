@@ -76,7 +76,7 @@ export class TableFolder {
     const bytes = await this.find(path);
     if (bytes !== undefined) return bytes;
     throw new RobustError('TABLE_DAMAGED', `the table's file ${this.url}/${path} is missing`, {
-      hint: 'Check that all nodes use the same bucket or shared directory. If files were deleted, restore them, or rebuild the table from the log with `robust-server table drop`',
+      hint: 'Check that all nodes use the same bucket or shared directory. If the location has changed, move the folder there. If files were deleted, restore them, or rebuild the table from the log with `robust-server table drop`',
     });
   }
 
