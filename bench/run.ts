@@ -57,6 +57,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },
   snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
   schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
+  tables: { what: "Iceberg tables: writing Parquet, producers' latency, memory, freshness", file: 'tables/tables.ts' },
   groups: { what: 'a thousand consumer group members joining and leaving', file: 'protocols/kafka-groups.ts' },
   assignors: {
     what: 'assignments for a thousand members of the consumer protocol',

@@ -36,7 +36,7 @@ export function takeChunk(column: ColumnBuffer): Chunk {
   column.clear();
   const compressed = zstdCompressSync(page, {
     chunkSize: Math.min(page.length + 64, 256 * 1024),
-    params: { [constants.ZSTD_c_checksumFlag]: 1 },
+    params: { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 },
   });
   const header = new ByteWriter(64);
   writePageHeader(header, {

@@ -4,6 +4,9 @@ import type { Leaf } from './layout.ts';
 /** A timestamp is in microseconds, and a decimal is unscaled. */
 export type Scalar = boolean | number | bigint | string | Uint8Array;
 
+/** Up to this length, a loop is faster than a native call. */
+const SHORT_TEXT = 24;
+
 /** The values of one column in one row group. They are encoded on arrival, so that a row leaves no objects behind. */
 export class ColumnBuffer {
   readonly leaf: Leaf;
@@ -45,28 +48,40 @@ export class ColumnBuffer {
     if (typeof value === 'string') {
       // a UTF-16 code unit takes at most three bytes
       const at = values.extend(4 + (value.length < 1024 ? 3 * value.length : Buffer.byteLength(value)));
-      const length = values.buffer.write(value, at + 4);
-      values.length = values.buffer.writeInt32LE(length, at) + length;
+      const length = writeText(values.buffer, value, at + 4);
+      values.view.setInt32(at, length, true);
+      values.length = at + 4 + length;
     } else {
       const at = values.extend(4 + value.length);
-      values.buffer.set(value, values.buffer.writeInt32LE(value.length, at));
+      values.view.setInt32(at, value.length, true);
+      values.buffer.set(value, at + 4);
     }
   }
 
   #addNumber(value: number | bigint): void {
     const { type } = this.leaf;
     const at = this.values.extend(type === 'INT32' || type === 'FLOAT' ? 4 : type === 'FIXED_LEN_BYTE_ARRAY' ? 16 : 8);
-    const { buffer } = this.values;
-    if (type === 'INT32') buffer.writeInt32LE(Number(value), at);
-    else if (type === 'FLOAT') buffer.writeFloatLE(Number(value), at);
-    else if (type === 'DOUBLE') buffer.writeDoubleLE(Number(value), at);
+    const { view } = this.values;
+    if (type === 'INT32') view.setInt32(at, Number(value), true);
+    else if (type === 'FLOAT') view.setFloat32(at, Number(value), true);
+    else if (type === 'DOUBLE') view.setFloat64(at, Number(value), true);
     else if (type === 'FIXED_LEN_BYTE_ARRAY') {
-      buffer.writeBigInt64BE(BigInt(value) >> 64n, at);
-      buffer.writeBigUInt64BE(BigInt.asUintN(64, BigInt(value)), at + 8);
-    } else if (typeof value === 'bigint') buffer.writeBigInt64LE(value, at);
+      view.setBigInt64(at, BigInt(value) >> 64n);
+      view.setBigUint64(at + 8, BigInt.asUintN(64, BigInt(value)));
+    } else if (typeof value === 'bigint') view.setBigInt64(at, value, true);
     else {
-      buffer.writeInt32LE(value | 0, at);
-      buffer.writeInt32LE(Math.floor(value / 2 ** 32), at + 4);
+      view.setInt32(at, value | 0, true);
+      view.setInt32(at + 4, Math.floor(value / 2 ** 32), true);
     }
   }
+}
+
+function writeText(buffer: Buffer, text: string, start: number): number {
+  if (text.length > SHORT_TEXT) return buffer.write(text, start);
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code >= 0x80) return buffer.write(text, start);
+    buffer[start + at] = code;
+  }
+  return text.length;
 }

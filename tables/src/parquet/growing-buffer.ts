@@ -1,27 +1,24 @@
 /// <reference lib="es2024.arraybuffer" />
 
 const EMPTY = Buffer.alloc(0);
+const EMPTY_VIEW = new DataView(EMPTY.buffer);
 const EAGER_FREE_BYTES = 64 * 1024;
 
 /** An append-only buffer. Views of it become invalid when it grows or is freed. */
 export class GrowingBuffer {
   buffer: Buffer<ArrayBuffer> = EMPTY;
+  view: DataView = EMPTY_VIEW;
   length = 0;
 
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.length);
   }
 
-  /** Adds uninitialized bytes, and returns their position. Read `buffer` only afterwards. */
+  /** Adds uninitialized bytes, and returns their position. Read `buffer` and `view` only afterwards. */
   extend(count: number): number {
     const at = this.length;
     this.length += count;
-    if (this.length > this.buffer.length) {
-      const old = this.buffer;
-      this.buffer = Buffer.allocUnsafe(Math.max(64, this.length, 2 * old.length));
-      this.buffer.set(old);
-      free(old);
-    }
+    if (this.length > this.buffer.length) this.#grow();
     return at;
   }
 
@@ -38,7 +35,16 @@ export class GrowingBuffer {
   clear(): void {
     free(this.buffer);
     this.buffer = EMPTY;
+    this.view = EMPTY_VIEW;
     this.length = 0;
+  }
+
+  #grow(): void {
+    const old = this.buffer;
+    this.buffer = Buffer.allocUnsafe(Math.max(64, this.length, 2 * old.length));
+    this.view = new DataView(this.buffer.buffer, this.buffer.byteOffset, this.buffer.length);
+    this.buffer.set(old);
+    free(old);
   }
 }
 

@@ -58,7 +58,8 @@ export class ValueDecoder {
     const mayBePlain = frame === undefined || framing === 'plain' || (framing !== 'confluent' && !frame.isInHeader);
     const attempts = mayBePlain ? this.#plainVersions.map((version) => ({ version, body: bytes })) : [];
     let error: string | undefined;
-    if (frame && framed) attempts[framing === 'plain' ? 'push' : 'unshift']({ version: framed, body: frame.body });
+    const position = framing === 'plain' ? attempts.length : 0;
+    if (frame && framed) attempts.splice(position, 0, { version: framed, body: frame.body });
     else if (frame && framing !== 'plain')
       error = `the value has the schema id ${frame.id}, which is not a version of ${name}`;
     for (const { version, body } of attempts) {

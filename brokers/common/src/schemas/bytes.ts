@@ -1,9 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { PayloadMismatch } from './format.ts';
 
+/** Up to this length, a loop is faster than a native call. */
+const SHORT_TEXT_BYTES = 64;
+
 /** Steps through a binary payload. Each method throws {@link PayloadMismatch}. */
 export class PayloadReader {
   readonly #bytes: Uint8Array;
+  #buffer: Buffer | undefined;
   #at = 0;
   /** The low bit of the last varint. It is kept separately because values above 2^53 lose it. */
   #isOdd = false;
@@ -59,12 +63,36 @@ export class PayloadReader {
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
 
-  buffer(length: number): Buffer {
-    const { buffer, byteOffset } = this.take(length);
-    return Buffer.from(buffer, byteOffset, length);
+  float(): number {
+    return this.#consume(4).readFloatLE(this.#at - 4);
+  }
+
+  double(): number {
+    return this.#consume(8).readDoubleLE(this.#at - 8);
+  }
+
+  fixed(length: 4 | 8): bigint {
+    const [buffer, from] = [this.#consume(length), this.#at - length];
+    return length === 8 ? buffer.readBigUInt64LE(from) : BigInt(buffer.readUInt32LE(from));
+  }
+
+  /** Does not validate it. */
+  string(length: number): string {
+    return this.#consume(length).toString(undefined, this.#at - length, this.#at);
   }
 
   text(length: number): void {
-    if (!isUtf8(this.take(length))) throw new PayloadMismatch('a string that is not UTF-8');
+    let from = this.#at;
+    this.skip(length);
+    if (length <= SHORT_TEXT_BYTES) while (from < this.#at && (this.#bytes[from] ?? 0) < 0x80) from++;
+    if (from < this.#at && !isUtf8(this.#bytes.subarray(from, this.#at)))
+      throw new PayloadMismatch('a string that is not UTF-8');
+  }
+
+  /** Skips the bytes, and returns the whole payload to read them from. */
+  #consume(length: number): Buffer {
+    this.skip(length);
+    this.#buffer ??= Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.length);
+    return this.#buffer;
   }
 }

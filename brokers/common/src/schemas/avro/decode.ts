@@ -38,9 +38,9 @@ export function decodeAvro(root: AvroType, payload: Uint8Array, namesBranches = 
         return (value >> 1n) ^ -(value & 1n);
       }
       case 'float':
-        return { kind: 'float', value: bytes.buffer(4).readFloatLE() };
+        return { kind: 'float', value: bytes.float() };
       case 'double':
-        return bytes.buffer(8).readDoubleLE();
+        return bytes.double();
       case 'bytes':
         return bytes.take(bytes.zigzag());
       case 'string':
@@ -68,7 +68,7 @@ export function decodeAvro(root: AvroType, payload: Uint8Array, namesBranches = 
   }
 
   function readText(): string {
-    return bytes.buffer(bytes.zigzag()).toString();
+    return bytes.string(bytes.zigzag());
   }
 
   function readBlocks<Item>(readItem: () => Item): Item[] {

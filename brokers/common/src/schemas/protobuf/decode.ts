@@ -7,11 +7,11 @@ import type { LinkedMessage, Messages } from './link.ts';
 import { checkMessage, rootMessage, WIRE, wireOf } from './payload.ts';
 import { wellKnownValue, withWellKnown } from './well-known.ts';
 
-/** One occurrence of a field: an integer of any width, or the bytes of a string or message. */
-type Raw = bigint | Uint8Array;
+/** One occurrence of a field: an integer of any width, a double, a string, or bytes, which may be a message. */
+type Raw = bigint | number | string | Uint8Array;
 
 const NO_BYTES = new Uint8Array();
-const scratch = new DataView(new ArrayBuffer(8));
+const scratch = new DataView(new ArrayBuffer(4));
 
 /** @throws PayloadMismatch */
 export function decodeProtobuf(
@@ -39,12 +39,13 @@ export function decodeProtobuf(
     const fields = new Map<string, DecodedValue>();
     for (const field of message.descriptor.field) {
       budget.spend();
-      const value = readField(message, field, found.get(field.number) ?? [], depth + 1);
+      const value = readField(message, field, found[field.number] ?? [], depth + 1);
       if (value !== undefined) fields.set(field.name, value);
-      found.delete(field.number);
     }
     // extensions, whose definitions the registry does not keep
-    for (const [number, raws] of found) fields.set(`[${number}]`, raws);
+    if (message.descriptor.extensionRange.length > 0)
+      for (const [number, raws] of Object.entries(found))
+        if (raws && !message.fields.has(Number(number))) fields.set(`[${number}]`, raws);
     return name === '.google.protobuf.Any' ? unpack(fields, depth + 1) : wellKnownValue(name, fields);
   }
 
@@ -57,13 +58,14 @@ export function decodeProtobuf(
   ): DecodedValue | undefined {
     const { typeName = '', label, oneofIndex } = field;
     const isMessage = TYPES[field.type ?? 0] === 'message';
+    const last = raws.at(-1);
+    if (last !== undefined && !isMessage && label !== LABEL.repeated) return scalarOf(message, field, last);
     const read = (raw: Raw): DecodedValue =>
-      isMessage && typeof raw !== 'bigint' ? readMessage(typeName, raw, depth) : scalarOf(message, field, raw);
+      isMessage && typeof raw === 'object' ? readMessage(typeName, raw, depth) : scalarOf(message, field, raw);
     if (label === LABEL.repeated)
       return messages.get(typeName)?.descriptor.options?.mapEntry ? mapOf(raws.map(read)) : raws.map(read);
     // the occurrences of a message are merged, and of a scalar the last one counts
-    if (isMessage && raws.length > 1) return read(Buffer.concat(raws.filter((raw) => typeof raw !== 'bigint')));
-    const last = raws.at(-1);
+    if (isMessage && raws.length > 1) return read(Buffer.concat(raws.filter((raw) => typeof raw === 'object')));
     if (last !== undefined) return read(last);
     const hasZeroValue = message.descriptor.options?.mapEntry || (message.isProto3 && oneofIndex === undefined);
     return hasZeroValue && !isMessage ? read(wireOf(field) === WIRE.sized ? NO_BYTES : 0n) : undefined;
@@ -83,40 +85,44 @@ export function decodeProtobuf(
   }
 }
 
-/** By field number. Packed values are split, and of a oneof only the last field remains. */
-function occurrencesIn(message: LinkedMessage, bytes: PayloadReader, budget: ValueBudget): Map<number, Raw[]> {
-  const found = new Map<number, Raw[]>();
-  const chosen = new Map<number, number>();
+/** A sparse array, by field number. Packed values are split, and of a oneof only the last field remains. */
+function occurrencesIn(message: LinkedMessage, bytes: PayloadReader, budget: ValueBudget): (Raw[] | undefined)[] {
+  const found: (Raw[] | undefined)[] = [];
+  const chosen: number[] = [];
+  const add = (number: number, raw: Raw): void => {
+    budget.spend();
+    const raws = found[number];
+    if (raws === undefined) found[number] = [raw];
+    else raws.push(raw);
+  };
   while (bytes.left > 0) {
     const tag = bytes.varint();
     const [number, wire] = [Math.floor(tag / 8), tag % 8];
     const field = message.fields.get(number);
-    if (field?.oneofIndex !== undefined && chosen.get(field.oneofIndex) !== number) {
-      found.delete(chosen.get(field.oneofIndex) ?? 0);
-      chosen.set(field.oneofIndex, number);
+    if (field?.oneofIndex !== undefined && chosen[field.oneofIndex] !== number) {
+      found[chosen[field.oneofIndex] ?? 0] = undefined;
+      chosen[field.oneofIndex] = number;
     }
-    const raws = found.get(number) ?? [];
-    found.set(number, raws);
-    const add = (from: PayloadReader, as: number): void => {
-      budget.spend();
-      raws.push(readRaw(from, as));
-    };
-    if (field === undefined || wire === wireOf(field)) add(bytes, wire);
+    const type = TYPES[field?.type ?? 0];
+    if (field === undefined || wire === wireOf(field)) add(number, readRaw(bytes, wire, type));
     else
-      for (const packed = new PayloadReader(bytes.take(bytes.varint())); packed.left > 0; ) add(packed, wireOf(field));
+      for (const packed = new PayloadReader(bytes.take(bytes.varint())); packed.left > 0; )
+        add(number, readRaw(packed, wireOf(field), type));
   }
   return found;
 }
 
-function readRaw(bytes: PayloadReader, wire: number): Raw {
+function readRaw(bytes: PayloadReader, wire: number, type: string | undefined): Raw {
+  if (type === 'string') return bytes.string(bytes.varint());
+  if (type === 'double') return bytes.double();
   if (wire === WIRE.varint) return bytes.varint64();
   if (wire === WIRE.sized) return bytes.take(bytes.varint());
-  return wire === WIRE.eight ? bytes.buffer(8).readBigUInt64LE() : BigInt(bytes.buffer(4).readUInt32LE());
+  return bytes.fixed(wire === WIRE.eight ? 8 : 4);
 }
 
 function scalarOf(message: LinkedMessage, field: FieldDescriptor, raw: Raw): DecodedValue {
   const type = TYPES[field.type ?? 0];
-  if (typeof raw !== 'bigint') return type === 'string' ? Buffer.from(raw).toString() : raw;
+  if (typeof raw !== 'bigint') return type === 'string' && raw === NO_BYTES ? '' : raw;
   const int32 = Number(BigInt.asIntN(32, raw));
   switch (type) {
     case 'bool':
@@ -126,9 +132,6 @@ function scalarOf(message: LinkedMessage, field: FieldDescriptor, raw: Raw): Dec
     case 'float':
       scratch.setInt32(0, int32);
       return { kind: 'float', value: scratch.getFloat32(0) };
-    case 'double':
-      scratch.setBigUint64(0, raw);
-      return scratch.getFloat64(0);
     case 'uint32':
     case 'fixed32':
       return int32 >>> 0;
