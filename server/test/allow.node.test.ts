@@ -75,13 +75,14 @@ async function serverFor(login) {
     later,
     retained,
     reports,
+    tables: () => ({ list: () => [{ id: 'id', topic: 't', state: 'active', location: '/t' }] }),
   });
   await server.listen('127.0.0.1', 0);
   onTestFinished(() => server.close());
   server.serve({ topics: () => [{ name: 't', internal: false, settings: { deadLetterTopic: 'd' } }] });
   const url = `http://127.0.0.1:${server.listener.port}`;
   const ask = (method, path, body, headers = {}) =>
-    fetch(`${url}${path.replace('{name}', 'n').replace('{file}', 'style.css')}`, {
+    fetch(`${url}${path.replace('{name}', 'n').replace('{namespace}', 'topics').replace('{file}', 'style.css')}`, {
       method: method.toUpperCase(),
       ...(method === 'get' || method === 'delete' ? {} : { body: '{}' }),
       ...(body && { body: JSON.stringify(body) }),
@@ -117,7 +118,8 @@ test('every route checks permissions before it acts', async () => {
     const answer = await ask(method, path + (QUERIES[route] ?? ''), BODIES[route]);
     expect([route, asked.length > 0]).toEqual([route, true]);
     // listings omit what the user may not see
-    if (answer.status === 200) expect(await answer.text()).toMatch(/^(\{("total":0,)?"\w+":\[\]\}|\[\])$/);
+    if (answer.status === 200)
+      expect(await answer.text()).toMatch(/^(\{("total":0,)?"\w+":\[\](,"next-page-token":null)?\}|\[\])$/);
     else expect([route, answer.status]).toEqual([route, HIDES_EXISTENCE.test(route) ? 404 : 403]);
   }
 });

@@ -72,7 +72,7 @@ test('every link of the navigation loads its page', async () => {
   await open('');
   await expectText('Access', menu);
   const links = await menu.getByRole('link').all();
-  expect(links).toHaveLength(13);
+  expect(links).toHaveLength(14);
   for (const link of links) {
     const title = await link.innerText();
     await link.click();

@@ -80,6 +80,7 @@ export const ALL: readonly Step[] = [
   { suite: 'crash-tiers', minutes: 10 },
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
+  { suite: 'tables', minutes: 20 },
   { suite: 'migrating', minutes: 15 },
   { suite: 'lag-monitors', minutes: 10 },
   { suite: 'amqp-management', minutes: 8 },
