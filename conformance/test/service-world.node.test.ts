@@ -9,7 +9,7 @@ import {
   type ServiceNamespace,
 } from '@robustmq/conformance';
 import type { EngineContext, EngineDefinition } from '@robustmq/core';
-import { MemoryMeta } from '@robustmq/core/testing';
+import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch } from '../src/batches.ts';
 import { open } from '../src/checks/segments.ts';
@@ -46,7 +46,8 @@ test('an engine abandoned by a crash can no longer reach the service or Meta', a
   const harness = await world({
     adjust: (context) => {
       metas.push(context.meta);
-      return context;
+      // the link also counts the restarted engine's requests, so its idle timer must not fire
+      return { ...context, clock: metas.length === 1 ? context.clock : new VirtualClock() };
     },
   });
   const abandoned = harness.engine;
