@@ -1,5 +1,6 @@
 import { rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { Semaphore } from '@robustmq/broker-common/internal';
 import { type BlobStore, type Clock, isStorageError, type Random, StorageError } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { TableStore } from '@robustmq/tables';
@@ -16,8 +17,7 @@ export class TableDirectory implements TableStore {
   readonly readerConfig: TableStore['readerConfig'] = {};
   readonly #files: BlobStore;
   readonly #clock: Clock;
-  readonly #waiting = new Set<() => void>();
-  #running = 0;
+  readonly #calls = new Semaphore(CALLS_AT_ONCE);
 
   constructor(root: string, { clock, random }: { readonly clock: Clock; readonly random: Random }) {
     this.url = root;
@@ -62,33 +62,16 @@ export class TableDirectory implements TableStore {
 
   /** A call that times out keeps its place until it really ends. If it has not started by then, it never does. */
   async #limited<T>(call: () => Promise<T>): Promise<T> {
-    let start = (): void => {};
-    const result = new Promise<void>((resolve) => {
-      start = resolve;
-    })
-      .then(call)
-      .finally(() => {
-        this.#running--;
-        this.#startNext();
-      });
-    this.#waiting.add(start);
-    this.#startNext();
+    const waiting = new AbortController();
+    const result = this.#calls.run(call, waiting.signal);
     if (await settlesWithin(this.#clock, TIMEOUT_MS, result)) return await result;
-    this.#waiting.delete(start);
+    waiting.abort();
     throw new StorageError('IO_ERROR', `the table directory has not responded for ${TIMEOUT_MS / 1000} s`, {
       where: this.url,
       retryable: true,
       outcome: 'unknown',
       hint: 'Check the disk or the network mount of tables.dir',
     });
-  }
-
-  #startNext(): void {
-    const [start] = this.#waiting;
-    if (start === undefined || this.#running === CALLS_AT_ONCE) return;
-    this.#waiting.delete(start);
-    this.#running++;
-    start();
   }
 }
 
