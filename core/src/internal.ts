@@ -64,5 +64,11 @@ export { usersOfInstance } from './topics/instance-users.ts';
 export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { NO_TABLE, TABLE_DIRECTORY, TABLE_ROWS, type TableSettings, tableSettingsOf } from './topics/table-settings.ts';
+export {
+  TABLE_CHUNKS_AT_ONCE,
+  TABLE_FAN_IN,
+  TABLE_MAX_OPEN_MANIFESTS,
+  tableChunkBytes,
+} from './topics/table-sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';
 export { archiveTiers } from './topics/tiers.ts';

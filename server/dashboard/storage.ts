@@ -53,20 +53,27 @@ export function TopicStorage({ topic, layout }: StorageProps): View {
 
 export function StorageTotals({ topic, layout: { tiers } }: StorageProps): View {
   const rate = useRates([topic.name]).get(topic.name);
-  const requestCost = useJson<TopicCostJson>(url(['topics', topic.name, 'cost'])).data?.requestCost;
+  const { requestCost, tables = [] } = useJson<TopicCostJson>(url(['topics', topic.name, 'cost'])).data ?? {};
   const sum = (read: (tier: TierJson) => number): number => tiers.reduce((total, tier) => total + read(tier), 0);
   const bytes = sum((tier) => tier.bytes);
   const perMonth = sum((tier) => tier.perMonth ?? 0);
-  const unpriced = tiers.filter((tier) => tier.bytes > 0 && tier.perMonth === undefined);
+  const withTables = tables.reduce((total, each) => total + (each.perMonth ?? 0), perMonth);
+  const tableBytes = tables.reduce((total, each) => total + each.bytes, 0);
+  const inTables = tableBytes > 0 ? `, ${size(tableBytes)} in tables` : '';
+  const unpriced = [...tiers, ...tables].filter((tier) => tier.bytes > 0 && tier.perMonth === undefined);
   const [engine] = tiers;
   const onEngine = ((engine?.perGbMonth ?? 0) * bytes) / 1e9;
-  const comparison = onEngine - perMonth >= 0.01 && `${money(onEngine)} if all were on ${engine?.instance}`;
+  const saving = onEngine - perMonth;
+  const comparison = saving >= 0.01 && `${money(withTables + saving)} if all were on ${engine?.instance}`;
   const missingPrices = unpriced.length > 0 && `No price for ${unpriced.map(({ instance }) => instance).join(', ')}`;
   const figure = (value: string, detail: string | false): View => [value, detail && h('small', null, detail)];
   return figures({
-    Stored: figure(size(bytes + sum((tier) => tier.copyBytes)), `${count(sum((tier) => tier.offsets))} offsets`),
+    Stored: figure(
+      size(bytes + sum((tier) => tier.copyBytes) + tableBytes),
+      `${count(sum((tier) => tier.offsets))} offsets${inTables}`,
+    ),
     'Storage cost/month': figure(
-      money(missingPrices && perMonth === 0 ? undefined : perMonth),
+      money(missingPrices && withTables === 0 ? undefined : withTables),
       missingPrices || comparison,
     ),
     'Request cost': figure(money(requestCost), 'since the nodes started'),

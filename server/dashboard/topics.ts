@@ -36,7 +36,10 @@ export function UsageTable({ topics, empty }: Pick<UsageJson, 'topics'> & { read
       Topic: ({ name }) => link(name, 'topics', name),
       '#Shards': ({ shardCount }) => count(shardCount),
       Engine: ({ engine }) => h(EngineName, { instance: engine }),
-      Stored: ({ stored }) => stored.map(({ instance, bytes }) => h(EngineName, { instance, more: size(bytes) })),
+      Stored: ({ stored, tables = [] }) => [
+        stored.map(({ instance, bytes }) => h(EngineName, { instance, more: size(bytes) })),
+        tables.map(({ instance, bytes }) => h(EngineName, { instance, more: `${size(bytes)} (table)` })),
+      ],
       '#Records/s': ({ name }) => count(rates.get(name)?.records),
       '#Bytes/s': ({ name }) => size(rates.get(name)?.bytes),
       '#Cost/month': (topic) => money(monthlyCost(topic)),
@@ -46,8 +49,7 @@ export function UsageTable({ topics, empty }: Pick<UsageJson, 'topics'> & { read
   );
 }
 
-/** Undefined if any of the engines has no price. */
-function monthlyCost({ stored }: TopicUsageJson): number | undefined {
-  const sum = stored.reduce((total, { perMonth = Number.NaN }) => total + perMonth, 0);
-  return Number.isNaN(sum) ? undefined : sum;
+/** Undefined if any of the engines has no price. A table without a price adds nothing. */
+function monthlyCost({ stored, perMonth }: TopicUsageJson): number | undefined {
+  return stored.some((tier) => tier.perMonth === undefined) ? undefined : perMonth;
 }

@@ -1,5 +1,7 @@
 import { existsSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { StorageError } from '@robustmq/core';
+import { expect, test, vi } from 'vitest';
+import { NodeTables } from '../../tables/src/node-tables.ts';
 import { eventually } from '../../test/support/wait.ts';
 import { urlOf, withNode } from './node-fixture.ts';
 import { tablesAt } from './table-fixture.ts';
@@ -74,6 +76,16 @@ test("a deleted topic's table is kept, and a new topic with the same name cannot
     expect(await run(`table drop ${kept}`)).not.toMatch(/rebuilt/);
     await eventually(list, ({ length }) => length === 1);
     expect(existsSync(hintOf(first))).toBe(false);
+  }));
+
+test('an interrupted --drop-table says how to drop the table, and so does repeating it', () =>
+  withTables(async ({ run, attempt, list, createTable }) => {
+    const drop = `table drop orders@${(await createTable('orders')).id.slice(-12)}`;
+    vi.spyOn(NodeTables.prototype, 'drop').mockRejectedValueOnce(new StorageError('META_UNAVAILABLE', 'no leader'));
+    for (const reason of ['orders was deleted.*no leader', 'there is no topic orders'])
+      expect((await attempt('topic delete orders --drop-table')).error).toMatch(new RegExp(`${reason}.*${drop}`, 's'));
+    await run(drop);
+    await eventually(list, ({ length }) => length === 0);
   }));
 
 test('a dropped table is rebuilt unless its topic has stopped writing to it', () =>

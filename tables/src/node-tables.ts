@@ -42,8 +42,10 @@ export class NodeTables implements Tables {
     return new NodeTables(options, await TableRows.open(options));
   }
 
-  list(): TableSummary[] {
-    const summaries = [...this.#context.rows.heads()].map((head) => this.#summaryOf(head));
+  list(topic?: string): TableSummary[] {
+    const { rows } = this.#context;
+    const heads = topic === undefined ? rows.heads() : rows.headsByTopic(topic);
+    const summaries = [...heads].map((head) => this.#summaryOf(head));
     return summaries.sort((a, b) => (`${a.topic} ${a.id}` < `${b.topic} ${b.id}` ? -1 : 1));
   }
 

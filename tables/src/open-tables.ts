@@ -1,8 +1,8 @@
 import type { Schemas } from '@robustmq/broker-common';
 import type { Clock, Logger, Meta, Metrics, Random, StorageAdapter } from '@robustmq/core';
+import { tableChunkBytes } from '@robustmq/core/internal';
 import { NodeTables } from './node-tables.ts';
 import { ParquetEncoder } from './parquet/encoder.ts';
-import { CHUNKS_AT_ONCE } from './slots.ts';
 import type { TableStores } from './store.ts';
 import type { Tables } from './tables.ts';
 
@@ -24,7 +24,7 @@ export interface TablesOptions {
 
 /** Starts copying the topics that have the `table` setting. @throws META_UNAVAILABLE */
 export function openTables({ schemas, memoryBytes, ...options }: TablesOptions): Promise<Tables> {
-  // half is for the encoder's thread, and half for the chunks, each as batches and as Parquet
+  // half is for the encoder's thread, and half for the chunks
   const encoder = new ParquetEncoder({ schemas, clock: options.clock, memoryBytes: memoryBytes / 2 });
-  return NodeTables.open({ ...options, encoder, chunkBytes: Math.floor(memoryBytes / 4 / CHUNKS_AT_ONCE) });
+  return NodeTables.open({ ...options, encoder, chunkBytes: tableChunkBytes(memoryBytes) });
 }

@@ -1,16 +1,14 @@
 import { Semaphore } from '@robustmq/broker-common/internal';
-
-/** The chunks of records that are in memory at once. */
-export const CHUNKS_AT_ONCE = 4;
+import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal';
 
 type Work = 'round' | 'retry' | 'chunk' | 'sweep';
 
 /** For each store. A store that hangs can therefore not take all chunks, nor another store's turns. */
-const LIMITS: Readonly<Record<Work, number>> = { round: 16, retry: 1, chunk: CHUNKS_AT_ONCE / 2, sweep: 4 };
+const LIMITS: Readonly<Record<Work, number>> = { round: 16, retry: 1, chunk: TABLE_CHUNKS_AT_ONCE / 2, sweep: 4 };
 
 /** Limits the concurrent work of a node's tables, and so their memory, however many tables there are. */
 export class Slots {
-  readonly #chunks = new Semaphore(CHUNKS_AT_ONCE);
+  readonly #chunks = new Semaphore(TABLE_CHUNKS_AT_ONCE);
   readonly #byStore = new Map<string, Semaphore>();
 
   run<T>(kind: Work, store: string, task: () => Promise<T>): Promise<T> {

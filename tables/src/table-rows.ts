@@ -1,5 +1,6 @@
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions, StorageError } from '@robustmq/core';
 import { TABLE_ROWS } from '@robustmq/core/internal';
+import { HeadIndex } from './head-index.ts';
 import { headOf, keyOf, type TableHead, type TableRow, tableCodec } from './table-row.ts';
 
 export type StoredTable = FollowedRow<TableRow>;
@@ -10,17 +11,20 @@ type Options = Pick<FollowedRowsOptions<TableHead>, 'meta' | 'clock' | 'random' 
 export class TableRows {
   readonly #options: Options;
   readonly #heads: FollowedRows<TableHead>;
-  /** By table id. Rebuilt when an id is missing. */
-  #keys = new Map<string, string>();
+  readonly #index: HeadIndex;
 
-  private constructor(options: Options, heads: FollowedRows<TableHead>) {
+  private constructor(options: Options, heads: FollowedRows<TableHead>, index: HeadIndex) {
     this.#options = options;
     this.#heads = heads;
+    this.#index = index;
   }
 
   static async open(options: Options): Promise<TableRows> {
     const codec = { ...tableCodec, decode: (value: Uint8Array, key: string) => headOf(tableCodec.decode(value, key)) };
-    return new TableRows(options, await FollowedRows.open<TableHead>({ ...options, prefix: TABLE_ROWS, codec }));
+    const index = new HeadIndex();
+    const took = (key: string, known: FollowedRow<TableHead> | undefined): void => index.update(key, known?.row);
+    const heads = await FollowedRows.open<TableHead>({ ...options, prefix: TABLE_ROWS, codec, took });
+    return new TableRows(options, heads, index);
   }
 
   head(key: string): TableHead | undefined {
@@ -28,9 +32,11 @@ export class TableRows {
   }
 
   headById(id: string): TableHead | undefined {
-    if (!this.#keys.has(id)) this.#keys = new Map([...this.#heads.entries()].map(([key, head]) => [head.id, key]));
-    const head = this.head(this.#keys.get(id) ?? '');
-    return head?.id === id ? head : undefined;
+    return this.#index.byId(id);
+  }
+
+  headsByTopic(name: string): Iterable<TableHead> {
+    return this.#index.byTopic(name);
   }
 
   *heads(): Generator<TableHead> {

@@ -1,8 +1,8 @@
 /** What the server calls. Every node gives the same answers, because they come from Meta. */
 
 export interface Tables {
-  /** In order of topic name, from this node's copy of the rows. */
-  list(): readonly TableSummary[];
+  /** In order of topic name, from this node's copy of the rows. With `topic`, only the tables of that name. */
+  list(topic?: string): readonly TableSummary[];
   /** Offsets of the topic that are not in the table yet. Undefined unless it is active and all owners answer. */
   lag(tableId: string): Promise<number | undefined>;
   /** Undefined if there is no table with this id. */

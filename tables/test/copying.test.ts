@@ -1,6 +1,7 @@
 import { StorageError } from '@robustmq/core';
+import { TABLE_CHUNKS_AT_ONCE } from '@robustmq/core/internal';
 import { expect, test, vi } from 'vitest';
-import { CHUNKS_AT_ONCE, Slots } from '../src/slots.ts';
+import { Slots } from '../src/slots.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
 
 const down = () => {
@@ -132,7 +133,7 @@ test('many tables with a backlog hold only a few bounded chunks at once', async 
   await start({ chunkBytes: 1000, encoder: { ...jsonEncoder(), encode } });
   await clock.advance(5000);
   expect(names.map((name) => store.values(name).length)).toEqual(names.map(() => 10));
-  expect(peak).toBeLessThanOrEqual(CHUNKS_AT_ONCE * 1000);
+  expect(peak).toBeLessThanOrEqual(TABLE_CHUNKS_AT_ONCE * 1000);
 });
 
 test.each(['round', 'chunk'])('a store that hangs leaves a %s slot for another store', async (kind) => {

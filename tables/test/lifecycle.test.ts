@@ -84,3 +84,16 @@ test('two clusters that claim a folder at once never share it', async () => {
   await clock.advance(3000);
   expect(nodes.map((tables) => store.values(tables.list()[0].folder))).toEqual([['0'], ['1']]);
 });
+
+test("listing by a topic's name finds its active and kept tables, and no others", async () => {
+  const { storage, clock, tables, create } = await withOneRow();
+  const [{ id }] = tables.list();
+  const states = () => tables.list('t').map(({ state }) => state);
+  await storage.deleteTopic('t');
+  for (const name of ['t', 'other']) await create(name);
+  await clock.advance(2000);
+  expect(states().sort()).toEqual(['active', 'kept']);
+  await tables.drop(id);
+  await clock.advance(1000);
+  expect([states(), tables.list('unknown'), await tables.describe(id)]).toEqual([['active'], [], undefined]);
+});

@@ -84,6 +84,27 @@ test('deleting a topic keeps its table unless the box is checked, and a kept tab
   await expect.poll(topicsWithTables, POLL_OPTIONS).not.toContain('invoices');
 });
 
+test("a topic's size and cost include its table", async () => {
+  await createTable('priced');
+  await open('topics/priced');
+  await expectText(/in tables.*No price for directory/s);
+  await open('topics');
+  await expectText(/directory [\d.]+ \w+ \(table\)/);
+
+  // a directory has no price, so the responses get that of a bucket
+  const priced = { tables: [{ instance: 'lake', bytes: 1e12, perMonth: 23 }], perMonth: 23 };
+  await page.route(/\/(usage|cost)(\?|$)/, async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const topic of json.topics ?? [json]) Object.assign(topic, priced);
+    await route.fulfill({ json });
+  });
+  for (const path of ['topics/priced', 'topics']) {
+    await open(path);
+    await expectText('23.00');
+  }
+  await page.unrouteAll({ behavior: 'wait' });
+});
+
 test('a failing table shows its error, and the pages fit a phone', async () => {
   await breakTable(await createTable('sensors'));
   await page.setViewportSize({ width: 390, height: 844 });

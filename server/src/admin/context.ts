@@ -45,6 +45,8 @@ export interface AdminParts {
   readonly later?: () => DelayedMessages | undefined;
   /** Available once a table exists or a topic asks for one. */
   readonly tables?: () => Tables | undefined;
+  /** The setting `tables.memoryBytes`. */
+  readonly tableMemoryBytes?: number | undefined;
   /** Available once the MQTT broker is open. */
   readonly retained?: () => RetainedStore | undefined;
   /** Routes of the brokers that are open. */

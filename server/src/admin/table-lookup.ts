@@ -1,5 +1,5 @@
 /** Names, lists and finds tables for the routes. A table has the permissions of its topic's name. */
-import { type Operation, RobustError } from '@robustmq/core';
+import { type Operation, RobustError, type Topic } from '@robustmq/core';
 import { tableSettingsOf } from '@robustmq/core/internal';
 import type { TableSummary, Tables } from '@robustmq/tables';
 import type { FastifyRequest } from 'fastify';
@@ -52,8 +52,8 @@ export function tablePage(sorted: readonly NamedTable[], after: string, limit: n
 }
 
 /** A topic has a table in each store that its setting has named. */
-export function tablesOfTopic(context: AdminContext, topicId: string): NamedTable[] {
-  return (context.tables?.()?.list() ?? []).filter((table) => table.topicId === topicId).map(withName);
+export function tablesOfTopic(context: AdminContext, { id, name }: Topic): NamedTable[] {
+  return (context.tables?.()?.list(name) ?? []).filter(({ topicId }) => topicId === id).map(withName);
 }
 
 /**
@@ -68,7 +68,7 @@ export function findTable(
 ): NamedTable {
   const [topic = ''] = name.split(ID_SEPARATOR);
   allow(request, operation, topic);
-  const related = (tablesOf(context)?.list() ?? []).filter((table) => table.topic === topic).map(withName);
+  const related = (tablesOf(context)?.list(topic) ?? []).map(withName);
   const [table, another] = related.filter((each) =>
     name === topic ? matchesTopicName(context, each) : permanentName(each) === name,
   );

@@ -112,7 +112,7 @@ function isBeingCreated(context: AdminContext, name: string): boolean {
   const topic = context.storage().topic(name);
   const settings = topic && tableSettingsOf(topic.settings);
   if (topic === undefined || settings === undefined) return false;
-  const table = tablesOfTopic(context, topic.id).find(({ store }) => store === settings.to);
+  const table = tablesOfTopic(context, topic).find(({ store }) => store === settings.to);
   return table?.location === undefined && table?.problem === undefined;
 }
 

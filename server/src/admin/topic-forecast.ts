@@ -38,7 +38,11 @@ export async function forecastTopic(
   const forecaster = forecasterOf(context.engines(), context.clock);
   const forecastOf = async (settings: TopicSettings): Promise<PolicyForecast> => {
     const load = loadOf(context, topic.shards, settings, bytesPerSecond);
-    const table = forecastTable(context.engines(), settings, { ...load, tables: 1 });
+    const table = forecastTable(context.engines(), settings, {
+      ...load,
+      tables: 1,
+      memoryBytes: context.tableMemoryBytes,
+    });
     return withTable(await forecastPolicy(forecaster, settings, load), table);
   };
   const current = await forecastOf(topic.settings);

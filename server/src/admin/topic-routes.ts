@@ -18,7 +18,8 @@ import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from './paths.ts';
 import { parseCount, parseSwitch } from './query.ts';
-import { type NamedTable, tablesOf, tablesOfTopic, withName } from './table-lookup.ts';
+import { type NamedTable, tablesOfTopic } from './table-lookup.ts';
+import { deleteTopic } from './topic-deletion.ts';
 import { scheduleWarnings } from './topic-forecast.ts';
 
 const settings: JsonSchema = {
@@ -149,7 +150,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const topic = findTopic(context, request.params.name);
       const { skip = '0', limit = `${topic.shards}` } = request.query;
       const shards = storage.shards(topic).slice(parseCount('skip', skip)).slice(0, parseCount('limit', limit));
-      const tables = tablesOfTopic(context, topic.id);
+      const tables = tablesOfTopic(context, topic);
       return {
         ...describeTopic(topic),
         shards: await Promise.all(shards.map(describeShard)),
@@ -217,20 +218,6 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       return tables.length === 0 ? reply.code(204).send() : { tables };
     },
   );
-}
-
-/** Returns the topic's tables. They are dropped last, because a table whose topic exists would be rebuilt. */
-async function deleteTopic(context: AdminContext, name: string, dropsTables: boolean): Promise<NamedTable[]> {
-  const dropFrom = dropsTables ? tablesOf(context) : undefined;
-  const topic = context.storage().topic(name);
-  await context.storage().deleteTopic(name);
-  const tables = topic === undefined ? [] : tablesOfTopic(context, topic.id);
-  for (const { id } of tables) await dropFrom?.drop(id);
-  return tables.map((table) => {
-    // a table that never reached its store is removed in any case
-    const isKept = !dropsTables && table.state !== 'dropping' && table.location !== undefined;
-    return withName({ ...table, state: isKept ? 'kept' : 'dropping' });
-  });
 }
 
 async function describeChanged(

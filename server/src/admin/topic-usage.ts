@@ -1,11 +1,13 @@
 /** Collects the stored bytes of topics from the owners of their shards, and prices them. */
 import type { Topic } from '@robustmq/core';
 import { archiveTiers } from '@robustmq/core/internal';
+import type { TableSummary } from '@robustmq/tables';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import { tablePricesOf } from '../cost/table-cost.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import type { TopicUsageReport } from './own-reports.ts';
+import { tablesOfTopic } from './table-lookup.ts';
 
 export interface TopicUsageJson {
   readonly name: string;
@@ -35,13 +37,16 @@ export async function usageOfTopics(
   const { answers, ...silent } = withAbsentOwners(await context.reports.all('topics', ids), storage, topics);
   const prices = storagePrices(context.engines(), storage);
   const reportsOf = ({ id }: Topic): TopicUsageReport[] => answers.flatMap(({ answer }) => answer[id] ?? []);
-  const tables = Map.groupBy(context.tables?.()?.list() ?? [], ({ topicId }) => topicId);
-  const tablePrices = new Map(
-    context.engines().map(({ name }) => [name, tablePricesOf(context.engines(), name)?.perGbMonth]),
-  );
-  const tablesOf = ({ id }: Topic): StoredCost[] =>
-    (tables.get(id) ?? []).map(({ store, bytes }) => storedCost(store, bytes, tablePrices));
+  const tablesOf = (topic: Topic): StoredCost[] => tableCosts(context, tablesOfTopic(context, topic));
   return { topics: topics.map((topic) => usageOf(topic, reportsOf(topic), prices, tablesOf(topic))), ...silent };
+}
+
+/** The total of these tables in each store. */
+export function tableCosts(context: AdminContext, tables: readonly TableSummary[]): StoredCost[] {
+  return [...Map.groupBy(tables, ({ store }) => store)].map(([store, inStore]) => {
+    const bytes = inStore.reduce((sum, table) => sum + table.bytes, 0);
+    return storedCost(store, bytes, new Map([[store, tablePricesOf(context.engines(), store)?.perGbMonth]]));
+  });
 }
 
 function usageOf(

@@ -1,6 +1,6 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { storagePrices } from '../cost/prices.ts';
+import { type StoredCost, storagePrices } from '../cost/prices.ts';
 import { type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
@@ -9,7 +9,8 @@ import { documented } from './openapi.ts';
 import { ENGINES, USAGE } from './paths.ts';
 import { parseCount, parseLimit } from './query.ts';
 import { compareText, type ListOrder, sortedPage } from './sorted-page.ts';
-import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
+import { visibleTables } from './table-lookup.ts';
+import { type TopicUsageJson, tableCosts, usageOfTopics } from './topic-usage.ts';
 
 const MAX_TOPICS = 100;
 
@@ -17,6 +18,8 @@ export interface UsageJson {
   /** Total number of matching topics; `topics` is one page of them. */
   readonly total: number;
   readonly topics: readonly TopicUsageJson[];
+  /** The tables of all deleted topics, by store. Set if it was requested and there are any. */
+  readonly keptTables?: readonly StoredCost[];
   readonly silent?: readonly number[];
 }
 
@@ -45,7 +48,14 @@ export interface EngineJson {
 }
 
 type UsageRequest = {
-  Querystring: { topic?: string; search?: string; internal?: string; skip?: string; limit?: string };
+  Querystring: {
+    topic?: string;
+    search?: string;
+    internal?: string;
+    keptTables?: string;
+    skip?: string;
+    limit?: string;
+  };
 };
 
 /** Storage usage and cost, by topic and by engine instance. */
@@ -60,6 +70,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
         topic: 'Only this topic',
         search: 'Substring of the name',
         internal: 'If present, includes internal topics',
+        keptTables: 'If present, includes the tables of all deleted topics, summed by store',
         skip: 'Number of topics to skip, in name order',
         limit: '1 to 100; 50 by default',
       },
@@ -83,7 +94,10 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       };
       const topics = only === undefined ? storage.topics() : [storage.topic(only) ?? []].flat();
       const { page, total } = await sortedPage(context.clock, topics, order, wanted);
-      return { total, ...(await usageOfTopics(context, page)) };
+      const tables = request.query.keptTables === undefined ? [] : visibleTables(request, context);
+      const kept = tables.filter(({ state, topicId }) => state === 'kept' && storage.topicById(topicId) === undefined);
+      const usage = await usageOfTopics(context, page);
+      return { total, ...usage, ...(kept.length > 0 && { keptTables: tableCosts(context, kept) }) };
     },
   );
 

@@ -17,14 +17,17 @@ export async function printCostOfTopics(call: Call): Promise<number> {
   const client = new AdminClient(call);
   const topics: TopicUsageJson[] = [];
   const silent = new Set<number>();
+  let keptTables: UsageJson['keptTables'];
   for (let skip = 0, total = 1; skip < total; skip += PAGE_TOPICS) {
-    const page = await client.json<UsageJson>('GET', `${USAGE}?internal&skip=${skip}&limit=${PAGE_TOPICS}`);
+    const query = `internal&skip=${skip}&limit=${PAGE_TOPICS}${skip === 0 ? '&keptTables' : ''}`;
+    const page = await client.json<UsageJson>('GET', `${USAGE}?${query}`);
     topics.push(...page.topics);
     for (const node of page.silent ?? []) silent.add(node);
+    keptTables ??= page.keptTables;
     total = page.total;
   }
   warnIfIncomplete(call, silent.size === 0 ? undefined : [...silent]);
-  return printResult(call, { topics }, () => storedText(topics));
+  return printResult(call, { topics, keptTables }, () => storedText(topics, keptTables));
 }
 
 /** @throws USAGE if there are settings to compare, but no write rate */

@@ -2,26 +2,33 @@
 import { formatUnit } from '@robustmq/core/internal/cli';
 import type { TopicForecastJson } from '../admin/topic-forecast.ts';
 import type { TierUsageJson, TopicUsageJson } from '../admin/topic-usage.ts';
-import { formatMoney, roughDuration } from '../cost/format.ts';
+import { formatMoney, roughDuration, unpricedNote } from '../cost/format.ts';
 import type { PolicyForecast } from '../cost/policy.ts';
+import type { StoredCost } from '../cost/prices.ts';
 import type { TableForecast } from '../cost/table-cost.ts';
 import { table } from './table.ts';
 
-export function storedText(topics: readonly TopicUsageJson[]): string {
-  const rows = topics.flatMap((topic) =>
-    [...topic.stored, ...(topic.tables ?? [])].map((tier) => [
-      topic.name,
-      tier.instance,
-      topic.stored.includes(tier) ? roleOf(tier, topic) : 'table',
-      tier.bytes,
-      tier.perMonth === undefined ? 'not priced' : formatMoney(tier.perMonth),
+export function storedText(topics: readonly TopicUsageJson[], keptTables: readonly StoredCost[] = []): string {
+  const costs = [
+    ...topics.flatMap((topic) => [
+      ...topic.stored.map((cost) => ({ ...cost, name: topic.name, tier: roleOf(cost, topic) })),
+      ...(topic.tables ?? []).map((cost) => ({ ...cost, name: topic.name, tier: 'table' })),
     ]),
-  );
-  if (rows.length === 0) return 'No records are stored.\n';
-  const total = topics.reduce((sum, { perMonth }) => sum + perMonth, 0);
+    ...keptTables.map((cost) => ({ ...cost, name: '(deleted topics)', tier: 'table' })),
+  ];
+  if (costs.length === 0) return 'No records are stored.\n';
+  const rows = costs.map(({ name, instance, tier, bytes, perMonth }) => [
+    name,
+    instance,
+    tier,
+    bytes,
+    priceText(perMonth),
+  ]);
+  const total = costs.reduce((sum, { perMonth = 0 }) => sum + perMonth, 0);
+  const unpriced = unpricedNote(costs.map(({ perMonth }) => perMonth));
   const requests = topics.reduce((sum, { requestCost }) => sum + requestCost, 0);
   const requestText = requests > 0 ? `Requests have cost $${formatMoney(requests)} since the nodes started.\n` : '';
-  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month.\n${requestText}`;
+  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month${unpriced}.\n${requestText}`;
 }
 
 export function forecastText({ bytesPerSecond, current, proposed, savingPerMonth = 0 }: TopicForecastJson): string {
@@ -30,16 +37,25 @@ export function forecastText({ bytesPerSecond, current, proposed, savingPerMonth
   return [
     `Forecast for ${formatUnit('bytes', Math.ceil(bytesPerSecond))}/s, once retention applies:\n`,
     table(['SETTINGS', 'ENGINE', 'AGE', 'GIB', 'REQUESTS $/MONTH', 'STORAGE $/MONTH'], rows),
-    `The current settings cost $${formatMoney(current.perMonth)} a month.\n`,
+    `The current settings cost $${formatMoney(current.perMonth)} a month${unpricedNoteOf(current)}.\n`,
     proposed === undefined
       ? ''
-      : `The proposed settings cost $${formatMoney(proposed.perMonth)}, which ${savingPerMonth < 0 ? 'adds' : 'saves'} ${difference}.\n`,
+      : `The proposed settings cost $${formatMoney(proposed.perMonth)}, which ${savingPerMonth < 0 ? 'adds' : 'saves'} ${difference}${unpricedNoteOf(proposed)}.\n`,
   ].join('');
 }
 
 function roleOf({ instance, afterMs }: TierUsageJson, { engine }: TopicUsageJson): string {
   if (afterMs !== undefined) return `after ${formatUnit('ms', afterMs)}`;
   return instance === engine ? 'engine' : 'former';
+}
+
+function priceText(cost: number | undefined): string {
+  return cost === undefined ? 'not priced' : formatMoney(cost);
+}
+
+function unpricedNoteOf(policy: PolicyForecast): string {
+  const parts = [...policy.tiers.map(({ forecast }) => forecast), ...(policy.table ? [policy.table] : [])];
+  return unpricedNote(parts.map((part) => part?.storagePerMonth));
 }
 
 function policyRows(label: string, policy: PolicyForecast): string[][] {
@@ -59,8 +75,6 @@ function policyRows(label: string, policy: PolicyForecast): string[][] {
 }
 
 function tableCells({ store, retentionMs, storedBytes, requestsPerMonth, storagePerMonth }: TableForecast): string[] {
-  const costs = [requestsPerMonth, storagePerMonth].map((cost) =>
-    cost === undefined ? 'not priced' : formatMoney(cost),
-  );
+  const costs = [requestsPerMonth, storagePerMonth].map(priceText);
   return [`${store} (table)`, `up to ${roughDuration(retentionMs)}`, (storedBytes / 2 ** 30).toFixed(1), ...costs];
 }

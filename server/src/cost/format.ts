@@ -2,6 +2,11 @@ export function formatMoney(amount: number): string {
   return amount.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 }
 
+/** Follows a total of these prices, of which the unknown ones are undefined. */
+export function unpricedNote(prices: readonly (number | undefined)[]): string {
+  return prices.includes(undefined) ? ', excluding what is not priced' : '';
+}
+
 /** Formats a duration in the largest unit that fits, rounded down. */
 export function roughDuration(ms: number): string {
   const units = [

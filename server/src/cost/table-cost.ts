@@ -1,7 +1,13 @@
 /** Prices Iceberg tables, and forecasts their requests by the rules that the tables package follows. */
 import type { EngineDefinition, EngineForecast, TopicSettings } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
-import { tableSettingsOf } from '@robustmq/core/internal';
+import {
+  TABLE_FAN_IN,
+  TABLE_MAX_OPEN_MANIFESTS,
+  TABLES_DEFAULTS,
+  tableChunkBytes,
+  tableSettingsOf,
+} from '@robustmq/core/internal';
 
 const HOUR_MS = 3_600_000;
 const MONTH_HOURS = 730;
@@ -10,16 +16,16 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
 const HALF_DAY_MS = 12 * HOUR_MS;
 /** Besides data files, a version has a manifest, a manifest list, a metadata file and the version hint. */
 const PUTS_PER_VERSION = 4;
-const COMMITS_PER_COMPACTION = 15;
-/** The records of one data file, at the default `tables.memoryBytes`. Files below an eighth of it are merged. */
-const FILE_BYTES = 16 * 1024 * 1024;
-const SMALL_FILE_BYTES = FILE_BYTES / 8;
+/** Each commit adds a manifest to the one that the last compaction left. */
+const COMMITS_PER_COMPACTION = TABLE_MAX_OPEN_MANIFESTS - 1;
 
 export interface TableLoad {
   readonly bytesPerSecond: number;
   readonly recordBytes: number;
   /** The number of tables that share the load. */
   readonly tables: number;
+  /** The setting `tables.memoryBytes`. */
+  readonly memoryBytes: number | undefined;
 }
 
 export interface TableForecast extends Pick<EngineForecast, 'putsPerHour' | 'getsPerHour'> {
@@ -68,7 +74,7 @@ export function tablePricesOf(
 
 function hourlyRequests(
   everyMs: number,
-  { bytesPerSecond, recordBytes, tables }: TableLoad,
+  { bytesPerSecond, recordBytes, tables, memoryBytes = TABLES_DEFAULTS.memoryBytes }: TableLoad,
 ): Pick<TableForecast, 'putsPerHour' | 'getsPerHour'> {
   const bytesPerHour = bytesPerSecond * 3600;
   // an interval without a record has no commit
@@ -76,8 +82,9 @@ function hourlyRequests(
   const commitBytes = bytesPerHour / commits;
   const compactions = commits / COMMITS_PER_COMPACTION;
   const versions = commits + compactions;
-  const isMerged = commitBytes < SMALL_FILE_BYTES;
-  const files = commits * Math.ceil(commitBytes / FILE_BYTES) + (isMerged ? compactions : 0);
+  const fileBytes = tableChunkBytes(memoryBytes);
+  const isMerged = commitBytes < fileBytes / TABLE_FAN_IN;
+  const files = commits * Math.ceil(commitBytes / fileBytes) + (isMerged ? compactions : 0);
   // each version's manifest list and manifest are read once, and so is a data file that is merged
   return { putsPerHour: versions * PUTS_PER_VERSION + files, getsPerHour: 2 * versions + (isMerged ? files : 0) };
 }

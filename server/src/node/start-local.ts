@@ -117,6 +117,7 @@ export async function startAdmin(
     snapshots: () => parts.snapshots,
     schemas: () => parts.schemas,
     tables: () => parts.tables,
+    tableMemoryBytes: config.tables?.memoryBytes,
     later: () => parts.later,
     retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,
     brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),

@@ -1,4 +1,5 @@
 /** Merges a table's small files and manifests. Full manifests are left alone, so the work does not grow with age. */
+import { TABLE_FAN_IN, TABLE_MAX_OPEN_MANIFESTS } from '@robustmq/core/internal';
 import type { TableContext } from '../context.ts';
 import { dayOf } from '../days.ts';
 import { type Draft, FILES_PER_MANIFEST, sumOf } from '../draft.ts';
@@ -6,9 +7,6 @@ import type { DataFile } from '../iceberg/manifest.ts';
 import type { Manifest } from '../iceberg/manifest-list.ts';
 import type { TableRow } from '../table-row.ts';
 
-const MAX_OPEN_MANIFESTS = 16;
-/** Files are merged with this many of a similar size, so a row is rewritten only a few times. */
-const FAN_IN = 8;
 /** All files below this size count as similar. */
 const TINY_BYTES = 32 * 1024;
 const MAX_FILES_PER_MERGE = 64;
@@ -16,7 +14,7 @@ const MAX_FILES_PER_MERGE = 64;
 const MAX_MERGE_MS = 2000;
 
 export function hasManyManifests(draft: Draft): boolean {
-  return draft.manifests.filter(isOpen).length >= MAX_OPEN_MANIFESTS;
+  return draft.manifests.filter(isOpen).length >= TABLE_MAX_OPEN_MANIFESTS;
 }
 
 /** @returns the row to commit */
@@ -25,7 +23,7 @@ export async function compact(context: TableContext, draft: Draft): Promise<Tabl
   const today = dayOf(clock.wall());
   const files = new Set<DataFile>();
   for (const manifest of draft.manifests.filter(isOpen)) for (const file of await draft.take(manifest)) files.add(file);
-  const isSmall = ({ bytes }: DataFile): boolean => bytes < chunkBytes / FAN_IN;
+  const isSmall = ({ bytes }: DataFile): boolean => bytes < chunkBytes / TABLE_FAN_IN;
   // once a day, the remaining small files of past days are merged regardless of their sizes
   const isClosed = (day: number): boolean => day < today && draft.base.compactedDay !== today;
   const merges = planMerges([...files].filter(isSmall), isClosed, chunkBytes);
@@ -51,13 +49,13 @@ function isOpen({ files }: Manifest): boolean {
 function planMerges(small: readonly DataFile[], isClosed: (day: number) => boolean, maxBytes: number): DataFile[][] {
   const classes = Map.groupBy(small, ({ day, bytes }) => (isClosed(day) ? day : `${day} ${sizeClassOf(bytes)}`));
   return [...classes.values()]
-    .filter((files) => files.length >= FAN_IN || files.some(({ day }) => isClosed(day)))
+    .filter((files) => files.length >= TABLE_FAN_IN || files.some(({ day }) => isClosed(day)))
     .flatMap((files) => splitBySize(files, maxBytes))
     .filter((files) => files.length > 1);
 }
 
 function sizeClassOf(bytes: number): number {
-  return Math.max(0, Math.ceil(Math.log(bytes / TINY_BYTES) / Math.log(FAN_IN)));
+  return Math.max(0, Math.ceil(Math.log(bytes / TINY_BYTES) / Math.log(TABLE_FAN_IN)));
 }
 
 function splitBySize(files: readonly DataFile[], maxBytes: number): DataFile[][] {

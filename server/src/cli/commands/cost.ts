@@ -1,6 +1,6 @@
 import { type EngineForecast, resolveSettings, systemClock } from '@robustmq/core';
 import { formatUnit, parseUnit } from '@robustmq/core/config';
-import { formatMoney, roughDuration } from '../../cost/format.ts';
+import { formatMoney, roughDuration, unpricedNote } from '../../cost/format.ts';
 import {
   forecasterOf,
   forecastInstance,
@@ -114,7 +114,8 @@ async function printForecast(call: Call): Promise<number> {
   const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, load);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, policy.warnings);
-  const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics });
+  const memoryBytes = config.tables?.memoryBytes;
+  const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics, memoryBytes });
   const result = { load, kept: tiered, forecasts: lines, table: tables };
   return printResult(
     call,
@@ -176,9 +177,10 @@ function tieredText({ topic, tiers, perMonth }: TieredForecast, loadText: string
     const where = at === 0 ? `the ${agesOf(tier, at)} on` : `data ${agesOf(tier, at)} in`;
     return `${where} ${tier.instance}${short} ${price}`;
   });
+  const unpriced = unpricedNote(tiers.map(({ forecast }) => forecast?.storagePerMonth));
   const isThrottled = tiers.some(({ forecast }) => forecast?.isThrottled === true);
   return [
-    `As configured for ${topic === undefined ? 'topics that match no rule' : `topic ${topic}`}: ${loadText}: $${formatMoney(perMonth)} a month: `,
+    `As configured for ${topic === undefined ? 'topics that match no rule' : `topic ${topic}`}: ${loadText}: $${formatMoney(perMonth)} a month${unpriced}: `,
     parts.join(', '),
     isThrottled ? '; a requestBudget is too low, so work will be throttled' : '',
     '\nIf all of it were on one engine:\n',

@@ -253,6 +253,7 @@ export const topicDelete: Command = {
   },
   notes: [
     'A table is kept by default. It lacks the records that had not been copied yet, so check its lag first: table ls',
+    'If --drop-table is interrupted, the table may outlast its topic. Find it with table ls, and delete it with table drop.',
   ],
   async run(call) {
     const path = `${topicPath(call)}${call.flags.has('drop-table') ? '?dropTable=true' : ''}`;
