@@ -26,9 +26,11 @@ export const CONTROL = {
   told: 8,
   /** Current size of the ring within its memory. It grows only while the ring is empty. */
   ringBytes: 9,
+  /** 1 if the next entry is at the start of the ring. Set only while the ring is empty, and cleared by the worker. */
+  rewound: 10,
 } as const;
 
-export const CONTROL_INTS = 10;
+export const CONTROL_INTS = 11;
 
 export interface WorkerStart {
   readonly ring: SharedArrayBuffer;

@@ -72,6 +72,8 @@ export class GroupWriter {
   resume(position: number, ringOffset: number): void {
     this.#position = position;
     this.#ringOffset = ringOffset;
+    // this offset is newer than a rewind that preceded the failure
+    Atomics.store(this.#control, CONTROL.rewound, 0);
   }
 
   /** The file that was completed since the last call, if any. */
@@ -115,6 +117,7 @@ export class GroupWriter {
       bytes,
     });
     const total = groupFileBytes(bytes);
+    if (Atomics.exchange(this.#control, CONTROL.rewound, 0) === 1) this.#ringOffset = 0;
     const ringBytes = Atomics.load(this.#control, CONTROL.ringBytes);
     const first = Math.min(bytes, ringBytes - this.#ringOffset);
     const pieces: Uint8Array[] = [this.#header.bytes, this.#ring.subarray(this.#ringOffset, this.#ringOffset + first)];

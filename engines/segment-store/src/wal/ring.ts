@@ -4,6 +4,8 @@ import { CONTROL, CONTROL_INTS } from './channel.ts';
 const EARLY_PUBLISH_BYTES = 24 * 1024;
 /** From this size on, a faster copy outweighs the cost of a call into native code. */
 const NATIVE_COPY_BYTES = 1024;
+/** Past this offset, an empty ring returns to its start, so that a light load makes little of its memory resident. */
+const REWIND_BYTES = 256 * 1024;
 
 /** A snapshot of the worker's progress. */
 export interface Progress {
@@ -106,6 +108,9 @@ export class Ring {
   /** Frees all but the last `left` bytes. */
   consumed(left: number): void {
     this.#free = this.#size - left;
+    if (left > 0 || this.#at < REWIND_BYTES) return;
+    this.#at = 0;
+    Atomics.store(this.#ints, CONTROL.rewound, 1);
   }
 
   /**
