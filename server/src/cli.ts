@@ -1,5 +1,7 @@
 import { resolveOwnModulesFast } from './cli/own-modules.ts';
+import { keepWorkerHeapsSmall } from './cli/worker-heaps.ts';
 
+keepWorkerHeapsSmall();
 resolveOwnModulesFast();
 const { runCommand } = await import('./cli/run.ts');
 
