@@ -13,13 +13,16 @@ export interface LogEnds {
 const SHARDS_AT_ONCE = 32;
 const OWNER_TIMEOUT_MS = 5000;
 
+/** With `known`, asks only for the shards that it lacks. */
 export async function readLogEnds(
   { storage, clock }: { readonly storage: StorageAdapter; readonly clock: Clock },
   topic: Topic,
+  known?: LogEnds,
 ): Promise<LogEnds> {
   let failure: unknown;
   const silentNodes = new Set<number>();
   const offsetsOf = async (index: number): Promise<ShardOffsets | undefined> => {
+    if (known?.offsets[index] !== undefined) return known.offsets[index];
     try {
       const { node, unavailable } = storage.ownerOf(topic, index);
       if (unavailable !== undefined) throw unavailable;

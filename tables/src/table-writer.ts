@@ -31,6 +31,8 @@ export class TableWriter {
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
   readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
+  /** The ends of the last copy, if it could not read some shard. */
+  #unfinished: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
   #published: Pick<TableHead, 'id' | 'version'> | undefined;
   #sweptList: string | undefined;
@@ -81,8 +83,11 @@ export class TableWriter {
   #isCopyDue(source: TableSource | undefined): boolean {
     if (source === undefined) return false;
     const { round, read } = this.#steps;
-    const isRetry = round.isFailing || (read.isFailing && read.isReady);
-    return isRetry || this.#context.clock.monotonic() - this.#copiedAt >= source.settings.every;
+    return round.isFailing || (read.isFailing && read.isReady) || this.#hasIntervalPassed(source);
+  }
+
+  #hasIntervalPassed({ settings }: TableSource): boolean {
+    return this.#context.clock.monotonic() - this.#copiedAt >= settings.every;
   }
 
   #hasUpkeep(source: TableSource | undefined): boolean {
@@ -132,8 +137,11 @@ export class TableWriter {
   async #round(source: TableSource | undefined): Promise<void> {
     const { rows, clock, signal } = this.#context;
     signal.throwIfAborted();
-    const startedAt = clock.monotonic();
-    const ends = source && this.#isCopyDue(source) ? await readLogEnds(this.#context, source.topic) : undefined;
+    // a retry only completes the last copy, so that the readable shards still commit once per interval
+    const retried = source && !this.#hasIntervalPassed(source) ? this.#unfinished : undefined;
+    const startedAt = retried === undefined ? clock.monotonic() : this.#copiedAt;
+    const ends =
+      source && this.#isCopyDue(source) ? await readLogEnds(this.#context, source.topic, retried) : undefined;
     if (ends !== undefined) this.lag = totalLag(ends, rows.head(this.#key)?.next ?? {});
     const hasRecords = ends !== undefined && this.lag > 0;
     if (ends !== undefined && !hasRecords) this.#copied(startedAt, ends);
@@ -202,11 +210,13 @@ export class TableWriter {
       return copy.run();
     });
     this.lag = totalLag(plan.ends, table.row.next);
-    this.#copied(startedAt, { failure: plan.ends.failure ?? copy?.failure });
+    this.#copied(startedAt, { ...plan.ends, failure: plan.ends.failure ?? copy?.failure });
     if (copy?.hasMore) this.#copiedAt = Number.NEGATIVE_INFINITY;
   }
 
-  #copied(startedAt: number, { failure }: Pick<LogEnds, 'failure'>): void {
+  #copied(startedAt: number, ends: LogEnds): void {
+    const { failure } = ends;
+    this.#unfinished = failure === undefined ? undefined : ends;
     this.#copiedAt = startedAt;
     this.#steps.read.record(failure);
     if (failure === undefined && this.lag === 0) this.completeAt = startedAt;

@@ -98,6 +98,23 @@ test('a shard that cannot be read does not hold up the others', async () => {
   expect([store.values('t'), tables.list()[0].problem]).toEqual([['a', 'b'], undefined]);
 });
 
+test.each(['read', 'offsets'])('while %s fails on one shard, the others keep their commit interval', async (call) => {
+  const { storage, clock, store, start, create, append } = await openWorld();
+  const shard = storage.shard(await create('t', { shards: 2, table: { every: 60_000 } }), 0);
+  await Promise.all([append('t', ['a']), append('t', ['b'], { shard: 1 })]);
+  const failing = vi.spyOn(shard, call).mockRejectedValue(new StorageError('NODE_DOWN', 'its owner is down'));
+  await start();
+  await clock.advance(2000);
+  await append('t', ['c'], { shard: 1 });
+  await clock.advance(50_000);
+  expect(store.values('t')).toEqual(['b']);
+  await clock.advance(10_000);
+  expect(store.values('t')).toEqual(['b', 'c']);
+  failing.mockRestore();
+  await clock.advance(11_000);
+  expect(store.values('t')).toEqual(['a', 'b', 'c']);
+});
+
 test('a commit that was not published is published after a restart without traffic', async () => {
   const { clock, store, start, create, append } = await openWorld();
   await create('t');
