@@ -72,3 +72,4 @@ export {
 } from './topics/table-sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';
 export { archiveTiers } from './topics/tiers.ts';
+export { unpooledCopy } from './unpooled-copy.ts';

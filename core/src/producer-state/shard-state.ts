@@ -3,6 +3,7 @@
  *
  *     magic "RF", version u8, then per section: tag u8, length u32, bytes
  */
+
 import type { ProducerState } from '../adapter.ts';
 import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
 import { MAX_STATE_BYTES } from '../engine.ts';
@@ -10,6 +11,7 @@ import { StorageError } from '../errors.ts';
 import type { AbortedTransaction } from '../transactions/aborted.ts';
 import { transactionOf } from '../transactions/control-batch.ts';
 import { OpenTransactions } from '../transactions/open.ts';
+import { unpooledCopy } from '../unpooled-copy.ts';
 import { Producers } from './producers.ts';
 
 const VERSION = 1;
@@ -59,7 +61,8 @@ export class ShardState {
     if (ended.length > 0) add(ENDED_TRANSACTIONS_TAG, ended);
     const encoded = Buffer.concat(parts);
     if (encoded.length > MAX_STATE_BYTES) throw new Error(`the state snapshot is too large: ${encoded.length} bytes`);
-    return encoded;
+    // engines may keep it for as long as the segment is open
+    return unpooledCopy(encoded);
   }
 
   /** @throws CORRUPT, FORMAT_TOO_NEW */

@@ -22,6 +22,17 @@ describe('the index of an image', () => {
     expect(world.pieces.stats().bytes).toBe(0);
   });
 
+  test('holds no more memory than the cache counts for it', async () => {
+    const world = new ImageWorld();
+    const [place] = world.place('k', imageWithBlocks(1));
+    const { index } = await world.indexes.load(place, {});
+    const read = vi.spyOn(DataView.prototype, 'getUint32');
+    index.block(0);
+    const [{ buffer }] = read.mock.contexts;
+    read.mockRestore();
+    expect(buffer.byteLength).toBeLessThan(world.indexes.bytes);
+  });
+
   test('takes one more request if it is longer than the tail', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', imageWithBlocks(3000));

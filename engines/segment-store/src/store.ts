@@ -12,6 +12,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
+import { unpooledCopy } from '@robustmq/core/internal';
 import { removeFile } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';
@@ -185,7 +186,7 @@ export class SegmentStoreEngine implements SegmentStore {
       index: new SparseIndex(settings.indexIntervalBytes),
     });
     const segment = new OpenSegment({ id, number, nonce: this.#nonce(), base, epoch, log });
-    segment.state = Buffer.from(options.state);
+    segment.state = unpooledCopy(options.state);
     await wal.write('create', { number, epoch, offset: base }, encodeBody(segment.nonce, id, options.state), () => {
       table.add(segment);
       table.touch(segment);

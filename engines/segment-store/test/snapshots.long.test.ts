@@ -61,3 +61,10 @@ test('sealing or deleting a segment removes its checkpoint', async () => {
   await next.close();
   expect((await readdir(join(another, 'segments'))).filter((name) => name.startsWith('kept'))).toEqual([]);
 });
+
+test("an open segment's state does not keep a larger buffer alive", async () => {
+  const { engine } = await open(await temporaryDirectory());
+  onTestFinished(() => engine.close());
+  const state = await (await create(engine, 'small')).state();
+  expect(state.buffer.byteLength).toBe('a fold'.length);
+});

@@ -1,5 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
+import { unpooledCopy } from '@robustmq/core/internal';
 import { isAppended } from '../read/appended.ts';
 import type { FetchOptions, PieceCache } from '../read/piece-cache.ts';
 import { joinViews } from '../read/run.ts';
@@ -94,7 +95,7 @@ export class IndexCache {
     const rest = await this.part(place, indexAt, indexBytes - inTail, options);
     const end = tail.length - FOOTER_BYTES;
     // copy the index, so that the cache does not retain the whole tail
-    const index = Buffer.concat([rest, tail.subarray(end - inTail, end)]);
+    const index = unpooledCopy(Buffer.concat([rest, tail.subarray(end - inTail, end)]));
     if (crc32c(index) !== indexCrc) throw corruptImageError(place, 'its index is damaged');
     const blocks = new BlockIndex(index);
     if (!blocks.isConsistentWith(footer)) throw corruptImageError(place, 'its index is inconsistent');
