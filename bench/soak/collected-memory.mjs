@@ -1,26 +1,28 @@
 /**
- * Preloaded into each node under test. Each minute it forces a garbage collection, which V8 would not run for hours
- * under light load, and reports heap usage. SIGUSR2 writes a heap snapshot; compare two taken hours apart to see what
- * grows.
+ * Preloaded into each node under test. Each minute, every thread with an event loop forces a garbage collection, which
+ * V8 would not run for hours under light load, and reports its heap usage. SIGUSR2 writes a heap snapshot of the main
+ * thread; compare two taken hours apart to see what grows.
  */
-import { renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString, writeHeapSnapshot } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { isMainThread } from 'node:worker_threads';
+import { getEnvironmentData, isMainThread, setEnvironmentData, threadName } from 'node:worker_threads';
 
 if (isMainThread && process.argv[2] === 'start') {
-  const folder = dirname(process.argv[process.argv.indexOf('--data') + 1]);
+  setEnvironmentData('soak', join(dirname(process.argv[process.argv.indexOf('--data') + 1]), 'memory'));
   setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc');
-  const look = () => {
-    collect();
-    // the first collection frees buffers on a background thread, and the second waits for that
-    collect();
-    const file = join(folder, 'memory.json');
-    writeFileSync(`${file}.new`, JSON.stringify(process.memoryUsage()));
-    renameSync(`${file}.new`, file);
-  };
-  setInterval(look, 60_000).unref();
-  process.on('SIGUSR2', () => writeHeapSnapshot(join(folder, `${Date.now()}.heapsnapshot`)));
+  process.on('SIGUSR2', () => writeHeapSnapshot(join(dirname(folder), `${Date.now()}.heapsnapshot`)));
+}
+const folder = getEnvironmentData('soak');
+if (folder !== undefined) setInterval(report, 60_000, runInNewContext('gc')).unref();
+
+function report(collect) {
+  collect();
+  // the first collection frees buffers on a background thread, and the second waits for that
+  collect();
+  mkdirSync(folder, { recursive: true });
+  const file = join(folder, `${threadName || 'main'}.json`);
+  writeFileSync(`${file}.new`, JSON.stringify(process.memoryUsage()));
+  renameSync(`${file}.new`, file);
 }

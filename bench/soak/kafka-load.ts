@@ -99,12 +99,13 @@ export class KafkaLoad {
     await producer.connect();
     const each = Math.max(1, Math.round(perSecond / this.#partitions));
     for (; !signal.aborted; await sleep((1000 * each * this.#partitions) / perSecond)) {
-      const messages = Array.from({ length: this.#partitions }, (_, partition) => {
+      const batches = Array.from({ length: this.#partitions }, (_, partition) => {
         const first = this.#written.get(`${topic}/${partition}`) ?? 0;
         return Array.from({ length: each }, (_, at) => ({ partition, value: recordOf(first + at) }));
-      }).flat();
+      });
       try {
-        await producer.send({ topic, acks: -1, messages });
+        // one partition per call, because kafkajs can drop the others in a failover (see docs/cluster-failures.md)
+        await Promise.all(batches.map((messages) => producer.send({ topic, acks: -1, messages })));
       } catch (error) {
         // the outcome of the send is unknown, so from here on a record's value might not match its offset
         this.#tally.failed(`kafka produce to ${topic} (the producer stops)`, error);
@@ -112,7 +113,7 @@ export class KafkaLoad {
       }
       for (let at = 0; at < this.#partitions; at++)
         this.#written.set(`${topic}/${at}`, (this.#written.get(`${topic}/${at}`) ?? 0) + each);
-      this.#tally.counted('kafka written', messages.length);
+      this.#tally.counted('kafka written', each * this.#partitions);
     }
     await producer.disconnect();
   }

@@ -31,7 +31,8 @@ export function createNodes(count: number, folder: string, s3: S3Server): Cluste
   const sets = [
     ...BUCKETS.map((bucket) => `engines.${bucket}=${JSON.stringify({ ...engine, bucket })}`),
     'engines.ram={use: memory, limitBytes: 32MiB}',
-    ...(count > 1 ? ['engines.journal.use=journal', 'defaults.engine=journal'] : []),
+    // sealed segments stay in memory until a checkpoint, so the warm-up must include one
+    ...(count > 1 ? ['engines.journal={use: journal, checkpointBytes: 4MiB}', 'defaults.engine=journal'] : []),
     `topics=${JSON.stringify(topics)}`,
     'defaults.segment.ms=1m',
     'defaults.retention.ms=8m',

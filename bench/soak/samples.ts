@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Tally } from './tally.ts';
@@ -8,7 +8,7 @@ import type { Tally } from './tally.ts';
 export interface Sample {
   readonly hours: number;
   readonly residentMB: number;
-  /** Live JavaScript objects, and buffers outside the heap. */
+  /** Live JavaScript objects, and buffers outside the heap, of all threads. */
   readonly heapMB: number;
   readonly externalMB: number;
   readonly openFiles: number;
@@ -33,7 +33,7 @@ export class Samples {
   readonly #startedAt = performance.now();
   #before = { at: performance.now(), processor: 0, client: process.cpuUsage(), written: 0, read: 0 };
 
-  /** @param folder holds the node's data and its memory report */
+  /** @param folder holds the node's data and its memory reports */
   constructor(file: string, folder: string, admin: number, tally: Tally) {
     this.#file = file;
     this.#folder = folder;
@@ -44,7 +44,7 @@ export class Samples {
   async take(): Promise<Sample> {
     const metrics = await (await fetch(`http://127.0.0.1:${this.#admin}/metrics`)).text();
     const metric = (name: string): number => Number(new RegExp(`^${name} (.+)$`, 'm').exec(metrics)?.[1]);
-    const held = JSON.parse(await readFile(join(this.#folder, 'memory.json'), 'utf8'));
+    const held = await sumOfThreads(join(this.#folder, 'memory'));
     const { stdout } = await promisify(execFile)('du', ['-sm', join(this.#folder, 'data')]).catch((error) => error);
     const before = this.#before;
     const sum = (end: string): number =>
@@ -81,6 +81,17 @@ export class Samples {
     await appendFile(this.#file, `${line.join()}\n`);
     return sample;
   }
+}
+
+async function sumOfThreads(folder: string): Promise<{ heapUsed: number; external: number }> {
+  const sum = { heapUsed: 0, external: 0 };
+  for (const name of await readdir(folder)) {
+    if (!name.endsWith('.json')) continue;
+    const { heapUsed, external } = JSON.parse(await readFile(join(folder, name), 'utf8'));
+    sum.heapUsed += heapUsed;
+    sum.external += external;
+  }
+  return sum;
 }
 
 /** Growth of `key` per hour: the median slope over all pairs of samples, which is robust to single peaks. */
