@@ -49,3 +49,13 @@ export function lagsOf({ offsets }: LogEnds, next: TableHead['next']): (number |
 export function totalLag(ends: LogEnds, next: TableHead['next']): number {
   return lagsOf(ends, next).reduce((sum: number, lag) => sum + (lag ?? 0), 0);
 }
+
+export function hasNewShard({ offsets }: LogEnds, next: TableHead['next']): boolean {
+  return offsets.some((ends, shard) => ends !== undefined && next[shard] === undefined);
+}
+
+/** How many offsets in [from, to) belong to segments that the shard has lost. */
+export function lostBetween({ offsets }: LogEnds, shard: number, from: number, to: number): number {
+  const gaps = offsets[shard]?.gaps ?? [];
+  return gaps.reduce((sum, { base, end }) => sum + Math.max(0, Math.min(end, to) - Math.max(base, from)), 0);
+}

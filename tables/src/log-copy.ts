@@ -1,7 +1,7 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import { forEachBatch, isVisibleToReaders, Pace, StorageError, type Topic } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import type { LogEnds } from './backlog.ts';
+import { type LogEnds, lostBetween } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import type { ShardBatches } from './data-file.ts';
 import { type Draft, FILES_PER_MANIFEST } from './draft.ts';
@@ -104,7 +104,7 @@ export class LogCopy {
     }
     for (const { range, from, next } of reads) {
       const stoppedAt = result?.stoppedAt?.shard === range.shard ? result.stoppedAt.offset : undefined;
-      this.#missed += from - range.from;
+      this.#missed += from - range.from + lostBetween(this.#plan.ends, range.shard, from, stoppedAt ?? next);
       range.from = stoppedAt ?? next;
       this.#next[range.shard] = range.from;
       // an unfinished shard moves to the end of the queue

@@ -1,6 +1,6 @@
 import { deletionTime, isStorageError, type Topic } from '@robustmq/core';
 import type { TableSettings } from '@robustmq/core/internal';
-import { type LogEnds, readLogEnds, totalLag } from './backlog.ts';
+import { hasNewShard, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { TableFolder } from './folder.ts';
@@ -31,8 +31,7 @@ export class TableWriter {
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
   readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
-  /** The ends of the last copy, if it could not read some shard. */
-  #unfinished: LogEnds | undefined;
+  #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
   #published: Pick<TableHead, 'id' | 'version'> | undefined;
   #sweptList: string | undefined;
@@ -83,10 +82,11 @@ export class TableWriter {
   #isCopyDue(source: TableSource | undefined): boolean {
     if (source === undefined) return false;
     const { round, read } = this.#steps;
-    return round.isFailing || (read.isFailing && read.isReady) || this.#hasIntervalPassed(source);
+    return round.isFailing || (read.isFailing && read.isReady) || this.#isNewCopyDue(source);
   }
 
-  #hasIntervalPassed({ settings }: TableSource): boolean {
+  #isNewCopyDue({ topic, settings }: TableSource): boolean {
+    if (topic.shards !== this.#copiedEnds?.offsets.length) return true;
     return this.#context.clock.monotonic() - this.#copiedAt >= settings.every;
   }
 
@@ -138,14 +138,16 @@ export class TableWriter {
     const { rows, clock, signal } = this.#context;
     signal.throwIfAborted();
     // a retry only completes the last copy, so that the readable shards still commit once per interval
-    const retried = source && !this.#hasIntervalPassed(source) ? this.#unfinished : undefined;
+    const retried = source && !this.#isNewCopyDue(source) ? this.#copiedEnds : undefined;
     const startedAt = retried === undefined ? clock.monotonic() : this.#copiedAt;
     const ends =
       source && this.#isCopyDue(source) ? await readLogEnds(this.#context, source.topic, retried) : undefined;
-    if (ends !== undefined) this.lag = totalLag(ends, rows.head(this.#key)?.next ?? {});
-    const hasRecords = ends !== undefined && this.lag > 0;
-    if (ends !== undefined && !hasRecords) this.#copied(startedAt, ends);
-    if (!hasRecords && !this.#hasUpkeep(source)) return;
+    const next = rows.head(this.#key)?.next ?? {};
+    if (ends !== undefined) this.lag = totalLag(ends, next);
+    // an empty shard needs a position too, or records that it loses before their copy would not count as missed
+    const mustCopy = ends !== undefined && (this.lag > 0 || hasNewShard(ends, next));
+    if (ends !== undefined && !mustCopy) this.#copied(startedAt, ends);
+    if (!mustCopy && !this.#hasUpkeep(source)) return;
 
     const table = await this.#open(source);
     if (table === undefined) {
@@ -153,7 +155,7 @@ export class TableWriter {
       this.#copiedAt = Number.NEGATIVE_INFINITY;
       return;
     }
-    if (source !== undefined && hasRecords)
+    if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
     await this.#expire(table);
     const { id, version } = table.row;
@@ -216,7 +218,7 @@ export class TableWriter {
 
   #copied(startedAt: number, ends: LogEnds): void {
     const { failure } = ends;
-    this.#unfinished = failure === undefined ? undefined : ends;
+    this.#copiedEnds = ends;
     this.#copiedAt = startedAt;
     this.#steps.read.record(failure);
     if (failure === undefined && this.lag === 0) this.completeAt = startedAt;

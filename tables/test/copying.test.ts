@@ -85,6 +85,20 @@ test('offsets that were deleted explicitly are counted as missed', async () => {
   expect(await tables.describe(tables.list()[0].id)).toMatchObject({ missed: 2 });
 });
 
+test.each([0, 1])('offsets that shard %i loses before its first commit are counted', async (shard) => {
+  const { storage, clock, store, start, create, append } = await openWorld();
+  await create('t', { shards: 1, table: { every: 60_000 } });
+  const tables = await start();
+  await clock.advance(2000);
+  await storage.alterTopic('t', { shards: shard + 1 });
+  await clock.advance(2000);
+  await append('t', ['a', 'b', 'c'], { shard });
+  await storage.shard(storage.topic('t'), shard).trim(2);
+  await clock.advance(60_000);
+  expect(store.values('t')).toEqual(['c']);
+  expect(await tables.describe(tables.list()[0].id)).toMatchObject({ missed: 2 });
+});
+
 test('a shard that cannot be read does not hold up the others', async () => {
   const { storage, clock, store, start, create, append } = await openWorld();
   const shard = storage.shard(await create('t', { shards: 2 }), 0);

@@ -8,7 +8,7 @@ import { run, withNodes } from '../engine-nodes.ts';
 import { withStore } from '../engine-stores.ts';
 import { command } from '../node-fixture.ts';
 import { append, Site, shardOf } from '../snapshot/site.ts';
-import { lake, POLL, tablesOf, tableWith, warningsOf } from './tables.ts';
+import { get, lake, POLL, tablesOf, tableWith, warningsOf } from './tables.ts';
 
 /** Prints whether the package is loaded, after a node without tables has run and after one with a table has. */
 const LOADING_SCRIPT = `
@@ -142,3 +142,16 @@ async function contentsOf(folder) {
   const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name));
   return Promise.all(paths.sort().map(async (path) => [path, await readFile(path, 'hex')]));
 }
+
+test('records lost from the middle of the log are counted as missed', () =>
+  withNodes(undefined, async ({ start }) => {
+    let node = await start(1);
+    await run(node, 'pub t copied');
+    await run(node, 'topic alter t --table-every 1h');
+    await tableWith(node, 1);
+    await run(node, 'topic alter t --engine memory --allow-weaker-durability');
+    for (const value of ['lost', 'gone']) await run(node, `pub t ${value}`);
+    await node.stop();
+    node = await start(1);
+    await expect.poll(() => get(node, 'tables/t'), POLL).toMatchObject({ rows: 1, lag: 0, missed: 2 });
+  }));
