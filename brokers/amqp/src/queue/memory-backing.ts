@@ -2,7 +2,8 @@ import { newQueueCounters, type QueueCounters, type Steps } from '@robustmq/brok
 import { Pace, type Timer } from '@robustmq/core';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import { copyOf, ttlOf } from '../record/record.ts';
+import { detached } from '../record/detached.ts';
+import { ttlOf } from '../record/record.ts';
 import type { Backing, QueueServices } from './backing.ts';
 import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
@@ -196,19 +197,4 @@ export class MemoryBacking implements Backing {
       },
     );
   }
-}
-
-/** Caches copies, so that all queues of a fanout share one copy of a message. */
-const copies = new WeakMap<Message, Message>();
-
-/** Copies a message whose body is a view, which would pin the socket's whole read buffer. */
-function detached(message: Message): Message {
-  const { body, properties, sections } = message;
-  if (body.buffer.byteLength <= 2 * body.length) return message;
-  const known = copies.get(message);
-  if (known !== undefined) return known;
-  const hasViews = sections !== undefined || (properties.headers?.size ?? 0) > 0;
-  const copy = hasViews ? copyOf(message) : { ...message, body: Buffer.from(body) };
-  if (message.exchange !== '') copies.set(message, copy);
-  return copy;
 }

@@ -1,5 +1,6 @@
 /** Converts a message to a record and back. docs/records.md is the specification. */
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
+import { unpooledCopy } from '@robustmq/core/internal';
 import { MAX_STORED_VALUES } from '../limits.ts';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';
@@ -124,7 +125,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
 
 /** A deep copy. A view would pin the whole buffer that the message was read in. */
 export function copyOf(message: Message): Message {
-  const copy = (bytes: Uint8Array | null): Buffer | null => bytes && Buffer.from(new Uint8Array(bytes).buffer);
+  const copy = (bytes: Uint8Array | null): Buffer | null => bytes && unpooledCopy(bytes);
   const { key, value, headers = [] } = toRecord(message, '', 0);
   const copies = headers.map((header) => ({ key: header.key, value: copy(header.value) }));
   return toMessage({ timestamp: 0, key: copy(key), value: copy(value), headers: copies }, '');

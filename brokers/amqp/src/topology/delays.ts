@@ -4,6 +4,7 @@ import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
+import { detached } from '../record/detached.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
 
 /** Limit for all delayed messages held in this node's memory. */
@@ -83,8 +84,7 @@ export class Delays {
     const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
     if (this.#bytes + bytes > MAX_BYTES || delayMs > MAX_MEMORY_DELAY_MS) return false;
     this.#bytes += bytes;
-    // copy the body, which may be a view of the socket's whole read buffer
-    const copy = { ...message, body: new Uint8Array(message.body) };
+    const copy = detached(message);
     const deliver = (isRetry: boolean): void => {
       const known = this.#catalog.byId(id);
       if (known?.kind === 'queue' && !this.#mayDeliver(known, copy, sender)) {

@@ -1,4 +1,5 @@
 /** Helpers to store, compare and display field tables. */
+import { unpooledCopy } from '@robustmq/core/internal';
 import { type FieldTable, type FieldValue, NO_FIELDS } from '../model/message.ts';
 
 /** A table as lossless JSON, sorted by name. */
@@ -68,7 +69,7 @@ function loadValue([type, value]: SavedValue): FieldValue {
   switch (type) {
     case 'S':
     case 'x':
-      return { type, value: Buffer.from(String(value), 'latin1') };
+      return { type, value: unpooledCopy(Buffer.from(String(value), 'latin1')) };
     case 'l':
     case 'T':
       return { type, value: BigInt(String(value)) };

@@ -1,3 +1,4 @@
+import { unpooledCopy } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { type Message, type Properties, tableSizeInMemory } from '../model/message.ts';
 import { BASIC_CLASS, FRAME } from './codec/frame.ts';
@@ -99,7 +100,7 @@ export class CommandAssembler {
     arriving.missing = arriving.size;
     const { bytes, at, end } = payload;
     if (this.#last?.bytes.compare(bytes, at, end) !== 0) {
-      const copy = Buffer.from(bytes.subarray(at, end));
+      const copy = unpooledCopy(bytes.subarray(at, end));
       const properties = decodeProperties(copy);
       this.#last = { bytes: copy, properties, size: Math.max(copy.length, tableSizeInMemory(properties.headers)) };
     }

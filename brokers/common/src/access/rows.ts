@@ -14,6 +14,7 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
+import { unpooledCopy } from '@robustmq/core/internal';
 import type { PasswordHash } from './password-hash.ts';
 import type { Rule } from './rules.ts';
 
@@ -125,5 +126,5 @@ function toBase64(bytes: Uint8Array): string {
 }
 
 function fromBase64(text: string): Buffer {
-  return Buffer.from(text, 'base64');
+  return unpooledCopy(Buffer.from(text, 'base64'));
 }

@@ -1,3 +1,4 @@
+import { unpooledCopy } from '@robustmq/core/internal';
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
@@ -54,7 +55,7 @@ export const joinGroup: Api = defineApi({
           protocolType,
           rebalanceTimeoutMs: request.rebalanceTimeoutMs,
           // copy the metadata, because the request buffer is not retained
-          protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })),
+          protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: unpooledCopy(metadata) })),
           freshId: `${name}-${services.random.uuid()}`,
           requiresKnownMemberId: version >= 4,
           canSkipAssignment: version >= 9,

@@ -7,6 +7,7 @@
  *     PreparingRebalance -> Empty                                no members are left
  */
 import type { StateRecord } from '@robustmq/broker-common';
+import { unpooledCopy } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
 import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type SyncAnswer } from './members.ts';
 import { headRecord, memberRecord, type StoredHead } from './records.ts';
@@ -74,7 +75,7 @@ function completeJoin(group: Group, step: StepContext): void {
 /** Stores the leader's assignment. Members receive it once it is durable. */
 export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, step: StepContext): void {
   for (const member of group.members.values())
-    member.assignment = Buffer.from(assignments.get(member.id) ?? EMPTY_BYTES);
+    member.assignment = unpooledCopy(assignments.get(member.id) ?? EMPTY_BYTES);
   const rows = [...group.members.values()].map((member) => rowOf(group, member));
   const isStored = fitOneBatch(rows);
   if (isStored) {

@@ -80,5 +80,8 @@ function keepAliveOf({ version, keepAlive }: Connect, limit: number): number {
 }
 
 function willOf({ clock }: Session, { will }: Connect): DelayedWill | undefined {
-  return will && { message: toMessage(will, will.topic, clock.wall()), delay: will.properties.willDelay ?? 0 };
+  if (will === undefined) return undefined;
+  // the decoder has copied the bytes, and a pooled copy would pin its slab for as long as the client is connected
+  const message = toMessage(will, will.topic, clock.wall(), (bytes) => bytes);
+  return { message, delay: will.properties.willDelay ?? 0 };
 }

@@ -10,23 +10,24 @@ import type { Outbound } from './outbox.ts';
  */
 const MAX_COPIED_BYTES = 4096;
 
-/** A PUBLISH (or will) as a message. A large payload stays a view. */
+/** A PUBLISH (or will) as a message. `keep` is applied to its bytes; by default, large ones stay views. */
 export function toMessage(
   packet: Pick<Publish | Will, 'qos' | 'retain' | 'payload' | 'properties'>,
   topic: string,
   timestamp: number,
+  keep: (bytes: Uint8Array) => Uint8Array = copyIfSmall,
 ): Message {
   return {
     topic,
-    payload: copyIfSmall(packet.payload),
+    payload: keep(packet.payload),
     qos: packet.qos,
     retain: packet.retain,
     timestamp,
-    properties: toMessageProperties(packet.properties),
+    properties: toMessageProperties(packet.properties, keep),
   };
 }
 
-function toMessageProperties(from: Properties): MessageProperties {
+function toMessageProperties(from: Properties, keep: (bytes: Uint8Array) => Uint8Array): MessageProperties {
   if (Object.keys(from).length === 0) return NO_PROPERTIES;
   const { payloadFormat, messageExpiry, contentType, responseTopic, correlationData, user } = from;
   return {
@@ -34,7 +35,7 @@ function toMessageProperties(from: Properties): MessageProperties {
     ...(messageExpiry === undefined ? undefined : { expiry: messageExpiry }),
     ...(contentType === undefined ? undefined : { contentType }),
     ...(responseTopic === undefined ? undefined : { responseTopic }),
-    ...(correlationData === undefined ? undefined : { correlationData: copyIfSmall(correlationData) }),
+    ...(correlationData === undefined ? undefined : { correlationData: keep(correlationData) }),
     ...(user === undefined ? undefined : { user }),
   };
 }

@@ -1,6 +1,7 @@
 import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset } from '@robustmq/broker-common';
 import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal';
 import type { Shard } from '@robustmq/core';
+import { unpooledCopy } from '@robustmq/core/internal';
 
 /**
  * A message for the client. It comes either from the live feed, or from another source (retained messages, `$SYS`), in
@@ -279,14 +280,14 @@ function ownCopy(message: Message): Message {
   const { correlationData, ...properties } = message.properties;
   // cheaper to copy than to cache
   if (correlationData === undefined && message.payload.length <= SMALL_BYTES)
-    return { ...message, payload: Buffer.from(message.payload) };
+    return { ...message, payload: unpooledCopy(message.payload) };
   const known = copies.get(message);
   if (known !== undefined) return known;
   const copy: Message = {
     ...message,
-    payload: Uint8Array.from(message.payload),
+    payload: unpooledCopy(message.payload),
     properties:
-      correlationData === undefined ? properties : { ...properties, correlationData: Uint8Array.from(correlationData) },
+      correlationData === undefined ? properties : { ...properties, correlationData: unpooledCopy(correlationData) },
   };
   copies.set(message, copy);
   copies.set(copy, copy);

@@ -1,4 +1,5 @@
 import type { QoS } from '@robustmq/broker-common';
+import { unpooledCopy } from '@robustmq/core/internal';
 import { ConnectRefused, MqttError, malformed, protocolError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { type Properties, type PropertyName, readProperties } from '../properties.ts';
@@ -77,15 +78,22 @@ function decodeRest(firstByte: number, reader: ByteReader, version: Version): Co
         // willQos was checked above
         qos: willQos as QoS,
         retain: (flags & 0x20) !== 0,
-        properties: version === 5 ? readProperties(reader, WILL_RULES) : {},
+        properties: version === 5 ? readWillProperties(reader) : {},
         topic: reader.topicName(),
-        payload: reader.binary().slice(),
+        payload: unpooledCopy(reader.binary()),
       }
     : undefined;
   const username = hasUsername ? reader.name() : undefined;
-  const password = hasPassword ? reader.binary().slice() : undefined;
+  const password = hasPassword ? unpooledCopy(reader.binary()) : undefined;
   reader.done(); // [MQTT-3.1.2-18], [MQTT-3.1.2-20]
   return { type: 'connect', version, cleanStart, keepAlive, clientId, will, username, password, properties };
+}
+
+/** Like the other binary fields, the correlation data is copied, because a connection keeps its CONNECT. */
+function readWillProperties(reader: ByteReader): Properties {
+  const properties = readProperties(reader, WILL_RULES);
+  const { correlationData } = properties;
+  return correlationData === undefined ? properties : { ...properties, correlationData: unpooledCopy(correlationData) };
 }
 
 /** Mosquitto's bridges set the top bit of the protocol level, and other brokers do the same. */

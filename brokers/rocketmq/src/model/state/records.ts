@@ -9,6 +9,7 @@
 
 import type { StateRecord } from '@robustmq/broker-common';
 import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
+import { unpooledCopy } from '@robustmq/core/internal';
 import type { HalfMetadata, ShardRef } from './commands.ts';
 
 export interface Half {
@@ -74,7 +75,7 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
 
 function halfOf(value: Uint8Array, key: string): Half {
   const end = value.length < 4 ? 0 : 4 + new DataView(value.buffer, value.byteOffset).getUint32(0);
-  return { ...halfCodec.decode(value.subarray(4, end), key), batch: value.subarray(end) };
+  return { ...halfCodec.decode(value.subarray(4, end), key), batch: unpooledCopy(value.subarray(end)) };
 }
 
 const halfCodec = checkedCodec<Omit<Half, 'batch'>>(
