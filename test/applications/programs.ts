@@ -252,14 +252,16 @@ function produce({ kafka }: Site, topic: string, values: readonly string[]): Pro
   return new Kcat(kafka).do('produce', { topic, values, codec: 'none', idempotent: true });
 }
 
-function publish(site: Site, topic: string, values: readonly string[]): Promise<unknown> {
-  const running = run('mosquitto_pub', [...mosquitto(site, topic), '-V', '5', '-l'], {
+async function publish(site: Site, topic: string, values: readonly string[]): Promise<void> {
+  const running = run('mosquitto_pub', [...mosquitto(site, topic), '-V', '5', '-l', '-d'], {
     timeout: 60_000,
     killSignal: 'SIGKILL',
   });
   // Ignore write errors: the exit code of mosquitto_pub explains why it stopped reading.
   running.child.stdin?.on('error', () => {}).end(linesOf(values));
-  return running;
+  // mosquitto_pub also exits with 0 if a node that is stopping disconnects it before the last PUBACK
+  const acknowledged = new Set((await running).stdout.match(/received PUBACK \(Mid: \d+, RC:(0|16)\)/g)).size;
+  if (acknowledged < values.length) throw new Error(`${acknowledged} of ${values.length} messages were acknowledged`);
 }
 
 function linesOf(values: readonly string[]): string {
