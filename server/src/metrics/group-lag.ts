@@ -2,6 +2,7 @@ import type { Clock, ConsumerGroups, Logger, Storage } from '@robustmq/core';
 import { addLag, LagReader, NO_LAG } from '../admin/group-lag.ts';
 import type { NodeReports } from '../admin/node-reports.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
+import { SlowReading } from './slow-reading.ts';
 
 /**
  * Only the group and topic pairs with the largest lag get their own series. The rest are summed into one series with
@@ -13,6 +14,8 @@ const MAX_OPENED_PER_SCRAPE = 10;
 /** Maximum number of shards that scrapes may open over the lifetime of the process. */
 const MAX_OPENED = 1000;
 const OPEN_TIMEOUT_MS = 10_000;
+/** Longer than the wait for a node that does not answer, and well within Prometheus's default timeout of 10 s. */
+const READ_TIMEOUT_MS = 4000;
 
 export interface GroupLagParts {
   readonly groups: () => ConsumerGroups | undefined;
@@ -25,17 +28,7 @@ export interface GroupLagParts {
 /** Registers consumer lag metrics, which are computed only on scrape. */
 export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): void {
   let opened = 0;
-  let reading: Promise<Reading> | undefined;
-  let last: Promise<Reading> = Promise.resolve(EMPTY_READING);
-
-  /** Concurrent scrapes share one read. */
-  const read = (): Promise<Reading> => {
-    reading ??= readNow().finally(() => {
-      reading = undefined;
-    });
-    last = reading;
-    return last;
-  };
+  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, readNow);
 
   async function readNow(): Promise<Reading> {
     const [groups, storage] = [parts.groups(), parts.storage()];
@@ -58,13 +51,13 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
   metrics.gauges(
     'robust_group_lag_records',
     "Records between a consumer group's committed offset and the end of a topic. The 1,000 largest series are listed; the rest are summed into one with empty labels",
-    async () => (await read()).series,
+    async () => (await reading.refresh())?.series ?? [],
   );
   metrics.gauges(
     'robust_group_lag_unknown_shards',
     'Committed offsets whose lag is unknown, because their shard has not been used since startup or is unavailable',
     // reuses what the previous metric read in the same scrape
-    async () => [{ value: (await last).unknownShards, labels: {} }],
+    async () => (reading.value === undefined ? [] : [{ value: reading.value.unknownShards, labels: {} }]),
   );
 }
 

@@ -1,8 +1,8 @@
 import type { Clock, Logger, Storage, StoredOnInstance } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
-import { settlesWithin } from '@robustmq/core/internal';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
+import { SlowReading } from './slow-reading.ts';
 
 /** Per instance, only the largest topics get their own series. The rest are summed into one with an empty topic. */
 const MAX_TOPICS = 500;
@@ -20,29 +20,23 @@ type TopicCost = StoredCost & { readonly topic: string };
 
 /** Registers the bytes and cost of this node's shards, so that the sum over all nodes counts each shard once. */
 export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetricsParts): void {
-  let costs: readonly TopicCost[] = [];
-  let reading: Promise<void> | undefined;
+  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, read);
 
-  async function read(): Promise<void> {
+  async function read(): Promise<readonly TopicCost[] | undefined> {
     const storage = parts.storage();
-    if (storage?.storedOnOwnShards === undefined) return;
-    const stored = await storage.storedOnOwnShards();
-    const prices = storagePrices(parts.engines(), storage);
-    costs = stored.flatMap((onInstance) => largestTopics(onInstance, prices));
-  }
-
-  /** Concurrent scrapes share one read. A failure must not fail the scrape. */
-  async function refresh(): Promise<void> {
-    reading ??= read()
-      .catch((err: unknown) => parts.logger.warn({ err }, 'the stored bytes of topics cannot be read'))
-      .finally(() => {
-        reading = undefined;
-      });
-    await settlesWithin(parts.clock, READ_TIMEOUT_MS, reading);
+    if (storage?.storedOnOwnShards === undefined) return undefined;
+    try {
+      const stored = await storage.storedOnOwnShards();
+      const prices = storagePrices(parts.engines(), storage);
+      return stored.flatMap((onInstance) => largestTopics(onInstance, prices));
+    } catch (err) {
+      parts.logger.warn({ err }, 'the stored bytes of topics cannot be read');
+      return reading.value;
+    }
   }
 
   const samples = (field: 'bytes' | 'perMonth'): Sample[] =>
-    costs.flatMap(({ topic, instance, [field]: value }) =>
+    (reading.value ?? []).flatMap(({ topic, instance, [field]: value }) =>
       value === undefined ? [] : { value, labels: { topic, instance } },
     );
 
@@ -50,7 +44,7 @@ export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetric
     'robust_topic_stored_bytes',
     'Bytes of a topic on an engine instance, for the shards that this node owns. The 500 largest topics of each instance are listed; the rest are summed into one series with an empty topic label',
     async () => {
-      await refresh();
+      await reading.refresh();
       return samples('bytes');
     },
   );

@@ -1,7 +1,11 @@
 /** The space usage of an engine instance, as far as the node can determine from outside the engine. */
 import { statfs } from 'node:fs/promises';
+import type { Clock } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
+import { SlowReading } from '../metrics/slow-reading.ts';
+
+const DISK_TIMEOUT_MS = 2000;
 
 export interface NodeEngine extends ConfiguredEngine {
   /** The directory that the node has assigned to it. */
@@ -22,13 +26,16 @@ export async function spaceUsageOf(engine: NodeEngine, metrics: PrometheusMetric
   return { of: 'memory', usedBytes: metric('robust_memory_engine_used_bytes') ?? 0, limitBytes };
 }
 
-export function addDiskUsageMetric(metrics: PrometheusMetrics, engines: readonly NodeEngine[]): void {
+export function addDiskUsageMetric(metrics: PrometheusMetrics, engines: readonly NodeEngine[], clock: Clock): void {
   const sample = async (engine: NodeEngine): Promise<Sample[]> => {
     const disk = await diskUsageOf(engine);
     return disk === undefined ? [] : [{ value: disk.usedBytes / disk.limitBytes, labels: { instance: engine.name } }];
   };
-  metrics.gauges('robust_disk_used_ratio', 'How full the file system of an engine instance is, from 0 to 1', async () =>
-    (await Promise.all(engines.map(sample))).flat(),
+  const reading = new SlowReading(clock, DISK_TIMEOUT_MS, () => Promise.all(engines.map(sample)));
+  metrics.gauges(
+    'robust_disk_used_ratio',
+    'How full the file system of an engine instance is, from 0 to 1',
+    async () => (await reading.refresh())?.flat() ?? [],
   );
 }
 

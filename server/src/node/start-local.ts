@@ -90,7 +90,7 @@ export async function startAdmin(
   );
   const history = new History(metrics, machineClock);
   shutdown.add('history', async () => history.close());
-  addDiskUsageMetric(metrics, nodeEngines);
+  addDiskUsageMetric(metrics, nodeEngines, clock);
   addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
   addQueueMetrics(metrics, queues, clock);
   addStoredMetrics(metrics, { storage: () => readiness.storage, engines: () => nodeEngines, clock, logger });
