@@ -14,8 +14,16 @@ import { Topics } from './topics.ts';
 
 /** Gives background work a chance to run. No outcome depends on it. */
 const IDLE_MS = 50;
-/** Steps that may wake a waiting fetch. */
-const FETCH_WAKING_STEPS = new Set(['produce', 'produceInTransaction', 'endTransaction', 'deleteTopic']);
+/** Steps that may wake a waiting fetch. Initializing a producer does, if it aborts an open transaction. */
+const FETCH_WAKING_STEPS = new Set([
+  'produce',
+  'produceInTransaction',
+  'initProducer',
+  'commitInTransaction',
+  'expireTransaction',
+  'endTransaction',
+  'deleteTopic',
+]);
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const client = new Client(broker);
