@@ -47,7 +47,7 @@ export class Clients {
 
   /** Produces ten records a second while `work` runs. */
   async writeDuring(work: () => Promise<void>): Promise<void> {
-    const kcat = spawn('kcat', [...this.#kafka(), '-P', ...PRODUCER], { stdio: ['pipe', 'ignore', 'ignore'] });
+    const kcat = spawn('kcat', [...this.#kafka(), '-P', ...PRODUCER], { stdio: ['pipe', 'ignore', 'inherit'] });
     const exited = once(kcat, 'exit');
     const timer = setInterval(() => {
       // kcat reads its input in blocks, so short lines would wait until the end
