@@ -277,12 +277,9 @@ function estimatedBytes({ topic, payload, properties }: Message): number {
 
 /** A copy shared by all clients that queue the message. A view would pin the whole chunk that it was read in. */
 function ownCopy(message: Message): Message {
-  const { correlationData, ...properties } = message.properties;
-  // cheaper to copy than to cache
-  if (correlationData === undefined && message.payload.length <= SMALL_BYTES)
-    return { ...message, payload: unpooledCopy(message.payload) };
   const known = copies.get(message);
   if (known !== undefined) return known;
+  const { correlationData, ...properties } = message.properties;
   const copy: Message = {
     ...message,
     payload: unpooledCopy(message.payload),
@@ -294,5 +291,4 @@ function ownCopy(message: Message): Message {
   return copy;
 }
 
-const SMALL_BYTES = 1024;
 const copies = new WeakMap<Message, Message>();
