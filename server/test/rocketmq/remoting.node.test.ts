@@ -103,6 +103,15 @@ test('messages from each kind of send are stored in request order, and can be pu
   expect([await at(0), await at(late), await at(late, 'UPPER')].map(({ offset }) => offset)).toEqual(['0', '5', '4']);
 });
 
+test('a consumer can query its retry topic while its first heartbeat creates it', async () => {
+  const wire = connect();
+  const topic = '%RETRY%early';
+  const query = () => wire.ask(Request.QUERY_CONSUMER_OFFSET, { consumerGroup: 'early', topic, queueId: 0 });
+  expect((await query()).code).toBe(Status.TOPIC_NOT_EXIST);
+  const [, { code }] = await Promise.all([heartbeat(wire, 'a', 'early', { topic }), query()]);
+  expect(code).toBe(Status.QUERY_NOT_FOUND);
+});
+
 test('members, subscriptions, locks and offsets of a group are the same on both nodes', async () => {
   const [one, two] = await setUpTopic('group');
   const members = async (wire) =>

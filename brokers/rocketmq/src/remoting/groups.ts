@@ -5,9 +5,9 @@
 import { Pace } from '@robustmq/core';
 import { TIME_SLICE_MS } from '../model/map-paced.ts';
 import type { Caller, Queue } from '../model/port.ts';
-import { ignoreRefusals, malformed, Request, Status } from './codes.ts';
+import { malformed, Request, Status } from './codes.ts';
 import { type Command, isObject } from './frame.ts';
-import { addressOf, RETRY_PREFIX } from './names.ts';
+import { addressOf } from './names.ts';
 import { filterOf, type Subscription } from './registrations.ts';
 import {
   type Client,
@@ -63,7 +63,7 @@ export const groupHandlers: Handlers = {
 };
 
 async function heartbeat(request: Command, caller: Caller, client: Client): Promise<Response> {
-  const { registrations, model, peer } = client;
+  const { registrations, peer } = client;
   const body = jsonIn(request);
   const { language, version } = request;
   const connection = { clientId: clientIdIn(body, 'clientID'), clientAddr: addressOf(peer), language, version };
@@ -82,8 +82,7 @@ async function heartbeat(request: Command, caller: Caller, client: Client): Prom
       consumeFromWhere: enumName(data.consumeFromWhere, 'CONSUME_FROM_LAST_OFFSET'),
       subscriptions,
     });
-    if (subscriptions.some(({ topic }) => topic === RETRY_PREFIX + group))
-      await model.route(caller, RETRY_PREFIX + group, { create: true }).catch(ignoreRefusals('TOPIC_NOT_FOUND'));
+    await registrations.ensureRetryTopic(caller, group);
   };
   // one rejected group must not keep the process's other groups from joining
   const pace = new Pace(client.ctx.clock, TIME_SLICE_MS);

@@ -5,6 +5,7 @@
 import type { Caller, Filter, PullResult, Queue, StoredMessage } from '../model/port.ts';
 import { ignoreRefusals, RemotingRefusal, Request, Status } from './codes.ts';
 import type { Command, Fields } from './frame.ts';
+import { RETRY_PREFIX } from './names.ts';
 import { filterOf, metadataOf } from './registrations.ts';
 import {
   type Client,
@@ -49,10 +50,12 @@ export const pullHandlers: Handlers = {
     return EMPTY_SUCCESS;
   },
 
-  [Request.QUERY_CONSUMER_OFFSET]: async ({ fields }, caller, { model, commits }) => {
-    const queue = queueIn(fields);
+  [Request.QUERY_CONSUMER_OFFSET]: async ({ fields }, caller, { model, commits, registrations }) => {
+    const [group, queue] = [text(fields, 'consumerGroup'), queueIn(fields)];
+    // a consumer rebalances as soon as it has joined, while its heartbeat is still creating the retry topic
+    if (queue.topic === RETRY_PREFIX + group) await registrations.ensureRetryTopic(caller, group);
     await commits.settled();
-    const offsets = await model.offsets(caller, text(fields, 'consumerGroup'), queue.topic);
+    const offsets = await model.offsets(caller, group, queue.topic);
     const committed = offsets.find((each) => each.queue === queue.queue);
     if (committed !== undefined) return offset(committed.offset);
     if (fields.setZeroIfNotFound !== 'false') {

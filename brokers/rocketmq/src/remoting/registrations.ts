@@ -1,6 +1,7 @@
 import type { Caller, Filter, Member, Membership, StoredMessage } from '../model/port.ts';
 import type { ClientConnection } from './client-connection.ts';
-import { malformed, RemotingRefusal, Request, Status } from './codes.ts';
+import { ignoreRefusals, malformed, RemotingRefusal, Request, Status } from './codes.ts';
+import { RETRY_PREFIX } from './names.ts';
 import { property } from './properties.ts';
 import { encodeStored } from './stored.ts';
 
@@ -112,6 +113,13 @@ export class Registrations {
       // leave the old membership last, so that the group never appears without this consumer
       await leave(before);
     }
+  }
+
+  /** Creates the group's retry topic, if this client subscribes to it. */
+  async ensureRetryTopic(caller: Caller, group: string): Promise<void> {
+    const topic = RETRY_PREFIX + group;
+    if (this.subscription(group, topic) === undefined) return;
+    await this.#client.model.route(caller, topic, { create: true }).catch(ignoreRefusals('TOPIC_NOT_FOUND'));
   }
 
   /** Waits for pending commits before leaving, so that the queues' next consumer sees them. */
