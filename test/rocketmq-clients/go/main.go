@@ -174,9 +174,10 @@ func (s *scenario) listen(topic string, filter consumer.MessageSelector, succeed
 	check(pushed.Start())
 }
 
+// SendSync times out after 3 s whatever the option says. Its retry would look like a duplicate made by the broker.
 func (s *scenario) producing(group string) []producer.Option {
 	return []producer.Option{producer.WithNameServer(os.Args[1:2:2]), producer.WithGroupName(group), producer.WithInstanceName(group + "-producer"),
-		producer.WithCredentials(keys), producer.WithSendMsgTimeout(time.Minute), producer.WithQueueSelector(producer.NewHashQueueSelector())}
+		producer.WithCredentials(keys), producer.WithSendMsgTimeout(time.Minute), producer.WithRetry(0), producer.WithQueueSelector(producer.NewHashQueueSelector())}
 }
 
 func (s *scenario) consuming(group string) []consumer.Option {
