@@ -1,4 +1,12 @@
-import { type Clock, Pace, type ShardOffsets, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import {
+  type Clock,
+  lagFrom,
+  Pace,
+  type ShardOffsets,
+  type StorageAdapter,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { TableHead } from './table-row.ts';
 
@@ -56,6 +64,6 @@ export function hasNewShard({ offsets }: LogEnds, next: TableHead['next']): bool
 
 /** How many offsets in [from, to) belong to segments that the shard has lost. */
 export function lostBetween({ offsets }: LogEnds, shard: number, from: number, to: number): number {
-  const gaps = offsets[shard]?.gaps ?? [];
-  return gaps.reduce((sum, { base, end }) => sum + Math.max(0, Math.min(end, to) - Math.max(base, from)), 0);
+  const ends = offsets[shard];
+  return ends === undefined || to <= from ? 0 : to - from - lagFrom(from, { ...ends, logStart: from, committed: to });
 }

@@ -43,6 +43,7 @@ export class LogCopy {
   readonly #plan: CopyPlan;
   readonly #draft: Draft;
   readonly #next: Record<number, number>;
+  readonly #oldGapsEnd: Record<number, number>;
   readonly #pending = new Set<Range>();
   readonly #files: DataFile[] = [];
   #undecoded = 0;
@@ -54,8 +55,11 @@ export class LogCopy {
     this.#plan = plan;
     this.#draft = draft;
     this.#next = { ...draft.base.next };
+    this.#oldGapsEnd = { ...draft.base.oldGapsEnd };
     const ranges = plan.ends.offsets.flatMap((offsets, shard) => {
       if (offsets === undefined) return [];
+      const lastGap = offsets.gaps?.at(-1);
+      if (this.#next[shard] === undefined && lastGap !== undefined) this.#oldGapsEnd[shard] = lastGap.end;
       this.#next[shard] ??= offsets.logStart;
       return { shard, from: this.#next[shard], end: offsets.lastStable };
     });
@@ -80,6 +84,7 @@ export class LogCopy {
       await slots.run('chunk', base.store, () => this.#copyChunk());
     const progress = {
       next: this.#next,
+      oldGapsEnd: this.#oldGapsEnd,
       undecoded: base.undecoded + this.#undecoded,
       missed: base.missed + this.#missed,
     };
@@ -104,7 +109,8 @@ export class LogCopy {
     }
     for (const { range, from, next } of reads) {
       const stoppedAt = result?.stoppedAt?.shard === range.shard ? result.stoppedAt.offset : undefined;
-      this.#missed += from - range.from + lostBetween(this.#plan.ends, range.shard, from, stoppedAt ?? next);
+      const countedFrom = Math.max(from, this.#oldGapsEnd[range.shard] ?? 0);
+      this.#missed += from - range.from + lostBetween(this.#plan.ends, range.shard, countedFrom, stoppedAt ?? next);
       range.from = stoppedAt ?? next;
       this.#next[range.shard] = range.from;
       // an unfinished shard moves to the end of the queue

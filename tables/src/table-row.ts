@@ -18,6 +18,8 @@ export interface TableHead {
   readonly totals: Totals;
   readonly undecoded: number;
   readonly missed: number;
+  /** By shard, the end of the last gap that its log had when the table began. Those gaps do not count as missed. */
+  readonly oldGapsEnd?: Readonly<Record<number, number>>;
   readonly committedAt?: number;
   readonly firstDay?: number | undefined;
   /** The day on which the last compaction finished. */

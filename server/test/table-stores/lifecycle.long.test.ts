@@ -143,7 +143,7 @@ async function contentsOf(folder) {
   return Promise.all(paths.sort().map(async (path) => [path, await readFile(path, 'hex')]));
 }
 
-test('records lost from the middle of the log are counted as missed', () =>
+test('records lost from the middle of the log are counted as missed, but not by a later table', () =>
   withNodes(undefined, async ({ start }) => {
     let node = await start(1);
     await run(node, 'pub t copied');
@@ -154,4 +154,8 @@ test('records lost from the middle of the log are counted as missed', () =>
     await node.stop();
     node = await start(1);
     await expect.poll(() => get(node, 'tables/t'), POLL).toMatchObject({ rows: 1, lag: 0, missed: 2 });
+    await run(node, 'pub t later');
+    await run(node, 'table drop t');
+    await tableWith(node, 2);
+    expect(await get(node, 'tables/t')).toMatchObject({ lag: 0, missed: 0 });
   }));
