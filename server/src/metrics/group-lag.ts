@@ -2,7 +2,7 @@ import type { Clock, ConsumerGroups, Logger, Storage } from '@robustmq/core';
 import { addLag, LagReader, NO_LAG } from '../admin/group-lag.ts';
 import type { NodeReports } from '../admin/node-reports.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
-import { SlowReading } from './slow-reading.ts';
+import { addSlowReading } from './slow-reading.ts';
 
 /**
  * Only the group and topic pairs with the largest lag get their own series. The rest are summed into one series with
@@ -28,7 +28,7 @@ export interface GroupLagParts {
 /** Registers consumer lag metrics, which are computed only on scrape. */
 export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): void {
   let opened = 0;
-  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, readNow);
+  const reading = addSlowReading(metrics, { clock: parts.clock, timeoutMs: READ_TIMEOUT_MS }, readNow);
 
   async function readNow(): Promise<Reading> {
     const [groups, storage] = [parts.groups(), parts.storage()];
@@ -51,12 +51,11 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
   metrics.gauges(
     'robust_group_lag_records',
     "Records between a consumer group's committed offset and the end of a topic. The 1,000 largest series are listed; the rest are summed into one with empty labels",
-    async () => (await reading.refresh())?.series ?? [],
+    async () => reading.value?.series ?? [],
   );
   metrics.gauges(
     'robust_group_lag_unknown_shards',
     'Committed offsets whose lag is unknown, because their shard has not been used since startup or is unavailable',
-    // reuses what the previous metric read in the same scrape
     async () => (reading.value === undefined ? [] : [{ value: reading.value.unknownShards, labels: {} }]),
   );
 }

@@ -39,10 +39,11 @@ export function addMetaMetrics(
     });
     return reading;
   };
+  metrics.beforeScrape(async () => {
+    scraped = await read();
+  });
   const gauge = (name: string, help: string, pick: (status: Status) => number | undefined): void =>
     metrics.gauges(name, help, async () => {
-      // a scrape reads the gauges in order, so the first gauge fetches the status and the others reuse it
-      if (name === 'robust_meta_leader') scraped = await read();
       const value = scraped && pick(scraped);
       return value === undefined ? [] : [{ value, labels: {} }];
     });

@@ -19,6 +19,7 @@ const TIME_SLICE_MS = 2;
 export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
   readonly #families = new Map<string, Family>();
+  readonly #refreshes: (() => Promise<void>)[] = [];
   readonly #clock: Clock;
 
   constructor(clock: Clock = systemClock) {
@@ -66,8 +67,14 @@ export class PrometheusMetrics implements Metrics {
     return [...this.#families.keys()];
   }
 
+  /** Runs `refresh` at the start of each scrape, concurrently with the others, so that their waits do not add up. */
+  beforeScrape(refresh: () => Promise<void>): void {
+    this.#refreshes.push(refresh);
+  }
+
   /** Renders one family at a time, in registration order. */
   async text(): Promise<string> {
+    await Promise.all(this.#refreshes.map((refresh) => refresh()));
     const pace = new Pace(this.#clock, TIME_SLICE_MS);
     const families: string[] = [];
     for (const { name } of this.#registry.getMetricsAsArray()) {

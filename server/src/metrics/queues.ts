@@ -1,15 +1,14 @@
 /** The figures of each queue, from the node that serves it. They are computed only on scrape. */
 import { type Clock, Pace, type QueueKey } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
 import { firstSorted } from '../queues/first-sorted.ts';
 import type { LocalQueues } from '../queues/local-queues.ts';
 import { backlogOf, type QueueRow } from '../queues/queue-row.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
+import { addSlowReading } from './slow-reading.ts';
 
 /** The queues of a node that get their own series. The rest share one series with an empty `queue` label. */
 const MAX_QUEUES = 500;
 const TIME_SLICE_MS = 2;
-/** The other metrics are needed most when something hangs. */
 const SAMPLE_TIMEOUT_MS = 5000;
 
 interface Selection {
@@ -20,25 +19,21 @@ interface Selection {
 }
 
 export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues, clock: Clock): void {
-  let selection: Selection = { shown: [], others: [], otherCount: 0 };
+  const selection = addSlowReading(metrics, { clock, timeoutMs: SAMPLE_TIMEOUT_MS }, async () =>
+    select((await queues.sample()).rows, new Pace(clock, TIME_SLICE_MS)),
+  );
 
-  // the other families reuse the selection that this one makes in the same scrape
   metrics.gauges(
     'robust_queues_without_series',
     'Queues of this node that have no series of their own, because 500 others have a larger backlog',
-    async () => {
-      const sample = queues.sample();
-      const rows = (await settlesWithin(clock, SAMPLE_TIMEOUT_MS, sample)) ? (await sample).rows : [];
-      selection = await select(rows, new Pace(clock, TIME_SLICE_MS));
-      return [{ value: selection.otherCount, labels: {} }];
-    },
+    async () => [{ value: selection.value?.otherCount ?? 0, labels: {} }],
   );
 
   /** `merge` combines the values of the queues that share a series. */
   const series =
     (read: (row: QueueRow) => number | undefined, merge?: (one: number, other: number) => number) =>
     async (): Promise<Sample[]> => {
-      const { shown, others } = selection;
+      const { shown = [], others = [] } = selection.value ?? {};
       const samples = shown.flatMap((row) => {
         const value = read(row);
         return value === undefined ? [] : { value, labels: labelsOf(row) };

@@ -2,7 +2,7 @@ import type { Clock, Logger, Storage, StoredOnInstance } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
-import { SlowReading } from './slow-reading.ts';
+import { addSlowReading } from './slow-reading.ts';
 
 /** Per instance, only the largest topics get their own series. The rest are summed into one with an empty topic. */
 const MAX_TOPICS = 500;
@@ -20,7 +20,7 @@ type TopicCost = StoredCost & { readonly topic: string };
 
 /** Registers the bytes and cost of this node's shards, so that the sum over all nodes counts each shard once. */
 export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetricsParts): void {
-  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, read);
+  const reading = addSlowReading(metrics, { clock: parts.clock, timeoutMs: READ_TIMEOUT_MS }, read);
 
   async function read(): Promise<readonly TopicCost[] | undefined> {
     const storage = parts.storage();
@@ -43,15 +43,11 @@ export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetric
   metrics.gauges(
     'robust_topic_stored_bytes',
     'Bytes of a topic on an engine instance, for the shards that this node owns. The 500 largest topics of each instance are listed; the rest are summed into one series with an empty topic label',
-    async () => {
-      await reading.refresh();
-      return samples('bytes');
-    },
+    async () => samples('bytes'),
   );
   metrics.gauges(
     'robust_topic_storage_cost_per_month',
     'Monthly cost of each series of robust_topic_stored_bytes, at the prices configured for the instance',
-    // reuses what the previous metric read in the same scrape
     async () => samples('perMonth'),
   );
 }

@@ -10,11 +10,12 @@ type Read = (table: TableProgress) => number;
 export function addTableMetrics(metrics: PrometheusMetrics, progress: () => readonly TableProgress[]): void {
   let tables: readonly TableProgress[] = [];
 
-  // the other families reuse the list that this one makes in the same scrape
-  metrics.gauges('robust_tables', 'Active Iceberg tables that this node writes', async () => {
+  metrics.beforeScrape(async () => {
     tables = progress().toSorted((a, b) => minutesBehind(b) - minutesBehind(a) || b.bytes - a.bytes);
-    return [{ value: tables.length, labels: {} }];
   });
+  metrics.gauges('robust_tables', 'Active Iceberg tables that this node writes', async () => [
+    { value: tables.length, labels: {} },
+  ]);
 
   const series =
     (read: Read, merge = sum) =>
