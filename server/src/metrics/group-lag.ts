@@ -2,7 +2,7 @@ import type { Clock, ConsumerGroups, Logger, Storage } from '@robustmq/core';
 import { addLag, LagReader, NO_LAG } from '../admin/group-lag.ts';
 import type { NodeReports } from '../admin/node-reports.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
-import { addSlowReading } from './slow-reading.ts';
+import { SlowReading } from './slow-reading.ts';
 
 /**
  * Only the group and topic pairs with the largest lag get their own series. The rest are summed into one series with
@@ -28,7 +28,8 @@ export interface GroupLagParts {
 /** Registers consumer lag metrics, which are computed only on scrape. */
 export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): void {
   let opened = 0;
-  const reading = addSlowReading(metrics, { clock: parts.clock, timeoutMs: READ_TIMEOUT_MS }, readNow);
+  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, readNow);
+  metrics.beforeScrape(() => reading.refresh());
 
   async function readNow(): Promise<Reading> {
     const [groups, storage] = [parts.groups(), parts.storage()];

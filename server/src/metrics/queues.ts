@@ -4,7 +4,7 @@ import { firstSorted } from '../queues/first-sorted.ts';
 import type { LocalQueues } from '../queues/local-queues.ts';
 import { backlogOf, type QueueRow } from '../queues/queue-row.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
-import { addSlowReading } from './slow-reading.ts';
+import { SlowReading } from './slow-reading.ts';
 
 /** The queues of a node that get their own series. The rest share one series with an empty `queue` label. */
 const MAX_QUEUES = 500;
@@ -19,9 +19,10 @@ interface Selection {
 }
 
 export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues, clock: Clock): void {
-  const selection = addSlowReading(metrics, { clock, timeoutMs: SAMPLE_TIMEOUT_MS }, async () =>
+  const selection = new SlowReading(clock, SAMPLE_TIMEOUT_MS, async () =>
     select((await queues.sample()).rows, new Pace(clock, TIME_SLICE_MS)),
   );
+  metrics.beforeScrape(() => selection.refresh());
 
   metrics.gauges(
     'robust_queues_without_series',

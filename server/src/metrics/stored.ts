@@ -2,7 +2,7 @@ import type { Clock, Logger, Storage, StoredOnInstance } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
-import { addSlowReading } from './slow-reading.ts';
+import { SlowReading } from './slow-reading.ts';
 
 /** Per instance, only the largest topics get their own series. The rest are summed into one with an empty topic. */
 const MAX_TOPICS = 500;
@@ -20,7 +20,8 @@ type TopicCost = StoredCost & { readonly topic: string };
 
 /** Registers the bytes and cost of this node's shards, so that the sum over all nodes counts each shard once. */
 export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetricsParts): void {
-  const reading = addSlowReading(metrics, { clock: parts.clock, timeoutMs: READ_TIMEOUT_MS }, read);
+  const reading = new SlowReading(parts.clock, READ_TIMEOUT_MS, read);
+  metrics.beforeScrape(() => reading.refresh());
 
   async function read(): Promise<readonly TopicCost[] | undefined> {
     const storage = parts.storage();

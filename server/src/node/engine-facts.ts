@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
-import { addSlowReading } from '../metrics/slow-reading.ts';
+import { SlowReading } from '../metrics/slow-reading.ts';
 
 const DISK_TIMEOUT_MS = 2000;
 
@@ -31,11 +31,18 @@ export function addDiskUsageMetric(metrics: PrometheusMetrics, engines: readonly
     const disk = await diskUsageOf(engine);
     return disk === undefined ? [] : [{ value: disk.usedBytes / disk.limitBytes, labels: { instance: engine.name } }];
   };
-  const readings = engines.map((engine) =>
-    addSlowReading(metrics, { clock, timeoutMs: DISK_TIMEOUT_MS }, () => sample(engine)),
-  );
+  // instances are added and removed while the node runs
+  const readings = new WeakMap<NodeEngine, SlowReading<Sample[]>>();
+  const refresh = (engine: NodeEngine): Promise<void> => {
+    const reading = readings.get(engine) ?? new SlowReading(clock, DISK_TIMEOUT_MS, () => sample(engine));
+    readings.set(engine, reading);
+    return reading.refresh();
+  };
+  metrics.beforeScrape(async () => {
+    await Promise.all(engines.map(refresh));
+  });
   metrics.gauges('robust_disk_used_ratio', 'How full the file system of an engine instance is, from 0 to 1', async () =>
-    readings.flatMap(({ value }) => value ?? []),
+    engines.flatMap((engine) => readings.get(engine)?.value ?? []),
   );
 }
 
