@@ -93,10 +93,11 @@ export class LogReader {
       );
       if (next > from) continue;
       // records lost with their process leave a gap, which may have nothing after it yet
-      const gone = this.#history.lostRangeEnd(shard, next);
+      let gone = this.#history.lostRangeEnd(shard, next);
       if (gone === undefined)
         throw new Error(`fetch of ${shard} at ${next} returned no records, although the end offset is ${end}`);
-      next = Math.min(gone, end);
+      // skip adjacent ranges too: there can be hundreds, and each empty fetch waits half a second
+      for (; gone !== undefined; gone = this.#history.lostRangeEnd(shard, gone)) next = Math.min(gone, end);
     }
     return next;
   }
