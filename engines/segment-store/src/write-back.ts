@@ -172,11 +172,8 @@ export class WriteBack {
         this.#wake();
       }
     };
-    const flush = async (file: FileHandle): Promise<void> => {
-      if (segment.unsynced > 0 && !segment.deleted) await syncLog(segment, file);
-    };
     try {
-      await this.#options.cache.with(path, true, write, flush);
+      await this.#options.cache.with(path, true, write, flushOf(segment));
       if (tail.bytes === 0) this.#forget(segment);
     } catch (error) {
       const { code, message } = error as { code?: string; message: string };
@@ -231,4 +228,11 @@ export function writeError(segment: OpenSegment, cause: unknown): StorageError {
     hint: 'Acknowledged data is in the write-ahead log; the shard continues in a new segment. Check the disk',
     cause,
   });
+}
+
+/** The file cache keeps this function. A closure in `#writeTail` would keep its scratch buffer for each open file. */
+function flushOf(segment: OpenSegment): (file: FileHandle) => Promise<void> {
+  return async (file) => {
+    if (segment.unsynced > 0 && !segment.deleted) await syncLog(segment, file);
+  };
 }
