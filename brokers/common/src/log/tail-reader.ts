@@ -27,6 +27,8 @@ export interface TailReaderOptions {
   readonly records: (tail: TailReader, records: readonly StoredRecord[], next: number) => void;
   /** Called once, before any record, when the tail's first offset is known. */
   readonly began?: (tail: TailReader) => void;
+  /** Called before the position jumps to `next`, because retention has removed the records in between. */
+  readonly skipping?: (tail: TailReader, next: number) => void;
 }
 
 const MAX_WAIT_MS = 60_000;
@@ -166,6 +168,7 @@ export class TailReader {
         if (signal.aborted) break;
         const next = offsetAfterTrim(error);
         if (next !== undefined) {
+          this.#options.skipping?.(this, next);
           this.#position = next;
           // wake the waiters now: the new position may be the end of the log, where the next read would block for a
           // minute

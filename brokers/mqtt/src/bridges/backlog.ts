@@ -14,11 +14,8 @@ export class Backlog {
   /** Offsets from the oldest unacknowledged message to the end, over all shards that the bridge reads. */
   lag = 0;
   readonly #options: BacklogOptions;
-  /**
-   * For each shard, the offset below which everything was read or counted as skipped at the last measurement. The
-   * reader jumps over a removed range silently, so its current position would not reveal one.
-   */
-  #accounted = new Map<Shard, number>();
+  /** The range of each shard that was last counted. A measurement and the reader may both find it. */
+  readonly #counted = new WeakMap<Shard, { readonly from: number; readonly to: number }>();
   #measured: LocalClient | undefined;
 
   constructor(options: BacklogOptions) {
@@ -27,38 +24,39 @@ export class Backlog {
 
   /** @returns the number of shards that were measured */
   async measure(local: LocalClient): Promise<number> {
-    const { storage, logger, skipped } = this.#options;
-    const unread = local.unread();
     const oldest = this.#byShard(local.pending());
-    // a new connection reads again what the previous one had in memory
-    if (local !== this.#measured)
-      for (const [shard, offset] of this.#byShard(local.resumedAt))
-        this.#accounted.set(shard, Math.min(offset, this.#accounted.get(shard) ?? offset));
-    this.#measured = local;
-    const accounted = new Map<Shard, number>();
+    const logStarts = new Map<Shard, number>();
     let lag = 0;
     for (const [shard, offset] of oldest) {
-      const before = this.#accounted.get(shard);
       const offsets = await shard.offsets().catch(() => undefined);
-      if (offsets === undefined) {
-        if (before !== undefined) accounted.set(shard, before);
-        continue;
-      }
+      if (offsets === undefined) continue;
       lag += lagFrom(offset, offsets);
-      const removed = offsets.logStart - (before ?? offsets.logStart);
-      if (removed > 0) {
-        skipped.value += removed;
-        const topic = storage.topicById(shard.topic.id)?.name;
-        logger.warn(
-          { topic, shard: shard.index, offsets: removed },
-          'retention removed messages before a bridge sent them',
-        );
-      }
-      accounted.set(shard, Math.max(offsets.logStart, unread.get(shard) ?? offset));
+      logStarts.set(shard, offsets.logStart);
     }
-    this.#accounted = accounted;
+    // a new connection needs the log again for the messages that the previous one left unacknowledged
+    const resumedAt = this.#byShard(local === this.#measured ? [] : local.resumedAt);
+    this.#measured = local;
+    // during an outage nothing is read, so the reader would find the loss only afterwards
+    const unread = local.unread();
+    for (const [shard, logStart] of logStarts)
+      this.countSkipped(shard, resumedAt.get(shard) ?? unread.get(shard) ?? logStart, logStart);
     this.lag = lag;
     return oldest.size;
+  }
+
+  /** Counts and logs the offsets in `[from, to)`, except those that were just counted. */
+  countSkipped(shard: Shard, from: number, to: number): void {
+    const { storage, logger, skipped } = this.#options;
+    if (from >= to) return;
+    const last = this.#counted.get(shard);
+    const known = last !== undefined && last.from <= to && from <= last.to ? last : { from, to: from };
+    const merged = { from: Math.min(from, known.from), to: Math.max(to, known.to) };
+    const offsets = merged.to - merged.from - (known.to - known.from);
+    if (offsets === 0) return;
+    this.#counted.set(shard, merged);
+    skipped.value += offsets;
+    const topic = storage.topicById(shard.topic.id)?.name;
+    logger.warn({ topic, shard: shard.index, offsets }, 'retention removed messages before a bridge sent them');
   }
 
   /** The lowest offset in each shard. */

@@ -139,6 +139,11 @@ export class LocalClient extends Connection {
     return this.#feed.positions(this.subscriber.inbox);
   }
 
+  /** Reports the offsets that the session jumps over because retention has removed them. */
+  onSkipped(listener: (shard: Shard, from: number, to: number) => void): void {
+    this.#feed.onSkipped(this.subscriber.inbox, listener);
+  }
+
   override send(packet: Outgoing): void {
     switch (packet.type) {
       case 'connack':

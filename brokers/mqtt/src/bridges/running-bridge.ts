@@ -144,6 +144,7 @@ export class RunningBridge {
     this.#stop.signal.throwIfAborted();
     const local = this.#options.newLocalClient();
     this.#local = local;
+    local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
     if (!local.isResumed) this.#suspects.clear();

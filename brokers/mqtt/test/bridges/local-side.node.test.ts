@@ -2,35 +2,12 @@ import { RetainedMessages } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Watcher } from '../../../../test/support/bridge-site.ts';
 import { freePort } from '../../../../test/support/free-port.ts';
-import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
-import { bridgesSchema } from '../../src/bridges/settings.ts';
 import { startOn } from '../start-broker.ts';
+import { bridgeTo, openClient, openHub } from './helpers.ts';
 
 afterEach(closeWorlds);
-
-const defaultsOf = ({ properties }) =>
-  Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name, schema.default]));
-
-function bridgeTo(address, direction, patterns = ['#']) {
-  const rule = defaultsOf(bridgesSchema.items.properties.topics.items);
-  const topics = patterns.map((pattern) => ({ ...rule, pattern, direction }));
-  return { ...defaultsOf(bridgesSchema.items), name: 'hub', address, topics, maxRestartDelayMs: 100 };
-}
-
-async function openHub(options = {}) {
-  const hub = await scriptedBroker(options);
-  onTestFinished(() => hub.close());
-  return hub;
-}
-
-async function openClient(port, filter = undefined) {
-  const client = await Watcher.open(port, filter, { reconnectPeriod: 0 });
-  onTestFinished(() => client.close());
-  return client;
-}
 
 test.each([
   ['a wider rule is added', ['s/+', '#'], ['a', 'b']],

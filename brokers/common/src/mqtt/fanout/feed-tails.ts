@@ -25,6 +25,7 @@ interface TailEntry {
 export interface TailEvents {
   records(tail: TailReader, records: readonly StoredRecord[], next: number): void;
   began(tail: TailReader): void;
+  skipping(tail: TailReader, next: number): void;
   stopped(tail: TailReader): void;
 }
 
@@ -64,6 +65,11 @@ export class FeedTails {
 
   ofShard(shard: Shard): TailReader | undefined {
     return this.#entryOf(shard)?.reader;
+  }
+
+  isReadBy(filter: string, { shard }: TailReader): boolean {
+    const entry = this.#entryOf(shard);
+    return entry !== undefined && this.#filters.get(filter)?.has(entry) === true;
   }
 
   /** The index of the shard's messages, if some of its subscribers are offline. */
@@ -211,6 +217,7 @@ export class FeedTails {
           ...this.#options,
           records: (from, records, next) => this.#events.records(from, records, next),
           began: (one) => this.#began(one),
+          skipping: (one, next) => this.#events.skipping(one, next),
         });
         tail = { id, topicId: topic.id, reader, uses: 0 };
         this.#tails.set(id, tail);

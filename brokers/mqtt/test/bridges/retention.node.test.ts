@@ -1,0 +1,104 @@
+import { MemoryMeta } from '@robustmq/core/testing';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Link, numbered } from '../../../../test/support/bridge-site.ts';
+import { closeWorlds, World } from '../../../common/test/state/world.ts';
+import { startOn } from '../start-broker.ts';
+import { bridgeTo, openClient, openHub } from './helpers.ts';
+
+afterEach(closeWorlds);
+
+const QUEUED = 10;
+
+/** A node on which the first message to `s/a` creates the topic, and a hub behind a link that can be cut. */
+async function openSite() {
+  const { storage } = (await new World().host()).node;
+  const meta = new MemoryMeta();
+  const hub = await openHub();
+  const link = await Link.open(Number(hub.address.split(':')[1]));
+  onTestFinished(() => link.close());
+  const shard = () => storage.shards(storage.topic('short'))[0];
+  const start = async (bridges = [bridgeTo(link.address, 'out', ['s/#'])]) => {
+    const settings = { bridges, mappings: [{ match: 's/#', topic: 'short' }], maxQueuedMessages: QUEUED };
+    const started = await startOn(storage, settings, { meta });
+    const client = await openClient(started.port);
+    return {
+      ...started,
+      publish: (count, from = 0) => client.publish('s/a', numbered(count, from)),
+      until: (wanted) => expect.poll(() => started.broker.clients.bridges()).toMatchObject([wanted]),
+    };
+  };
+  return { storage, hub, link, shard, start };
+}
+
+test('a loss is counted during an outage, also in a topic that was created a moment ago', async () => {
+  const { hub, link, shard, start } = await openSite();
+  link.cut();
+  const node = await start();
+  await node.publish(100);
+  await expect.poll(() => node.metric('robust_subscriber_fell_behind_total')).toBe(1);
+  await shard().trim(80);
+  await node.until({ skipped: 80 - QUEUED });
+  link.restore();
+  await expect.poll(() => hub.accepted).toEqual([...numbered(QUEUED), ...numbered(20, 80)]);
+  await node.until({ lag: 0, skipped: 80 - QUEUED });
+});
+
+test('a loss is counted in a topic that was created while the bridge was stopped', async () => {
+  const { hub, shard, start } = await openSite();
+  await (await start()).broker.close();
+  const without = await start([]);
+  await without.publish(100);
+  await shard().trim(80);
+  await without.broker.close();
+  const node = await start();
+  await expect.poll(() => hub.accepted).toEqual(numbered(20, 80));
+  await node.until({ skipped: 80 });
+});
+
+test('a loss is counted when retention overtakes the reader that all subscribers share', async () => {
+  const { storage, hub, shard, start } = await openSite();
+  await storage.ensureTopic('short');
+  const gate = Promise.withResolvers();
+  const read = shard().read.bind(shard());
+  vi.spyOn(shard(), 'read').mockImplementation((...args) => gate.promise.then(() => read(...args)));
+  const node = await start();
+  await node.publish(100);
+  await shard().trim(80);
+  gate.resolve();
+  await expect.poll(() => hub.accepted).toEqual(numbered(20, 80));
+  await node.until({ skipped: 80 });
+  expect(node.metric('robust_subscriber_skipped_total')).toBe(80);
+});
+
+test('messages that were sent, or are older than the bridge, are not counted when retention removes them', async () => {
+  const { hub, link, shard, start } = await openSite();
+  const without = await start([]);
+  await without.publish(50);
+  await shard().trim(40);
+  await without.broker.close();
+  const node = await start();
+  await node.publish(50, 50);
+  await node.until({ sent: 50 });
+  await shard().trim(90);
+  link.silence();
+  await node.publish(1, 100);
+  // the lag shows that the bridge has looked at the log again
+  await node.until({ lag: 1, skipped: 0 });
+  expect(hub.accepted).toEqual(numbered(50, 50));
+});
+
+test('messages in memory are counted once if they are removed and the connection then ends', async () => {
+  const { hub, link, shard, start } = await openSite();
+  const node = await start();
+  await node.publish(1);
+  await node.until({ sent: 1 });
+  link.silence();
+  await node.publish(1999, 1);
+  await node.until({ lag: 1999 });
+  await shard().trim(1980);
+  await node.until({ lag: 20 });
+  link.cut();
+  link.restore();
+  await expect.poll(() => hub.accepted).toEqual(['0', ...numbered(20, 1980)]);
+  await node.until({ lag: 0, skipped: 1979 });
+});
