@@ -580,3 +580,39 @@ describe('a subscriber that connects while a shard is unavailable', () => {
     await gets('a1', 'a3');
   });
 });
+
+describe('a subscriber that overtook the shared reader while it caught up', () => {
+  /** Its only message has offset 0. Offsets 1 to 3 are for another name. */
+  async function overtake() {
+    const { feed, storage } = start();
+    const shard = storage.shard(await storage.createTopic('mqtt'), 0);
+    await put(shard, 'a', '0');
+    const sink = new Sink();
+    const inbox = new Inbox(sink, feed);
+    const [tailGate, scanGate] = [Promise.withResolvers(), Promise.withResolvers()];
+    const read = shard.read.bind(shard);
+    shard.read = (from, options) => (from === 0 ? scanGate : tailGate).promise.then(() => read(from, options));
+    await feed.resume(inbox, [subscription('a')], () => 0);
+    await put(shard, 'b', '1');
+    scanGate.resolve();
+    await expect.poll(() => feed.positions(inbox).get(shard)).toBe(2);
+    tailGate.resolve();
+    await put(shard, 'b', '2', '3');
+    // a subscription waits for the shared reader
+    await feed.subscribe(new Inbox(new Sink(), feed), subscription('c'));
+    return { feed, shard, sink, inbox };
+  }
+
+  test('advances with it, although no message matches', async () => {
+    const { feed, shard, inbox } = await overtake();
+    expect(feed.positions(inbox).get(shard)).toBe(4);
+  });
+
+  test('gets the history that a new subscription asks for', async () => {
+    const { feed, shard, sink, inbox } = await overtake();
+    await feed.subscribe(inbox, subscription('b'), { offset: 2 });
+    await put(shard, 'a', '4');
+    await expect.poll(() => sink.payloads).toContain('4');
+    expect(sink.payloads).toEqual(['0', '2', '3', '4']);
+  });
+});

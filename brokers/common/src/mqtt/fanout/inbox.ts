@@ -67,7 +67,7 @@ export class Inbox {
 
   /** Every message below this offset was offered to the subscriber. */
   position(tail: TailReader): number {
-    return this.#cursors.get(tail)?.cursor ?? tail.position;
+    return this.#cursorIn(tail) ?? tail.position;
   }
 
   /** The start offset of a new subscription. Infinity until the shard's end is known. */
@@ -119,13 +119,13 @@ export class Inbox {
 
   /** Whether the subscriber is past this offset, and would get it only through {@link rewind}. */
   isPast(tail: TailReader, offset: number): boolean {
-    return offset < (this.#cursors.get(tail)?.cursor ?? liveFrom(tail));
+    return offset < (this.#cursorIn(tail) ?? liveFrom(tail));
   }
 
   /** Makes one subscription also receive the existing messages starting at `from`. */
   rewind(tail: TailReader, from: number, subscription: Subscription): void {
     const behind = this.#cursors.get(tail);
-    const cursor = behind?.cursor ?? liveFrom(tail);
+    const cursor = this.#cursorIn(tail) ?? liveFrom(tail);
     if (from >= cursor) {
       behind?.since.set(subscription, from);
       return;
@@ -181,6 +181,12 @@ export class Inbox {
       if (filterMatches(each.filter, message.topic) && (stored === undefined || subscriptionWants(each, stored)))
         match.add(each);
     return match.of(message);
+  }
+
+  /** A cursor that was ahead of the tail remains until the next matching message, so the tail may have passed it. */
+  #cursorIn(tail: TailReader): number | undefined {
+    const behind = this.#cursors.get(tail);
+    return behind?.ahead ? Math.max(behind.cursor, tail.position) : behind?.cursor;
   }
 
   #fallBehind(tail: TailReader, start: CatchUpStart): void {
