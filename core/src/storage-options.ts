@@ -12,6 +12,8 @@ export interface StorageOptions {
   readonly nodeId: number;
   /** The server's version, which other nodes of the cluster display. */
   readonly version?: string;
+  /** The server's git commit, which is displayed with its version. */
+  readonly commit?: string | undefined;
   /** Roles, zone and machine of this node. They matter only in a cluster. */
   readonly traits?: NodeTraits;
   /** For the manifests of archives. */

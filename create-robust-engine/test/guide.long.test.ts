@@ -42,7 +42,7 @@ const COMMANDS_RUN_ELSEWHERE = [
   /^cd robust-engine-my-engine$/,
   /^npm install$/,
   /^npm run conformance$/,
-  /^npx \.\/packed\/create-robust-engine-0\.1\.0\.tgz my-engine --packages \.\/packed$/,
+  /^npx \.\/packed\/create-robust-engine-\*\.tgz my-engine --packages \.\/packed$/,
   /^npm pack --dry-run$/,
   /^npm publish$/,
   /^npm run bench -- engine /,

@@ -1,7 +1,7 @@
 import type { NodeInCluster } from '@robustmq/core';
 import { h } from 'preact';
 import type { ClusterSummaryJson } from '../src/admin/cluster-routes.ts';
-import { count, size } from './format.ts';
+import { build, count, size } from './format.ts';
 import { badge, note, type Tone, table, type View } from './layout.ts';
 
 type Column = (node: NodeInCluster) => View;
@@ -26,7 +26,7 @@ export function nodeTable(cluster: ClusterSummaryJson, action?: Column): View {
     ...(nodes.some(({ zone }) => zone) && { Zone: ({ zone }) => zone }),
     Leads: ({ id }) => [id === controller && 'placement', id === meta?.leader && 'metadata'].filter(Boolean).join(', '),
     'Journal disk': ({ disks = [] }) => disks.map((disk) => diskUse(disk, disks.length > 1)),
-    Version: ({ version }) => version,
+    Version: build,
     '#Shards': ({ shards }) => count(shards),
     ...(action && { '#': action }),
   };

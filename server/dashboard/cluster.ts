@@ -6,7 +6,7 @@ import type { Events } from '../src/admin/event-routes.ts';
 import { url, useJson } from './api.ts';
 import { Drain, drainButton } from './cluster-drain.ts';
 import { nodeTable } from './cluster-nodes.ts';
-import { count, duration } from './format.ts';
+import { build, count, duration } from './format.ts';
 import { badge, card, figures, link, note, type Tone, table, type View, whenLoaded } from './layout.ts';
 import { LiveContext } from './live.ts';
 import { useMay } from './permissions.ts';
@@ -31,9 +31,10 @@ export function Cluster(): View {
   ];
 }
 
-function singleNode({ nodeId, version, uptimeMs, listeners }: Events['status']): View {
+function singleNode(status: Events['status']): View {
+  const { nodeId, uptimeMs, listeners } = status;
   return [
-    figures({ Mode: 'Single node', Node: nodeId, Version: version, Uptime: duration(uptimeMs) }),
+    figures({ Mode: 'Single node', Node: nodeId, Version: build(status), Uptime: duration(uptimeMs) }),
     card(
       'Listeners',
       table(listeners, { Protocol: ({ protocol }) => protocol, Address: ({ host, port }) => `${host}:${port}` }),

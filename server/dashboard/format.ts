@@ -41,3 +41,8 @@ function rounded(units: Units, value: OptionalNumber): string {
   const [name, per] = units.find(([, one]) => value >= one) ?? units.at(-1) ?? ['', 1];
   return `${count(Math.max(0, value) / per)} ${name}`;
 }
+
+/** A version and its short commit, as `cluster status` prints them. */
+export function build({ version, commit }: { readonly version?: string; readonly commit?: string }): string {
+  return commit === undefined ? (version ?? UNKNOWN) : `${version}+${commit.slice(0, 8)}`;
+}

@@ -1,5 +1,7 @@
 import { request } from 'node:http';
 import { expect, test } from 'vitest';
+import { COMMIT } from '../src/commit.ts';
+import { VERSION } from '../src/version.ts';
 import { urlOf, withNode } from './node-fixture.ts';
 
 interface HttpResponse {
@@ -38,6 +40,7 @@ test('health, status and metrics of a node that is ready', () =>
     expect(verbose.listeners.map(({ protocol }: { protocol: string }) => protocol)).toEqual(['mqtt', 'kafka', 'admin']);
     const metrics = await httpRequest(`${url}/metrics`);
     expect(metrics.body).toMatch(/^# TYPE robust_ready gauge\nrobust_ready 1$/m);
+    expect(metrics.body).toContain(`robust_build_info{version="${VERSION}",commit="${COMMIT ?? ''}"} 1`);
     expect(metrics.body).toMatch(/^nodejs_eventloop_lag_p99_seconds /m);
     expect(JSON.parse((await httpRequest(`${url}/status.json`)).body)).toMatchObject({ ready: true, pid: process.pid });
   }));

@@ -2,6 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { allCommands } from '../src/cli/commands.ts';
+import { COMMIT } from '../src/commit.ts';
+import { VERSION } from '../src/version.ts';
 import { command, inFolder, withNode } from './node-fixture.ts';
 
 test("every command's help lists its flags", async () => {
@@ -179,6 +181,12 @@ test('the topic and record commands work on a running node', () =>
     expect(JSON.parse((await run('status', '--json')).out)).toMatchObject({ ready: true });
     expect((await run('status')).out).toMatch(/^ready, version /);
   }));
+
+test('--version prints the bare version, and --commit adds the commit', async () => {
+  expect((await command(['--version'])).out).toBe(`${VERSION}\n`);
+  const suffix = COMMIT === undefined ? '' : `+${COMMIT.slice(0, 8)}`;
+  expect((await command(['--version', '--commit'])).out).toBe(`${VERSION}${suffix}\n`);
+});
 
 test('sub waits for new records, and exits with 0 on Ctrl-C', () =>
   withNode({}, async (node) => {

@@ -6,6 +6,8 @@ import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../test/support/free-port.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
+import { COMMIT } from '../src/commit.ts';
+import { VERSION } from '../src/version.ts';
 import { command } from './node-fixture.ts';
 
 /** Real processes, each with a different set of roles. */
@@ -57,6 +59,12 @@ test('only brokers listen for clients and own shards, and a node that is not a b
   expect(out).toMatch(/^NODE +STATE +VERSION +SHARDS +CLOCK +KAFKA +ZONE +ROLES +DUTIES$/m);
   expect(out).toMatch(/^5 .* z2 +broker,journal/m);
   expect((await runCli(4, 'group', 'ls')).error).toBe('');
+});
+
+test('cluster status shows the version and commit of each node, as one column', async () => {
+  for (const { version, commit } of (await status(4)).nodes) expect([version, commit]).toEqual([VERSION, COMMIT]);
+  const [, firstRow] = (await runCli(4, 'cluster', 'status')).out.split('\n');
+  expect(firstRow.split(/ +/)[2]).toBe(COMMIT === undefined ? VERSION : `${VERSION}+${COMMIT.slice(0, 8)}`);
 });
 
 test('cluster status shows the disk use of exactly the journal nodes', async () => {

@@ -19,6 +19,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
+import { COMMIT } from '../../server/src/commit.ts';
 import { publishedPackages } from './published.ts';
 
 const root = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -68,6 +69,8 @@ function published({ private: _private, scripts: _scripts, devDependencies: _dev
   return {
     ...pkg,
     author: root.author,
+    // npm's field for the commit. The server reports it.
+    gitHead: COMMIT,
     // The project has no public URL yet. Once the root manifest has one, every package inherits it.
     homepage: root.homepage,
     bugs: root.bugs,

@@ -3,6 +3,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { COMMIT } from '../../server/src/commit.ts';
 import { npmInstall } from './npm-install.ts';
 
 /** Longer than other install timeouts, because there are 150 packages and a git URL must be built first. */
@@ -20,6 +21,12 @@ export interface RootInstall {
   readonly isOldNode: boolean;
 }
 
+interface Source {
+  /** The argument for `npm install`. */
+  readonly specifier: string;
+  readonly commit: string | undefined;
+}
+
 export function tryRootInstall({ folder, env, from, isOldNode }: RootInstall): boolean {
   const began = performance.now();
   mkdirSync(folder);
@@ -27,14 +34,10 @@ export function tryRootInstall({ folder, env, from, isOldNode }: RootInstall): b
   cpSync(join(ROOT, 'test/packed/root'), folder, { recursive: true });
   const description = `npm install of ${from === 'git' ? 'a git URL' : 'the tarball of npm pack'}, then npx robust-server start`;
   try {
-    npmInstall(
-      folder,
-      env,
-      [from === 'git' ? `git+file://${createGitRepository(`${folder}-repository`)}` : packRoot(folder)],
-      INSTALL_TIMEOUT_MS,
-    );
+    const { specifier, commit = '' } = from === 'git' ? createGitRepository(`${folder}-repository`) : packRoot(folder);
+    npmInstall(folder, env, [specifier], INSTALL_TIMEOUT_MS);
     // the Node that was installed with the package
-    runProgram(join(folder, 'node_modules/node/bin/node'), 'program.mjs', folder, env);
+    runProgram(join(folder, 'node_modules/node/bin/node'), 'program.mjs', folder, { ...env, EXPECTED_COMMIT: commit });
     if (isOldNode) runProgram('node', 'old-node.mjs', folder, env);
   } catch (error) {
     console.log(`not ok ${description}\n${error instanceof Error ? error.message : error}`);
@@ -53,7 +56,7 @@ function runProgram(node: string, file: string, cwd: string, env: NodeJS.Process
  * Creates a fresh git repository from the working tree, so that the test also works without `.git` or in a checkout
  * owned by another user.
  */
-function createGitRepository(folder: string): string {
+function createGitRepository(folder: string): Source {
   const isLeftOut = (path: string): boolean => EXCLUDED.includes(basename(path));
   cpSync(ROOT, folder, { recursive: true, filter: (path) => path === ROOT || !isLeftOut(path) });
   if (spawnSync('git', ['--version']).status !== 0)
@@ -62,10 +65,11 @@ function createGitRepository(folder: string): string {
   git('init', '--quiet');
   git('add', '--all');
   git('-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '--quiet', '--message', 'all');
-  return folder;
+  return { specifier: `git+file://${folder}`, commit: `${git('rev-parse', 'HEAD')}`.trim() };
 }
 
-function packRoot(folder: string): string {
+function packRoot(folder: string): Source {
   const args = ['pack', '--silent', '--pack-destination', folder];
-  return join(folder, execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n').at(-1) ?? '');
+  const file = execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n').at(-1) ?? '';
+  return { specifier: join(folder, file), commit: COMMIT };
 }

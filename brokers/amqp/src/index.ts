@@ -1,13 +1,12 @@
 /** The broker for AMQP 0-9-1 and 1.0, built on a node's shards. */
 import { checkListeners } from '@robustmq/broker-common';
 import { Bridge } from '@robustmq/broker-common/internal';
-import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
+import { BROKER_API_VERSION, type BrokerDefinition, CORE_VERSION, defineBroker } from '@robustmq/core';
 import { AmqpBroker } from './broker.ts';
 import { openManagement } from './management/routes.ts';
 import { openQueueStore } from './queue/store.ts';
 import { type AmqpSettings, settingsSchema } from './settings.ts';
 import { openVirtualHosts } from './topology/virtual-hosts.ts';
-import { VERSION } from './version.ts';
 
 export { AmqpError } from './errors.ts';
 export type { AmqpSettings } from './settings.ts';
@@ -15,7 +14,7 @@ export type { AmqpSettings } from './settings.ts';
 const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
   name: 'amqp',
   apiVersion: BROKER_API_VERSION,
-  version: VERSION,
+  version: CORE_VERSION,
   configSchema: settingsSchema,
   reportsChanges: true,
   checkConfig: ({ listeners }) => checkListeners(listeners),

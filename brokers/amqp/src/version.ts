@@ -1,3 +1,2 @@
-export const VERSION = '0.1.0';
 /** The RabbitMQ release whose behaviour the broker follows. Clients and tools choose their requests by it. */
 export const RABBITMQ_VERSION = '3.10.0';

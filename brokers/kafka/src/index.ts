@@ -1,6 +1,6 @@
 /** The Kafka broker plug-in. `connection.ts` implements the protocol state, and `net/` connects it to sockets. */
 import { checkListeners } from '@robustmq/broker-common';
-import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
+import { BROKER_API_VERSION, type BrokerDefinition, CORE_VERSION, defineBroker } from '@robustmq/core';
 import { openKafkaBroker } from './broker.ts';
 import { type KafkaSettings, settingsSchema } from './settings.ts';
 
@@ -12,7 +12,7 @@ const broker: BrokerDefinition<KafkaSettings> = defineBroker({
   name: 'kafka',
   apiVersion: BROKER_API_VERSION,
   reportsChanges: true,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: settingsSchema,
   checkConfig: ({ listeners }) => checkListeners(listeners, 'listeners', { advertised: true }),
   open: openKafkaBroker,

@@ -1,6 +1,6 @@
 /** MQTT 3.1, 3.1.1 and 5 over the shards of a node. */
 import { checkListeners, TopicMapping } from '@robustmq/broker-common';
-import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
+import { BROKER_API_VERSION, type BrokerDefinition, CORE_VERSION, defineBroker } from '@robustmq/core';
 import { checkAmqpFilters } from './amq-topic.ts';
 import { checkBridges } from './bridges/check-settings.ts';
 import { MqttBroker } from './broker.ts';
@@ -12,7 +12,7 @@ const mqtt: BrokerDefinition<MqttSettings> = defineBroker<MqttSettings>({
   name: 'mqtt',
   apiVersion: BROKER_API_VERSION,
   reportsChanges: true,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: settingsSchema,
   checkConfig: ({ listeners, mappings, catchAll, amqpFilters, bridges }) => {
     checkListeners(listeners, 'listeners', { quic: true });

@@ -1,10 +1,10 @@
 import type { LiveFeed, RetainedMessages } from '@robustmq/broker-common';
-import type { Clock } from '@robustmq/core';
+import { type Clock, CORE_VERSION } from '@robustmq/core';
 import { LoadAverage } from './load-average.ts';
 import { SysTopics } from './sys-topics.ts';
 import type { Flow, Traffic } from './traffic.ts';
 
-const VERSION = 'RobustMQ 0.1.0';
+const VERSION = `RobustMQ ${CORE_VERSION}`;
 
 export interface SysSources {
   readonly clock: Clock;

@@ -1,9 +1,8 @@
 /** The RocketMQ broker plug-in, which serves the gRPC and remoting protocols. */
 import { checkListeners } from '@robustmq/broker-common';
-import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
+import { BROKER_API_VERSION, type BrokerDefinition, CORE_VERSION, defineBroker } from '@robustmq/core';
 import { RocketBroker } from './broker.ts';
 import { type RocketSettings, settingsSchema } from './settings.ts';
-import { VERSION } from './version.ts';
 
 export { RocketError } from './errors.ts';
 export type { RocketSettings } from './settings.ts';
@@ -12,7 +11,7 @@ const rocketmq: BrokerDefinition<RocketSettings> = defineBroker<RocketSettings>(
   name: 'rocketmq',
   apiVersion: BROKER_API_VERSION,
   reportsChanges: true,
-  version: VERSION,
+  version: CORE_VERSION,
   configSchema: settingsSchema,
   checkConfig: ({ listeners, remoting }) => {
     checkListeners(listeners, 'listeners', { advertised: true });

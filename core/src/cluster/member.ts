@@ -26,6 +26,7 @@ const FORGET_FAILURES_MS = 3_600_000;
 export interface MemberOptions extends NodeHealthOptions {
   /** The program's version. */
   readonly version?: string | undefined;
+  readonly commit?: string | undefined;
   /** For a disposable broker: how long it may be down before it is removed. */
   readonly removeAfterMs?: number;
   /** The names of this node's engine instances. */
@@ -253,6 +254,7 @@ export class Member {
         ...this.#profile,
         instances: this.#options.instances(),
         ...(this.#options.version !== undefined && { version: this.#options.version }),
+        ...(this.#options.commit !== undefined && { commit: this.#options.commit }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),
         ...persistentFieldsOf({ ...row, failures: this.#failuresAfter(row) }),
         ...(isDraining && { draining: true }),

@@ -21,6 +21,8 @@ export interface NodeInCluster extends NodeTraits {
   /** `draining`: the node still serves while its shards move to others. `removed`: it has left permanently. */
   readonly state: 'up' | 'draining' | 'down' | 'removed';
   readonly version?: string;
+  /** The full git commit of its program. Absent if that is unknown, as for nodes of version 0.1.0. */
+  readonly commit?: string;
   readonly listeners: ClusterNode['listeners'];
   /** The number of shards that it owns. */
   readonly shards: number;
@@ -176,10 +178,11 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
   };
   const disks = disksByNode(options);
   const nodes = [...cluster.nodes()].map(
-    ([id, { state, draining, decommissioning, version, failures, listeners = {} }]) => ({
+    ([id, { state, draining, decommissioning, version, commit, failures, listeners = {} }]) => ({
       id: Number(id),
       state: state === 'up' && draining === true ? ('draining' as const) : state,
       ...(version !== undefined && { version }),
+      ...(commit !== undefined && { commit }),
       ...traitsOf(cluster.traitsOf(Number(id))),
       ...impairment(id),
       ...(decommissioning === true && { isDecommissioning: true }),

@@ -49,6 +49,8 @@ export interface NodeRow extends NodeTraits {
   readonly failures?: number;
   /** The program's version. */
   readonly version?: string;
+  /** The program's git commit, if it is known. */
+  readonly commit?: string;
   /** What its release supports. Earlier releases omit this. */
   readonly features?: readonly string[];
   /** For a disposable broker: how long it may be down before it is removed. */

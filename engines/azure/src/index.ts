@@ -1,5 +1,5 @@
 /** Stores segments in Azure Blob Storage, within a request budget. See README.md. */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
+import { CORE_VERSION, defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import {
   forecast,
   MAX_BATCH_BYTES,
@@ -19,7 +19,7 @@ export type { AzureSettings } from './settings.ts';
 const engine: EngineDefinition<AzureSettings> = defineEngine<AzureSettings>({
   name: 'azure',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig: checkSettings,

@@ -1,5 +1,5 @@
 /** Stores segments in HDFS over WebHDFS, in a small number of large files. See README.md. */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
+import { CORE_VERSION, defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjects } from '@robustmq/engine-objects';
 import { backendOf, checkConfig } from './backend.ts';
 import { type HdfsSettings, objectSettings, SETTINGS_SCHEMA } from './settings.ts';
@@ -9,7 +9,7 @@ export type { HdfsSettings } from './settings.ts';
 const engine: EngineDefinition<HdfsSettings> = defineEngine<HdfsSettings>({
   name: 'hdfs',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'pipeline', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig,

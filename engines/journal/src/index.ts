@@ -2,6 +2,7 @@
  * Replicates segments to the disks of several nodes. An append is acknowledged once a majority of them has synced it.
  */
 import {
+  CORE_VERSION,
   defineEngine,
   ENGINE_API_VERSION,
   type EngineDefinition,
@@ -24,7 +25,7 @@ export type { JournalSettings } from './settings.ts';
 export const journal: EngineDefinition<Partial<JournalSettings>> = defineEngine<Partial<JournalSettings>>({
   name: 'journal',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: SETTINGS_SCHEMA,
   segmentConfigSchema: SEGMENT_SCHEMA,
   capabilities: { durability: 'quorum', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },

@@ -1,5 +1,6 @@
 /** Stores segments on a local disk of this node, in a dedicated segment store. */
 import {
+  CORE_VERSION,
   defineEngine,
   ENGINE_API_VERSION,
   type EngineDefinition,
@@ -15,7 +16,7 @@ export type { LocalFileSettings } from './settings.ts';
 export const localFile: EngineDefinition<Partial<LocalFileSettings>> = defineEngine<Partial<LocalFileSettings>>({
   name: 'local-file',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'fsync', placement: 'node', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig: (config) => checkSettings({ ...DEFAULT_SETTINGS, ...config }),

@@ -1,6 +1,7 @@
 /** Stores segments in process memory, for data that may be lost when the process ends. See README.md. */
 
 import {
+  CORE_VERSION,
   defineEngine,
   ENGINE_API_VERSION,
   type EngineDefinition,
@@ -19,7 +20,7 @@ const PER_GB_MONTH = 4.9;
 const engine: EngineDefinition<MemoryConfig> = defineEngine<MemoryConfig>({
   name: 'memory',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: {
     type: 'object',
     additionalProperties: false,

@@ -1,5 +1,5 @@
 /** Stores segments in S3, MinIO or any S3-compatible store, within a request budget. See README.md. */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
+import { CORE_VERSION, defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import {
   forecast,
   MAX_BATCH_BYTES,
@@ -18,7 +18,7 @@ export type { S3Settings } from './settings.ts';
 const engine: EngineDefinition<S3Settings> = defineEngine<S3Settings>({
   name: 's3',
   apiVersion: ENGINE_API_VERSION,
-  version: '0.1.0',
+  version: CORE_VERSION,
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig: checkSettings,

@@ -2,6 +2,7 @@
 import type { DrainProgress, ShardsOnNode, TopicSegments } from '@robustmq/core';
 import { formatUnit, hasRole, NODE_ROLES } from '@robustmq/core/internal/cli';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
+import { buildName } from '../build-name.ts';
 import { roughSize } from './progress.ts';
 import { table } from './table.ts';
 
@@ -20,7 +21,8 @@ export function statusText(cluster: ClusterJson): string {
       id,
       state,
       impaired,
-      version = '',
+      version,
+      commit,
       shards,
       aheadMs = 0,
       listeners,
@@ -42,7 +44,7 @@ export function statusText(cluster: ClusterJson): string {
       return [
         id === asked ? `${id} *` : id,
         impaired === undefined ? state : `${state}, ${impaired} impaired`,
-        version,
+        buildName({ version, commit }),
         shards,
         clock || (isRunning ? 'ok' : ''),
         at,

@@ -9,7 +9,7 @@ Usage: robust-server COMMAND [flags]
 
 ${lines.join('\n')}
 
-  Run robust-server COMMAND --help for details.
+  Run robust-server COMMAND --help for details, or robust-server --version [--commit] for the version.
 
 Try: robust-server start
 `;

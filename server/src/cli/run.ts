@@ -1,4 +1,5 @@
 import { ConfigError, describeError, didYouMean, errorToJson, RobustError } from '@robustmq/core/internal/cli';
+import { buildName } from '../build-name.ts';
 import { VERSION } from '../version.ts';
 import { type Command, EXIT, type Io } from './command.ts';
 import { allCommands, commandsMatching } from './commands.ts';
@@ -19,7 +20,9 @@ export async function runCommand(words: readonly string[], io: Io): Promise<numb
 async function dispatch(words: readonly string[], io: Io): Promise<number> {
   const [first] = words;
   if (first === '--version' || first === '-v') {
-    io.out(`${VERSION}\n`);
+    // scripts parse the bare version, so the commit is printed only on request
+    const commit = words.includes('--commit') ? (await import('../commit.ts')).COMMIT : undefined;
+    io.out(`${buildName({ version: VERSION, commit })}\n`);
     return EXIT.ok;
   }
   if (first === undefined || first === 'help' || first === '--help' || first === '-h') {

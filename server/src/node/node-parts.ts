@@ -17,6 +17,7 @@ import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import type { Tables } from '@robustmq/tables';
 import type { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AdminServer } from '../admin/server.ts';
+import { COMMIT } from '../commit.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
@@ -100,6 +101,7 @@ export class NodeParts {
       ...this.readiness.get(),
       phase: this.readiness.phase,
       version: VERSION,
+      ...(COMMIT !== undefined && { commit: COMMIT }),
       pid: process.pid,
       nodeId: this.nodeId,
       clusterId: this.clusterId,

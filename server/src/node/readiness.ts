@@ -7,6 +7,8 @@ export interface NodeStatus {
   readonly ready: boolean;
   readonly phase: Phase;
   readonly version: string;
+  /** The full git commit, if it is known. */
+  readonly commit?: string;
   readonly pid: number;
   readonly nodeId: number;
   readonly clusterId: string | undefined;

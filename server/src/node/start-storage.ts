@@ -13,6 +13,7 @@ import {
 import type { Config } from '@robustmq/core/config';
 import { openDirectoryMarker } from '@robustmq/core/internal';
 import { ClusterGroups } from '../admin/cluster-groups.ts';
+import { COMMIT } from '../commit.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
@@ -96,6 +97,7 @@ export async function startStorage(
     openStorage({
       nodeId,
       version: VERSION,
+      commit: COMMIT,
       traits,
       clusterId: node.clusterId,
       meta,

@@ -1,4 +1,5 @@
 import type { Listener } from '@robustmq/core';
+import { COMMIT } from '../commit.ts';
 import { VERSION } from '../version.ts';
 import { problemText } from './readiness.ts';
 import type { RunningNode } from './running-node.ts';
@@ -40,6 +41,7 @@ export function startUpJson(node: RunningNode): string {
     problems,
     warnings,
     version: VERSION,
+    commit: COMMIT,
     pid: process.pid,
     startedInMs: uptimeMs,
     ...(node.firstPassword !== undefined && { firstPassword: node.firstPassword }),

@@ -12,6 +12,7 @@ assert.equal(core.encodeBatch, encodeBatch, 'two copies of core are installed');
 const sets = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka.port=0'];
 const node = await startNode(await nodeConfig({ data: 'as-a-library', sets }));
 assert.equal(node.listeners().length, 3);
+assert.equal(node.status().commit ?? '', process.env.EXPECTED_COMMIT);
 await node.stop();
 
 const command = (...words) => ['npx', ['--no-install', 'robust-server', ...words]];

@@ -1,3 +1,4 @@
+import { buildName } from '../../build-name.ts';
 import { type NodeStatus, problemText } from '../../node/readiness.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG } from '../command.ts';
@@ -15,7 +16,7 @@ export const status: Command = {
 
 function describe(state: NodeStatus): string {
   const lines = [
-    `${state.ready ? 'ready' : `NOT READY (${state.phase})`}, version ${state.version}, pid ${state.pid}, up ${Math.round(state.uptimeMs / 1000)} s`,
+    `${state.ready ? 'ready' : `NOT READY (${state.phase})`}, version ${buildName(state)}, pid ${state.pid}, up ${Math.round(state.uptimeMs / 1000)} s`,
     `data       ${state.data}`,
     ...state.listeners.map(({ protocol, host, port }) => `${protocol.padEnd(10)} ${host}:${port}`),
     ...state.engines.map(

@@ -1,11 +1,13 @@
 /** The connection handshake: start, start-ok, tune, tune-ok, open, open-ok. */
+
 import { ANONYMOUS, type Peer } from '@robustmq/broker-common';
 import type { Principal } from '@robustmq/core';
+import { CORE_VERSION } from '@robustmq/core';
 import { AmqpError } from '../../errors.ts';
 import type { FieldTable, FieldValue } from '../../model/message.ts';
 import type { AmqpServices } from '../../services.ts';
 import type { AmqpSettings } from '../../settings.ts';
-import { RABBITMQ_VERSION, VERSION } from '../../version.ts';
+import { RABBITMQ_VERSION } from '../../version.ts';
 import { MIN_FRAME_BYTES } from '../codec/frame.ts';
 import type { Method } from '../codec/method.ts';
 import { type Credentials, credentialsIn, mechanismsFor } from '../sasl.ts';
@@ -48,7 +50,7 @@ export function start(clusterId: string, peer: Peer): Method {
     serverProperties: new Map([
       ['capabilities', { type: 'F', value: capabilities }],
       ['cluster_name', text(clusterId)],
-      ['platform', text(`RobustMQ ${VERSION} on Node.js`)],
+      ['platform', text(`RobustMQ ${CORE_VERSION} on Node.js`)],
       // Clients adapt their behaviour to `product` and `version`. Celery sets `global` in basic.qos only for RabbitMQ
       // 3.3 or later, and its ETA tasks depend on that.
       ['product', text('RabbitMQ')],
