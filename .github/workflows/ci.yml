@@ -43,8 +43,9 @@ jobs:
           path: ~/.cache/robustmq
           key: servers-${{ github.event_name }}-${{ hashFiles('tools/install/*.sh', '**/*pom.xml') }}
           restore-keys: servers-
+      # as root: the suite `three-hosts` creates network namespaces
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: .ci/run
+        run: sudo --preserve-env env "PATH=$PATH" .ci/run
         timeout-minutes: 90
       # the suite `helm` installs Kubernetes with it
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -54,6 +55,9 @@ jobs:
         run: |
           npm ci
           sudo --preserve-env env "PATH=$PATH" npm run test:all
+      # the actions that save caches and logs do not run as root
+      - if: always()
+        run: sudo chown -R --from=root "$USER" "$HOME"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 
-/** The exit code of a suite that cannot run on this machine: see tools/suites/run-step.ts. */
+/** The exit code of a suite that cannot run on this machine: see tools/suites/tally.ts. */
 export const UNAVAILABLE = 69;
 
 const UNSHARE_FLAGS = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];

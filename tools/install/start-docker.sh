@@ -3,7 +3,7 @@
 # `tools/install/start-docker.sh stop` ends the one that it started.
 set -euo pipefail
 
-# as sysexits.h has it: tools/ci.ts tells that apart from a failure
+# from sysexits.h: tools/ci.ts reports that the suite could not run
 UNAVAILABLE=69
 state=${ROBUST_CACHE:-$HOME/.cache/robustmq}/docker
 pid_file=$state/dockerd.pid

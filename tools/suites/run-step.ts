@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { installCommand } from '../install/install.ts';
 import { SUITES } from './parts.ts';
 import type { Step } from './plans.ts';
-import { type Tally, tally } from './tally.ts';
+import { noteOn, type Tally, TIMED_OUT, tally } from './tally.ts';
 
 export interface StepResult extends Tally {
   readonly name: string;
@@ -19,11 +19,6 @@ export interface StepResult extends Tally {
 export const LOGS = '.cache/logs';
 
 const ROOT = join(import.meta.dirname, '../..');
-/**
- * The exit code of a suite that needs something unavailable on this machine, such as a Docker engine (EX_UNAVAILABLE).
- */
-const UNAVAILABLE = 69;
-const TIMED_OUT = 124;
 const INSTALL_MINUTES = 20;
 
 /** The process groups of running steps. */
@@ -52,10 +47,8 @@ export async function runStep(step: Step): Promise<StepResult> {
 
   const seconds = Math.round((performance.now() - began) / 1000);
   const output = await readFile(log, 'utf8');
-  if (exitCode === UNAVAILABLE)
-    return { name, seconds, output, passed: 0, failed: 0, note: `NOT RUN on this machine: see ${LOGS}/${name}.log` };
   const report = existsSync(reportFile) ? JSON.parse(await readFile(reportFile, 'utf8')) : undefined;
-  const note = exitCode === TIMED_OUT ? 'stopped at its time limit' : '';
+  const note = noteOn(exitCode);
   return { name, seconds, output, note, ...tally({ exitCode, output, report, maySkip: step.maySkip }) };
 }
 

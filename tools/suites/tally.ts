@@ -18,14 +18,24 @@ export interface Outcome {
   readonly maySkip?: boolean | undefined;
 }
 
+/** The exit code of a suite that needs something unavailable on this machine, such as root (EX_UNAVAILABLE). */
+export const UNAVAILABLE = 69;
+export const TIMED_OUT = 124;
+
 /**
- * A suite that reports no counts is treated as one test. A suite that exits with an error or runs no tests has at least
- * one failure.
+ * A suite that reports no counts is treated as one test. A suite that exits with an error, cannot run on this machine or
+ * runs no tests has at least one failure.
  */
 export function tally({ exitCode, output, report, maySkip = false }: Outcome): Tally {
   const counted = report === undefined ? fromOutput(output) : fromReport(report, maySkip);
   const { passed, failed } = counted ?? { passed: exitCode === 0 ? 1 : 0, failed: 0 };
   return { passed, failed: failed === 0 && (exitCode !== 0 || passed === 0) ? 1 : failed };
+}
+
+/** Explains a failure that no test caused. */
+export function noteOn(exitCode: number): string {
+  if (exitCode === UNAVAILABLE) return 'could not run on this machine';
+  return exitCode === TIMED_OUT ? 'stopped at its time limit' : '';
 }
 
 function fromReport({ testResults }: VitestReport, maySkip: boolean): Tally {
