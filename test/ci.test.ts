@@ -1,8 +1,10 @@
 import { existsSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { installCommand } from '../tools/install/install.ts';
 import { LOCAL_FILE_CONFORMANCE, PACKAGES, SUITES } from '../tools/suites/parts.ts';
-import { ALL, CI, FIRST } from '../tools/suites/plans.ts';
+import { ALL, CI, FIRST, type Step } from '../tools/suites/plans.ts';
+import { schedule } from '../tools/suites/schedule.ts';
 import { tally } from '../tools/suites/tally.ts';
 
 test('test:all runs every suite', () => {
@@ -25,6 +27,50 @@ test('the plans name suites, installers and files that exist', () => {
   const needs = [...Object.values(SUITES), ...Object.values(PACKAGES)].flatMap(({ needs = [] }) => needs);
   expect(needs.filter((need) => !existsSync(installCommand(need)[0]))).toEqual([]);
   expect(existsSync(LOCAL_FILE_CONFORMANCE)).toBe(true);
+});
+
+describe('scheduling', () => {
+  /** Starts a plan in two lanes. Each installation and run lasts until the test finishes it. */
+  async function start(steps: readonly Step[]) {
+    const active = new Map<string, () => void>();
+    const begin = (name: string) => new Promise<void>((resolve) => active.set(name, resolve));
+    void schedule(steps, 2, { install: ({ suite }) => begin(`install ${suite}`), run: ({ suite }) => begin(suite) });
+    await setImmediate();
+    return async (...finished: string[]): Promise<string[]> => {
+      for (const name of finished) {
+        active.get(name)?.();
+        active.delete(name);
+      }
+      await setImmediate();
+      return [...active.keys()].sort();
+    };
+  }
+  const step = (suite: string, more: Partial<Step> = {}): Step => ({ suite, minutes: 1, ...more });
+
+  test('installers run one at a time from the start, and no lane waits for them while it has other work', async () => {
+    const activeAfter = await start([FIRST, step('tables'), step('quic'), step('long'), step('quick')]);
+    expect(await activeAfter()).toEqual(['check', 'install tables']);
+    expect(await activeAfter('check')).toEqual(['install tables', 'long', 'quick']);
+    expect(await activeAfter('long')).toEqual(['install tables', 'quick']);
+    expect(await activeAfter('install tables')).toEqual(['install quic', 'quick', 'tables']);
+  });
+
+  test('after the installers, the extra lane runs only steps that mostly wait', async () => {
+    const steps = [step('long'), step('quick'), step('tables'), step('crash', { mostlyWaits: true })];
+    const activeAfter = await start(steps);
+    expect(await activeAfter()).toEqual(['install tables', 'long', 'quick']);
+    expect(await activeAfter('install tables')).toEqual(['crash', 'long', 'quick']);
+    expect(await activeAfter('crash')).toEqual(['long', 'quick']);
+  });
+
+  test.each([1, 2, 5])('every step runs exactly once in %i lanes', async (jobs) => {
+    const ran: Step[] = [];
+    const run = async (each: Step) => void ran.push(await setImmediate(each));
+    await schedule([FIRST, ...CI], jobs, { install: () => setImmediate(), run });
+    expect(ran.map((each) => [FIRST, ...CI].indexOf(each)).sort((a, b) => a - b)).toEqual(
+      [FIRST, ...CI].map((_, at) => at),
+    );
+  });
 });
 
 describe('counting', () => {

@@ -5,7 +5,8 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { ALL, CI, FIRST, type Step } from './suites/plans.ts';
-import { LOGS, runStep, type StepResult } from './suites/run-step.ts';
+import { installStep, LOGS, runStep, type StepResult } from './suites/run-step.ts';
+import { schedule } from './suites/schedule.ts';
 
 /** Lines of output shown for each failed step. */
 const SHOWN_LINES = 80;
@@ -27,28 +28,28 @@ if (!flags.short) {
   console.log(`Replay with ROBUSTMQ_SEED=${process.env.ROBUSTMQ_SEED}`);
 }
 console.log(`The output of each suite is in ${LOGS}/`);
-const queue = plan.filter(({ suite }) => names.length === 0 || names.includes(suite));
+const steps = plan.filter(({ suite }) => names.length === 0 || names.includes(suite));
 const results: StepResult[] = [];
-if (queue[0] === FIRST) await work(queue.splice(0, 1));
-await Promise.all(Array.from({ length: Number(flags.jobs) }, () => work(queue)));
+await schedule(steps, Number(flags.jobs), { install: installStep, run });
 
 const failures = results.filter(({ failed }) => failed > 0);
 for (const { name, output } of failures)
   console.log(`\n=== the end of ${name}'s output\n${output.trimEnd().split('\n').slice(-SHOWN_LINES).join('\n')}`);
 if (failures.length > 0) console.log(`\nFailed: ${failures.map(({ name }) => name).join(', ')}`);
-const total = (key: 'passed' | 'failed'): number => results.reduce((sum, result) => sum + result[key], 0);
-console.log(`\nFinished in ${(performance.now() / 60_000).toFixed(1)} minutes.`);
+const total = (key: 'passed' | 'failed' | 'cpuSeconds'): number =>
+  results.reduce((sum, result) => sum + result[key], 0);
+const minutes = (seconds: number): string => `${(seconds / 60).toFixed(1)} minutes`;
+console.log(`\nFinished in ${minutes(performance.now() / 1000)}, with ${minutes(total('cpuSeconds'))} of CPU time.`);
 console.log(`${total('passed')} passed, ${total('failed')} failed`);
 process.exit(failures.length === 0 && total('passed') > 0 ? 0 : 1);
 
-async function work(steps: Step[]): Promise<void> {
-  for (let step = steps.shift(); step !== undefined; step = steps.shift()) {
-    const result = await runStep(step);
-    results.push(result);
-    const { name, passed, failed, seconds, note } = result;
-    const counts = `${String(passed).padStart(5)} ok ${String(failed).padStart(3)} not ok`;
-    console.log(`${name.padEnd(18)}${counts} ${String(seconds).padStart(5)} s  ${note}`.trimEnd());
-  }
+async function run(step: Step): Promise<void> {
+  const result = await runStep(step);
+  results.push(result);
+  const { name, passed, failed, seconds, cpuSeconds, note } = result;
+  const counts = `${String(passed).padStart(5)} ok ${String(failed).padStart(3)} not ok`;
+  const times = `${String(seconds).padStart(5)} s ${String(cpuSeconds).padStart(5)} s CPU`;
+  console.log(`${name.padEnd(18)}${counts} ${times}  ${note}`.trimEnd());
 }
 
 function usage(message: string): never {

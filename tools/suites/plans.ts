@@ -15,9 +15,11 @@ export interface Step {
    * counts as failed.
    */
   readonly maySkip?: true;
+  /** The step uses about half a core or less, so it may run beside two others. See schedule.ts. */
+  readonly mostlyWaits?: true;
 }
 
-/** Runs alone, before either plan: other suites use what `tsc -b` builds. */
+/** Runs before the other steps of either plan: other suites use what `tsc -b` builds. */
 export const FIRST: Step = { suite: 'check', minutes: 8 };
 
 /**

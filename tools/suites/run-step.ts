@@ -1,4 +1,4 @@
-/** Runs one step of a plan: installs what it needs, runs it under its time limit, and keeps its output in a file. */
+/** Runs one step of a plan: installs what it needs, runs it under its time limit, and keeps its output in files. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -12,6 +12,8 @@ import { noteOn, type Tally, TIMED_OUT, tally } from './tally.ts';
 export interface StepResult extends Tally {
   readonly name: string;
   readonly seconds: number;
+  /** The CPU time of all processes that the step started and waited for. */
+  readonly cpuSeconds: number;
   readonly note: string;
   readonly output: string;
 }
@@ -19,43 +21,59 @@ export interface StepResult extends Tally {
 export const LOGS = '.cache/logs';
 
 const ROOT = join(import.meta.dirname, '../..');
-const INSTALL_MINUTES = 20;
+const INSTALL_MINUTES = 40;
+/** A bash script that runs a command, and writes its CPU time to the file `$0`. */
+const TIMED = '"$@"; code=$?; times >"$0"; exit $code';
 
 /** The process groups of running steps. */
 const groups = new Set<number>();
-/** Installers share caches, so they run one at a time. */
-let installing: Promise<unknown> = Promise.resolve();
+const failedInstalls = new Map<Step, number>();
 
 process.on('exit', () => groups.forEach(killGroup));
 
-export async function runStep(step: Step): Promise<StepResult> {
-  const name = step.label ?? step.suite;
-  const { needs = [], run } = SUITES[step.suite];
-  const log = join(ROOT, LOGS, `${name}.log`);
-  const reportFile = join(ROOT, LOGS, `${name}.json`);
-  await mkdir(join(ROOT, LOGS), { recursive: true });
-  for (const file of [log, reportFile]) await rm(file, { force: true });
-
+/** If an installer fails, {@link runStep} reports the step as failed. */
+export async function installStep(step: Step): Promise<void> {
+  const log = await freshFile(step, 'install.log');
   let exitCode = 0;
-  for (const need of needs) exitCode ||= await install(need, log);
-  const began = performance.now();
-  const reporters = run.includes('vitest run')
+  for (const need of SUITES[step.suite].needs ?? [])
+    exitCode ||= await execute(installCommand(need), log, INSTALL_MINUTES);
+  if (exitCode !== 0) failedInstalls.set(step, exitCode);
+}
+
+export async function runStep(step: Step): Promise<StepResult> {
+  const log = await freshFile(step, 'log');
+  const reportFile = await freshFile(step, 'json');
+  const timesFile = await freshFile(step, 'times');
+  const reporters = SUITES[step.suite].run.includes('vitest run')
     ? ['--reporter=default', '--reporter=json', `--outputFile.json=${reportFile}`]
     : [];
   const command = ['npm', 'test', '--silent', '--', step.suite, ...(step.flags ?? []), ...reporters];
-  exitCode ||= await execute(command, log, step.minutes, step.env);
+  const began = performance.now();
+  const exitCode =
+    failedInstalls.get(step) ??
+    (await execute(['bash', '-c', TIMED, timesFile, ...command], log, step.minutes, step.env));
 
   const seconds = Math.round((performance.now() - began) / 1000);
-  const output = await readFile(log, 'utf8');
+  const output = await readFile(failedInstalls.has(step) ? fileOf(step, 'install.log') : log, 'utf8');
   const report = existsSync(reportFile) ? JSON.parse(await readFile(reportFile, 'utf8')) : undefined;
-  const note = noteOn(exitCode);
-  return { name, seconds, output, note, ...tally({ exitCode, output, report, maySkip: step.maySkip }) };
+  const cpuSeconds = existsSync(timesFile) ? sumOfTimes(await readFile(timesFile, 'utf8')) : 0;
+  const counts = tally({ exitCode, output, report, maySkip: step.maySkip });
+  return { name: nameOf(step), seconds, cpuSeconds, output, note: noteOn(exitCode), ...counts };
 }
 
-function install(need: string, log: string): Promise<number> {
-  const done = installing.then(() => execute(installCommand(need), log, INSTALL_MINUTES));
-  installing = done;
-  return done;
+async function freshFile(step: Step, extension: string): Promise<string> {
+  const file = fileOf(step, extension);
+  await mkdir(join(ROOT, LOGS), { recursive: true });
+  await rm(file, { force: true });
+  return file;
+}
+
+function fileOf(step: Step, extension: string): string {
+  return join(ROOT, LOGS, `${nameOf(step)}.${extension}`);
+}
+
+function nameOf({ label, suite }: Step): string {
+  return label ?? suite;
 }
 
 async function execute(
@@ -81,6 +99,11 @@ async function execute(
   // also kills any servers that a failed suite left running
   killGroup(group);
   return exitCode;
+}
+
+/** Adds up the whole seconds in the output of bash's `times`, such as `1m2.345s 0m6.789s`. */
+function sumOfTimes(text: string): number {
+  return [...text.matchAll(/(\d+)m(\d+)/g)].reduce((sum, [, min, s]) => sum + 60 * Number(min) + Number(s), 0);
 }
 
 function killGroup(group: number): void {
