@@ -11,7 +11,7 @@ import {
   systemClock,
   systemRandom,
 } from '@robustmq/core';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { FakeStorage } from '../../common/test/fake-storage.ts';
 import mqtt, { type MqttSettings } from '../src/index.ts';
 import { settingsSchema } from '../src/settings.ts';
@@ -36,12 +36,6 @@ export interface StartOptions {
   readonly nodes?: Nodes;
   readonly meta?: BrokerContext['meta'];
 }
-
-const open: Broker[] = [];
-
-afterEach(async () => {
-  for (const broker of open.splice(0)) await broker.close();
-});
 
 export async function startBroker(
   settings: Partial<MqttSettings> = {},
@@ -82,7 +76,7 @@ export async function startOn<Storage extends StorageAdapter>(
     metrics,
     signal: new AbortController().signal,
   });
-  open.push(broker);
+  onTestFinished(() => broker.close());
   const port = broker.listeners()[0]?.port ?? 0;
   return {
     broker,
