@@ -1,7 +1,8 @@
-import { existsSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { installCommand } from '../tools/install/install.ts';
+import { ISOLATED } from '../tools/suites/isolated.ts';
 import { LOCAL_FILE_CONFORMANCE, PACKAGES, SUITES } from '../tools/suites/parts.ts';
 import { ALL, CI, FIRST, type Step } from '../tools/suites/plans.ts';
 import { schedule } from '../tools/suites/schedule.ts';
@@ -27,6 +28,13 @@ test('the plans name suites, installers and files that exist', () => {
   const needs = [...Object.values(SUITES), ...Object.values(PACKAGES)].flatMap(({ needs = [] }) => needs);
   expect(needs.filter((need) => !existsSync(installCommand(need)[0]))).toEqual([]);
   expect(existsSync(LOCAL_FILE_CONFORMANCE)).toBe(true);
+});
+
+test('long tests that mock modules or measure the process are listed in isolated.ts', () => {
+  const isolated = new Set(globSync([...ISOLATED]));
+  const all = globSync('**/*.long.test.ts', { exclude: ['**/node_modules', '**/dist'] });
+  const needsIsolation = /vi\.(mock|doMock)\(|memoryUsage|getHeapStatistics|getActiveResourcesInfo/;
+  expect(all.filter((file) => !isolated.has(file) && needsIsolation.test(readFileSync(file, 'utf8')))).toEqual([]);
 });
 
 describe('scheduling', () => {

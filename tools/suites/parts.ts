@@ -24,7 +24,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   long: {
     what: '*.long.test.ts: slower tests that need nothing installed',
-    run: 'tsc -b && vitest run --project long',
+    run: "tsc -b && vitest run --project 'long*'",
   },
   conformance: { what: 'every engine, the template and the examples pass every MUST check', run: CONFORMANCE },
   mutants: {
