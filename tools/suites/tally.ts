@@ -23,8 +23,8 @@ export const UNAVAILABLE = 69;
 export const TIMED_OUT = 124;
 
 /**
- * A suite that reports no counts is treated as one test. A suite that exits with an error, cannot run on this machine or
- * runs no tests has at least one failure.
+ * A suite that reports no counts is treated as one test. A suite that exits with an error, cannot run on this machine
+ * or runs no tests has at least one failure.
  */
 export function tally({ exitCode, output, report, maySkip = false }: Outcome): Tally {
   const counted = report === undefined ? fromOutput(output) : fromReport(report, maySkip);
