@@ -16,6 +16,18 @@ const ROW = rowCodec<InstanceRow>('I', 1, ({ use, incarnation }) => {
   return { use, incarnation };
 });
 
+/** The name of the engine that has opened the instance before, if any. */
+export async function recordedEngine(meta: Meta, instance: string): Promise<string | undefined> {
+  const entry = await meta.get(`instances/${instance}`);
+  return entry && ROW.decode(entry.value, entry.key).use;
+}
+
+/** Call it before the engine opens, so that it never sees another engine's data. @throws INSTANCE_CHANGED */
+export async function refuseOtherEngine(meta: Meta, instance: string, use: string): Promise<void> {
+  const known = await recordedEngine(meta, instance);
+  if (known !== undefined && known !== use) throw engineChangedError(instance, known, use);
+}
+
 /**
  * Compares the storage medium that an instance found with the one recorded in Meta under its name. Without this check,
  * a wiped disk would look like a new one, and data loss would go unnoticed.
@@ -51,11 +63,7 @@ function refuseChange(
   found: InstanceRow,
   { capabilities }: Pick<EngineDefinition, 'capabilities'>,
 ): void {
-  if (known.use !== found.use)
-    throw new StorageError('INSTANCE_CHANGED', `It was ${known.use}, the config now says ${found.use}`, {
-      where: `engine instance ${instance}`,
-      hint: `Give the new instance a different name in the config, and move topics to it with \`topic alter --engine\``,
-    });
+  if (known.use !== found.use) throw engineChangedError(instance, known.use, found.use);
   // such an engine loses its data with the process, so a new incarnation at each start is expected
   if (capabilities.durability === 'none') return;
   throw new StorageError(
@@ -66,4 +74,11 @@ function refuseChange(
       hint: 'Mount the right disk or correct the directory; if the data is really gone, configure a new instance name, and give the old one up with `topic recover --accept-loss`',
     },
   );
+}
+
+function engineChangedError(instance: string, known: string, found: string): StorageError {
+  return new StorageError('INSTANCE_CHANGED', `It was ${known}, the config now says ${found}`, {
+    where: `engine instance ${instance}`,
+    hint: `Give the new instance a different name in the config, and move topics to it with \`topic alter --engine\``,
+  });
 }

@@ -7,7 +7,7 @@ import { isSupportedVersion } from '../plugin/api-version.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { EngineHealthTracker } from './engine-health-tracker.ts';
 import { type GuardOptions, guardEngine } from './guard.ts';
-import { confirmIncarnation } from './incarnation.ts';
+import { confirmIncarnation, refuseOtherEngine } from './incarnation.ts';
 import { metaOfInstance } from './scoped-meta.ts';
 
 export interface OpenInstanceOptions extends Omit<EngineContext, 'health' | 'lock' | 'node' | 'usage'> {
@@ -41,6 +41,7 @@ export async function openInstance(
   checkDefinition(definition);
   const { instance, clock, metrics, meta, random, logger, node = 1 } = options;
   const known = await nameInMeta(meta, { instance, node, placement: definition.capabilities.placement });
+  await refuseOtherEngine(meta, known, definition.name);
   const health = new EngineHealthTracker(clock, (report) => {
     logger[report.status === 'ok' ? 'info' : 'warn']({ engine: instance, ...report }, 'engine health');
   });
