@@ -1,4 +1,13 @@
-import { type Clock, type Counter, type Histogram, type Metrics, Pace, systemClock } from '@robustmq/core';
+import {
+  type Clock,
+  type Counter,
+  type Histogram,
+  type Logger,
+  type Metrics,
+  Pace,
+  silentLogger,
+  systemClock,
+} from '@robustmq/core';
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
 
 type Labels = Readonly<Record<string, string>>;
@@ -20,10 +29,31 @@ export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
   readonly #families = new Map<string, Family>();
   readonly #refreshes: (() => Promise<void>)[] = [];
+  /** The families of built-in metrics that have given their name up to a plug-in, by that name. */
+  readonly #displaced = new Map<string, Family>();
   readonly #clock: Clock;
+  readonly #logger: Logger;
 
-  constructor(clock: Clock = systemClock) {
+  constructor(clock: Clock = systemClock, logger: Logger = silentLogger) {
     this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /**
+   * The metrics of a plug-in. They share a family with built-in metrics of the same name where they can. Otherwise the
+   * plug-in keeps the name, and the built-in family gets `builtin_` after its prefix.
+   */
+  forPlugIn(): Metrics {
+    const series = <S extends Series>(name: string, help: string, type: MetricType, labels: Labels, make: () => S): S =>
+      this.#series({ name, help, type, isOfPlugIn: true }, labels, make);
+    return {
+      counter: (name, help, labels = {}) => series(name, help, 'counter', labels, () => new CounterSeries()),
+      gauge: (name, help, read, labels = {}) => {
+        series(name, help, 'gauge', labels, () => new GaugeSeries(read)).read = read;
+      },
+      histogram: (name, help, buckets, labels = {}) =>
+        series(name, help, 'histogram', labels, () => new HistogramSeries(buckets)),
+    };
   }
 
   /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
@@ -32,11 +62,11 @@ export class PrometheusMetrics implements Metrics {
   }
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
-    return this.#series(name, help, 'counter', labels, () => new CounterSeries());
+    return this.#series({ name, help, type: 'counter', isOfPlugIn: false }, labels, () => new CounterSeries());
   }
 
   gauge(name: string, help: string, read: () => number, labels: Labels = {}): void {
-    this.#series(name, help, 'gauge', labels, () => new GaugeSeries(read)).read = read;
+    this.#series({ name, help, type: 'gauge', isOfPlugIn: false }, labels, () => new GaugeSeries(read)).read = read;
   }
 
   /** Registers a gauge whose series come and go. `read` returns all current series on each scrape. */
@@ -50,13 +80,17 @@ export class PrometheusMetrics implements Metrics {
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = {}): Histogram {
-    return this.#series(name, help, 'histogram', labels, () => new HistogramSeries(buckets));
+    return this.#series(
+      { name, help, type: 'histogram', isOfPlugIn: false },
+      labels,
+      () => new HistogramSeries(buckets),
+    );
   }
 
   /** Sums a counter or gauge by the values of one label. Series without that label are summed under `''`. */
   sums(name: string, label = ''): Map<string, number> {
     const sums = new Map<string, number>();
-    for (const { labels, series } of this.#families.get(name)?.series.values() ?? []) {
+    for (const { labels, series } of (this.#displaced.get(name) ?? this.#families.get(name))?.series.values() ?? []) {
       const key = labels[label] ?? '';
       for (const { value } of series.samples(name, labels)) sums.set(key, (sums.get(key) ?? 0) + value);
     }
@@ -64,7 +98,7 @@ export class PrometheusMetrics implements Metrics {
   }
 
   names(): string[] {
-    return [...this.#families.keys()];
+    return [...this.#families.values()].flatMap(({ name, read }) => (read === undefined ? name : []));
   }
 
   /** Runs `refresh` at the start of each scrape, concurrently with the others, so that their waits do not add up. */
@@ -88,46 +122,109 @@ export class PrometheusMetrics implements Metrics {
     return this.#registry.contentType;
   }
 
-  #addChanging(name: string, help: string, type: Family['type'], read: () => Promise<readonly Sample[]>): void {
-    // prom-client uses only name, help, type and get() of a registered metric
-    const family = { name, help, type, get: async () => ({ name, help, type, values: await read() }) };
-    this.#registry.registerMetric(family as unknown as Metric<string>);
+  #addChanging(name: string, help: string, type: MetricType, read: () => Promise<readonly Sample[]>): void {
+    const wanted = { name, help, type, isOfPlugIn: false };
+    const ofPlugIn = this.#families.get(name)?.declaredBy(true);
+    (ofPlugIn === undefined ? this.#register(wanted) : this.#displace(wanted, ofPlugIn)).read = read;
   }
 
-  #series<S extends Series>(name: string, help: string, type: Family['type'], labels: Labels, make: () => S): S {
-    let family = this.#families.get(name);
-    if (family === undefined) {
-      family = new Family(name, help, type);
-      this.#families.set(name, family);
-      // prom-client uses only name, help, type and get() of a registered metric
-      this.#registry.registerMetric(family as unknown as Metric<string>);
-    }
-    if (family.type !== type) throw new Error(`metric ${name} is registered as both a ${family.type} and a ${type}`);
+  #series<S extends Series>(wanted: Declaration, labels: Labels, make: () => S): S {
+    const { name, type } = wanted;
     const key = JSON.stringify(Object.entries(labels).toSorted());
+    const family = this.#familyFor(wanted, key);
+    if (family.type !== type) throw new Error(`metric ${name} is registered as both a ${family.type} and a ${type}`);
     const known = family.series.get(key);
     // each name has one type, so an existing series has the class that `make` creates
     if (known !== undefined) return known.series as S;
     const series = make();
-    family.series.set(key, { labels, series });
+    family.series.set(key, { labels, series, declaration: wanted });
     return series;
   }
+
+  #familyFor(wanted: Declaration, key: string): Family {
+    const { name, isOfPlugIn } = wanted;
+    const displaced = this.#displaced.get(name);
+    if (displaced !== undefined && !isOfPlugIn) return displaced;
+    const family = this.#families.get(name) ?? this.#register(wanted);
+    const other = family.conflictsWith(wanted, key) ? family.declaredBy(!isOfPlugIn) : undefined;
+    if (other === undefined) return family;
+    if (!isOfPlugIn) return this.#displace(wanted, other);
+    this.#displace(other, family.declaredBy(true) ?? wanted);
+    return this.#familyFor(wanted, key);
+  }
+
+  /** Splits a family into that of the plug-ins and that of the built-ins. @returns the latter */
+  #displace(builtIn: Declaration, plugIn: Declaration): Family {
+    const { name } = builtIn;
+    const shared = this.#families.get(name);
+    this.#registry.removeSingleMetric(name);
+    const kept = this.#register(plugIn);
+    const moved = this.#register({ ...builtIn, name: name.replace(/^(robust_)?/, '$1builtin_') });
+    moved.read = shared?.read;
+    for (const [key, entry] of shared?.series ?? [])
+      (entry.declaration.isOfPlugIn ? kept : moved).series.set(key, entry);
+    this.#displaced.set(name, moved);
+    this.#logger.warn(
+      {},
+      `a plug-in and a built-in both have a metric ${name}: the plug-in keeps the name, and the built-in's is ${moved.name}`,
+    );
+    return moved;
+  }
+
+  #register(declaration: Declaration): Family {
+    const family = new Family(declaration);
+    // prom-client uses only name, help, type and get() of a registered metric
+    this.#registry.registerMetric(family as unknown as Metric<string>);
+    this.#families.set(family.name, family);
+    return family;
+  }
+}
+
+type MetricType = 'counter' | 'gauge' | 'histogram';
+
+interface Declaration {
+  readonly name: string;
+  readonly help: string;
+  readonly type: MetricType;
+  readonly isOfPlugIn: boolean;
 }
 
 class Family {
   readonly name: string;
   readonly help: string;
-  readonly type: 'counter' | 'gauge' | 'histogram';
+  readonly type: MetricType;
   readonly aggregator = 'sum';
-  readonly series: Map<string, { readonly labels: Labels; readonly series: Series }> = new Map();
+  readonly series: Map<
+    string,
+    { readonly labels: Labels; readonly series: Series; readonly declaration: Declaration }
+  > = new Map();
+  /** Set for a built-in family whose series come and go. */
+  read: (() => Promise<readonly Sample[]>) | undefined;
 
-  constructor(name: string, help: string, type: Family['type']) {
+  constructor({ name, help, type }: Declaration) {
     this.name = name;
     this.help = help;
     this.type = type;
   }
 
+  /** A declaration by a plug-in, or by a built-in. */
+  declaredBy(isOfPlugIn: boolean): Declaration | undefined {
+    const { name, help, type, read } = this;
+    if (read !== undefined) return isOfPlugIn ? undefined : { name, help, type, isOfPlugIn };
+    return [...this.series.values()].find(({ declaration }) => declaration.isOfPlugIn === isOfPlugIn)?.declaration;
+  }
+
+  /** A series with the same help is no conflict: the plug-in then uses the same library as the built-in. */
+  conflictsWith({ help, type, isOfPlugIn }: Declaration, key: string): boolean {
+    if (this.read !== undefined || this.type !== type) return true;
+    const known = this.series.get(key)?.declaration;
+    return known !== undefined && known.isOfPlugIn !== isOfPlugIn && known.help !== help;
+  }
+
   async get(): Promise<object> {
-    const values = [...this.series.values()].flatMap(({ labels, series }) => series.samples(this.name, labels));
+    const values =
+      (await this.read?.()) ??
+      [...this.series.values()].flatMap(({ labels, series }) => series.samples(this.name, labels));
     return { name: this.name, help: this.help, type: this.type, aggregator: this.aggregator, values };
   }
 }
