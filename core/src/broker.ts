@@ -151,6 +151,7 @@ export interface Broker {
   readonly retained?: RetainedStore;
   /**
    * HTTP endpoints that the protocol's tools use. They are served on the admin port and listed in its OpenAPI document.
+   * A built-in route that a later release adds does not hide them; see docs/plug-in-names.md.
    */
   readonly routes?: readonly HttpRoute[];
 }

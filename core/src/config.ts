@@ -14,6 +14,7 @@ export type {
   /** @deprecated */
   CoreValues,
   LogLevel,
+  NameClash,
 } from './config/config.ts';
 export { Draft, dotted, type Json, type JsonObject, type Path } from './config/draft.ts';
 export { composeSchema, type PluginSchemas } from './config/editor-schema.ts';

@@ -40,6 +40,7 @@ export { errorMessage } from './error-message.ts';
 export { errorToJson } from './errors.ts';
 export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { openDirectoryMarker } from './fs/directory-marker.ts';
+export { recordedEngine } from './guard/incarnation.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
 export { ageOfBucket } from './layout/ages.ts';
 export {
@@ -53,6 +54,7 @@ export {
 } from './layout/report.ts';
 export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
+export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';
 export { segmentIdPrefix } from './shard/chain.ts';

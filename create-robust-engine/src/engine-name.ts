@@ -1,6 +1,6 @@
 import { CreateError } from './create-error.ts';
 
-/** Names of the built-in engines. The server would refuse a package that uses one. */
+/** Names of the built-in engines. A new package that used one would be refused, or would clash with it. */
 const BUILT_IN_NAMES = new Set(['memory', 'local-file', 'journal', 's3', 'azure', 'hdfs']);
 
 /**

@@ -80,8 +80,9 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Upgrade whichever of the two is older.',
   },
   PLUGIN_NAME_CLASH: {
-    means: 'Two plug-ins have the same name, or one has the name of a built-in plug-in.',
-    todo: 'Use only one of them, or rename one.',
+    means:
+      'Two plug-ins have the same name, or one has a reserved name. Or a command that runs without a node cannot tell whether `use` means a plug-in or the built-in of the same name.',
+    todo: 'Use only one of them, or rename one. To choose between a plug-in and a built-in, set `use` as the hint says.',
   },
   // the node
   ANONYMOUS_ACCESS: {
@@ -176,7 +177,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   INSTANCE_CHANGED: {
     means:
-      'An engine instance found a different directory or a wiped disk instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it.',
+      'An engine instance found a different directory or a wiped disk instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it. Or the data of an engine or broker belongs to a plug-in and `use` selects the built-in of the same name, or the reverse.',
     todo: 'Point the instance back at the old location, or use a new instance name for a new location. After a restore, leave the old node off, or start it without this instance.',
   },
   STORE_UNAVAILABLE: {

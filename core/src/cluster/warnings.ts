@@ -85,7 +85,9 @@ const IMPAIRMENTS: Readonly<Record<Impairment, string>> = {
 };
 
 function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInstance>): NodeRole[] {
-  const hasJournal = [...engines.values()].some(({ definition }) => definition.name === 'journal');
+  const hasJournal = [...engines.values()].some(
+    ({ definition, capabilities }) => definition.name === 'journal' && capabilities.durability === 'quorum',
+  );
   const needed: NodeRole[] = hasJournal ? ['broker', 'journal'] : ['broker'];
   const up = [cluster.traitsOf(cluster.node), ...cluster.living()];
   return needed.filter((role) => !up.some((node) => hasRole(node, role)));

@@ -70,6 +70,7 @@ export interface ConfiguredEngine {
   /** `first-party`, `package x`, or a file. */
   readonly source: string;
   readonly config: Readonly<Record<string, unknown>>;
+  readonly clash?: NameClash<ConfiguredEngine>;
 }
 
 export interface ConfiguredBroker {
@@ -78,6 +79,18 @@ export interface ConfiguredBroker {
   readonly definition: BrokerDefinition;
   readonly source: string;
   readonly config: Readonly<Record<string, unknown>>;
+  readonly clash?: NameClash<ConfiguredBroker>;
+}
+
+/** A plug-in has the name of a built-in. */
+export interface NameClash<Configured> {
+  /** The value of `use` that selects the plug-in. */
+  readonly plugIn: string;
+  /**
+   * The built-in, if `use` and the settings fit it as well as the plug-in. A node opens it instead if it has created
+   * the instance.
+   */
+  readonly builtIn?: Configured;
 }
 
 /** The part of the draft that core's own schema describes, after validation. */

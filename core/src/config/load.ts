@@ -1,10 +1,12 @@
 import { dirname, relative, resolve } from 'node:path';
 import { NO_ARCHIVE } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
-import { type LoadedPlugin, loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
+import { loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
+import { builtInUse } from '../plugin/names.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from '../topics/table-settings.ts';
 import { MAX_COLDER_TIERS } from '../topics/tiers.ts';
+import { type CheckedSettings, choosePlugin } from './choose-plugin.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { findConflicts } from './conflicts.ts';
@@ -135,7 +137,7 @@ async function withSuggestions(
     known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_ENGINE_SETTINGS), ['engines', name]));
   // include brokers that are not enabled, since setting one of their variables enables them
   for (const name of table.keys()) {
-    const { definition } = await loadBroker(name, { from: '.', table });
+    const { definition } = await loadBroker(builtInUse('broker', name), { from: '.', table });
     known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_BROKER_SETTINGS), ['brokers', name]));
   }
   return issues.map((issue) => {
@@ -187,16 +189,23 @@ async function loadEngines(
   const loaded: ConfiguredEngine[] = [];
   const issues: ConfigIssue[] = [];
   for (const name of Object.keys(values.engines)) {
-    const use = String(draft.get(['engines', name, 'use']));
-    const plugin = await withConfigLocation(draft, ['engines', name, 'use'], () => loadEngine(use, plugins));
-    const { definition, source } = plugin;
-    rejectDuplicateNames(loaded, { name, source, definition });
-    const schemaIssues = checkPlugin(draft, ['engines', name], definition, COMMON_ENGINE_SETTINGS, ignored);
-    const config = settingsOf(draft, ['engines', name], COMMON_ENGINE_SETTINGS);
-    issues.push(
-      ...(schemaIssues.length > 0 ? schemaIssues : checkByPlugin(draft, ['engines', name], definition, config)),
+    const path: Path = ['engines', name];
+    const found = await choosePlugin(
+      draft,
+      {
+        kind: 'engine',
+        name,
+        use: String(draft.get([...path, 'use'])),
+        table: plugins.table,
+        load: (use) => withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins)),
+        check: (target, definition, skipped) =>
+          checkSettings(target, path, definition, COMMON_ENGINE_SETTINGS, skipped),
+      },
+      ignored,
     );
-    loaded.push({ name, use, definition, source, config });
+    rejectDuplicateNames(loaded, found.chosen);
+    issues.push(...found.issues);
+    loaded.push(found.chosen);
   }
   return { engines: loaded, issues };
 }
@@ -211,18 +220,28 @@ async function loadTemplates(
   const loaded: ConfiguredEngine[] = [];
   for (const [name, { use }] of Object.entries(values.engineTemplates ?? {})) {
     const path: Path = ['engineTemplates', name];
-    const { definition, source } = await withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins));
     const given = Object.keys(draft.get(path) ?? {});
-    const configSchema = { ...definition.configSchema, required: [] };
-    failOn(checkPlugin(draft, path, { name: definition.name, configSchema }, COMMON_ENGINE_SETTINGS, ignored));
-    const settings = Object.entries(settingsOf(draft, path, COMMON_ENGINE_SETTINGS));
-    loaded.push({
-      name,
-      use,
-      definition,
-      source,
-      config: Object.fromEntries(settings.filter(([key]) => given.includes(key))),
-    });
+    const { chosen, issues } = await choosePlugin(
+      draft,
+      {
+        kind: 'engine',
+        name,
+        use,
+        table: plugins.table,
+        load: (wanted) => withConfigLocation(draft, [...path, 'use'], () => loadEngine(wanted, plugins)),
+        check(target, definition, skipped) {
+          const optional = { configSchema: { ...definition.configSchema, required: [] } };
+          const { config, issues: found } = checkSettings(target, path, optional, COMMON_ENGINE_SETTINGS, skipped);
+          return {
+            config: Object.fromEntries(Object.entries(config).filter(([key]) => given.includes(key))),
+            issues: found,
+          };
+        },
+      },
+      ignored,
+    );
+    failOn(issues);
+    loaded.push(chosen);
   }
   return loaded;
 }
@@ -233,9 +252,8 @@ export function checkedEngine(engine: ConfiguredEngine): ConfiguredEngine {
   const path: Path = ['engines', engine.name];
   // settings are plain data
   draft.set(path, structuredClone(engine.config) as Json, { kind: 'flag', text: 'the request' });
-  failOn(checkPlugin(draft, path, engine.definition, COMMON_ENGINE_SETTINGS, []));
-  const config = settingsOf(draft, path, COMMON_ENGINE_SETTINGS);
-  failOn(checkByPlugin(draft, path, engine.definition, config));
+  const { config, issues } = checkSettings(draft, path, engine.definition, COMMON_ENGINE_SETTINGS, []);
+  failOn(issues);
   return { ...engine, config };
 }
 
@@ -267,15 +285,23 @@ async function loadBrokers(
   const issues: ConfigIssue[] = [];
   for (const [name, { use = name, enabled }] of Object.entries(values.brokers)) {
     if (!enabled) continue;
-    const plugin = await withConfigLocation(draft, ['brokers', name], () => loadBroker(use, plugins));
-    const { definition, source } = plugin;
-    rejectDuplicateNames(loaded, { name, source, definition });
-    const schemaIssues = checkPlugin(draft, ['brokers', name], definition, COMMON_BROKER_SETTINGS, ignored);
-    const config = settingsOf(draft, ['brokers', name], COMMON_BROKER_SETTINGS);
-    issues.push(
-      ...(schemaIssues.length > 0 ? schemaIssues : checkByPlugin(draft, ['brokers', name], definition, config)),
+    const path: Path = ['brokers', name];
+    const found = await choosePlugin(
+      draft,
+      {
+        kind: 'broker',
+        name,
+        use,
+        table: plugins.table,
+        load: (wanted) => withConfigLocation(draft, path, () => loadBroker(wanted, plugins)),
+        check: (target, definition, skipped) =>
+          checkSettings(target, path, definition, COMMON_BROKER_SETTINGS, skipped),
+      },
+      ignored,
     );
-    loaded.push({ name, use, definition, source, config });
+    rejectDuplicateNames(loaded, found.chosen);
+    issues.push(...found.issues);
+    loaded.push(found.chosen);
   }
   failOn(issues);
   return loaded;
@@ -288,15 +314,17 @@ const COMMON_BROKER_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   enabled: { type: 'boolean' },
 };
 
-function checkPlugin(
+function checkSettings(
   draft: Draft,
   path: Path,
-  definition: LoadedPlugin<{ readonly name: string; readonly configSchema: JsonSchema }>['definition'],
+  definition: { readonly configSchema: JsonSchema; checkConfig?(config: unknown): void },
   own: Readonly<Record<string, JsonSchema>>,
   ignored: ConfigIssue[],
-): ConfigIssue[] {
+): CheckedSettings {
   applyPluginEnv(draft, path, definition.configSchema);
-  return checkSection(draft, path, schemaOf(definition.configSchema, own), ignored);
+  const issues = checkSection(draft, path, schemaOf(definition.configSchema, own), ignored);
+  const config = settingsOf(draft, path, own);
+  return { config, issues: issues.length > 0 ? issues : checkByPlugin(draft, path, definition, config) };
 }
 
 /**
@@ -330,10 +358,13 @@ interface Named {
   readonly definition: { readonly name: string };
 }
 
-/** Two plug-ins with the same name would be indistinguishable in metrics and messages. */
+/** Two plug-ins with the same name would be indistinguishable in Meta. A plug-in and a built-in are told apart. */
 function rejectDuplicateNames(loaded: readonly Named[], added: Named): void {
   const other = loaded.find(
-    (known) => known.definition.name === added.definition.name && known.source !== added.source,
+    (known) =>
+      known.definition.name === added.definition.name &&
+      known.source !== added.source &&
+      ![known.source, added.source].includes('first-party'),
   );
   if (other !== undefined)
     throw new RobustError(

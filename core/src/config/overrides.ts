@@ -56,6 +56,13 @@ export function applyPluginEnv(draft: Draft, instance: Path, schema: JsonSchema)
   }
 }
 
+/** A copy on which a plug-in's settings can be validated, which changes them. */
+export function trialCopy(draft: Draft): Draft {
+  const copy = draft.clone();
+  pluginVariables.set(copy, pluginVariables.get(draft) ?? []);
+  return copy;
+}
+
 /** Whether the setting is a secret string. A map of secrets is not, but each of its entries is. */
 function isSecretText(schema: unknown, [step, ...rest]: Path, isInSecret = false): boolean {
   if (!isObject(schema)) return false;

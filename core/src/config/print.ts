@@ -21,8 +21,10 @@ export function configValues({ draft, engines, engineTemplates = [], brokers }: 
   maskSecrets(shown, CORE_SCHEMA);
   for (const [part, plugins] of Object.entries({ engines, engineTemplates, brokers })) {
     const instances = shown[part];
-    for (const { name, definition } of plugins)
-      if (isObject(instances)) maskSecrets(instances[name], definition.configSchema);
+    if (!isObject(instances)) continue;
+    for (const { name, definition, clash } of plugins)
+      for (const schema of [definition.configSchema, clash?.builtIn?.definition.configSchema ?? {}])
+        maskSecrets(instances[name], schema);
   }
   // the root is a map
   return withRedactedUrls(shown) as JsonObject;

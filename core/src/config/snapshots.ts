@@ -17,7 +17,7 @@ export function snapshotIssues(
   const at = { code: 'CONFIG_VALUE', origin: draft.origin(['snapshots', 'engine']), path: 'snapshots.engine' } as const;
   if (dir !== undefined) return [{ ...at, message: 'snapshots.dir is also set', hint: 'Set one of the two' }];
   const snapshotEngines = engines
-    .filter(({ definition }) => definition.openBlobs !== undefined)
+    .filter(({ definition, clash }) => (definition.openBlobs ?? clash?.builtIn?.definition.openBlobs) !== undefined)
     .map(({ name }) => name);
   if (snapshotEngines.includes(engine)) return [];
   const hint =

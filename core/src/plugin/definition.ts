@@ -1,16 +1,15 @@
 import { RobustError } from '../errors.ts';
 import { isSupportedVersion } from './api-version.ts';
+import { isReservedName, type PluginKind } from './names.ts';
 import type { JsonSchema } from './schema.ts';
 import type { PluginSource } from './source.ts';
-
-export type PluginKind = 'engine' | 'broker';
 
 export interface DefinitionCheck {
   readonly use: string;
   readonly source: PluginSource;
   /** The API version that this server supports. */
   readonly wanted: number;
-  /** The first-party names, which are reserved. */
+  /** The first-party names. */
   readonly table: { has(name: string): boolean };
 }
 
@@ -39,7 +38,7 @@ export function checkDefinition(kind: PluginKind, value: Record<string, unknown>
     throw invalid('name', 'is not 1 to 63 lower case letters, digits and -');
   const expected = check.source.expectedName;
   if (expected !== undefined && name !== expected) throw invalid('name', `is "${name}", expected "${expected}"`);
-  if (check.source.kind !== 'first-party' && check.table.has(name))
+  if (check.source.kind !== 'first-party' && check.table.has(name) && isReservedName(kind, name))
     throw new RobustError(
       'PLUGIN_NAME_CLASH',
       `${plugin} is named "${name}", which is reserved for a built-in plug-in`,

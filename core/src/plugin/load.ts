@@ -2,7 +2,8 @@ import { BROKER_API_VERSION, type BrokerDefinition } from '../broker.ts';
 import { ENGINE_API_VERSION, type EngineDefinition } from '../engine.ts';
 import { RobustError } from '../errors.ts';
 import { systemClock } from '../system.ts';
-import { checkDefinition, type PluginKind } from './definition.ts';
+import { checkDefinition } from './definition.ts';
+import type { PluginKind } from './names.ts';
 import { resolvePlugin } from './resolve.ts';
 import type { PluginSource } from './source.ts';
 
@@ -62,14 +63,11 @@ async function load(
   use: string,
   options: LoadOptions,
 ): Promise<{ value: Record<string, unknown>; source: PluginSource }> {
-  const found = options.table.get(use);
-  const source: PluginSource = found
-    ? { kind: 'first-party', text: 'first-party', expectedName: use }
-    : resolvePlugin(kind, use, options);
+  const source = resolvePlugin(kind, use, options);
   let module: unknown;
   try {
     module = await withImportTimeout(
-      found === undefined ? import(source.kind === 'first-party' ? '' : source.url) : found(),
+      source.kind === 'first-party' ? options.table.get(source.expectedName)?.() : import(source.url),
     );
   } catch (error) {
     const reason = error instanceof Error ? error.message.split('\n')[0] : String(error);
@@ -86,7 +84,7 @@ async function load(
 }
 
 /** A top-level await in a plug-in may never settle. Node would then exit silently with code 13, or hang forever. */
-async function withImportTimeout(importing: Promise<unknown>): Promise<unknown> {
+async function withImportTimeout(importing: Promise<unknown> | undefined): Promise<unknown> {
   let end = (): void => {};
   const timedOut = new Promise<never>((_, reject) => {
     // reject on the next iteration, which keeps the process alive to handle the error

@@ -5,14 +5,15 @@ import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suggest } from '../config/suggest.ts';
 import { RobustError } from '../errors.ts';
-import type { PluginKind } from './definition.ts';
+import { builtInUse, isReservedName, type PluginKind } from './names.ts';
 import type { PluginSource } from './source.ts';
 
 const PACKAGE_NAME = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 
 /**
  * Resolves `use` as a `./path`, or else as the package `robust-engine-x` (or `robust-broker-x`) and then `x`. Packages
- * are looked up from the config's folder first, then from the server's.
+ * are looked up from the config's folder first, then from the server's. An installed plug-in comes before a built-in of
+ * the same name, unless the name is reserved.
  * @throws PLUGIN_NOT_FOUND
  */
 export function resolvePlugin(
@@ -20,6 +21,9 @@ export function resolvePlugin(
   use: string,
   options: { readonly from: string; readonly table: ReadonlyMap<string, unknown> },
 ): PluginSource {
+  const builtIn = [...options.table.keys()].find((name) => use === name || use === builtInUse(kind, name));
+  const ofBuiltIn = builtIn && ({ kind: 'first-party', text: 'first-party', expectedName: builtIn } as const);
+  if (ofBuiltIn && (use !== builtIn || isReservedName(kind, use))) return ofBuiltIn;
   const tried: string[] = [];
   if (/^(\.{1,2})?\//.test(use) || use === '.' || use === '..') {
     const path = resolve(options.from, use);
@@ -30,7 +34,8 @@ export function resolvePlugin(
     const prefixed = use.startsWith('@') ? [] : [`robust-${kind}-${use}`];
     for (const name of [...prefixed, use]) {
       tried.push(`package ${name}`);
-      const file = findPackage(name, options.from);
+      // a package such as `amqp` or `azure` is usually a client library, which must not be imported
+      const file = findPackage(name, options.from, (folder) => name !== builtIn || isPluginPackage(kind, folder));
       if (file !== undefined)
         return {
           kind: 'package',
@@ -40,6 +45,7 @@ export function resolvePlugin(
         };
     }
   }
+  if (ofBuiltIn) return ofBuiltIn;
   const builtInNames = [...options.table.keys()].join(', ');
   const suggestion = suggest(use, options.table.keys());
   throw new RobustError(
@@ -51,7 +57,7 @@ export function resolvePlugin(
   );
 }
 
-function findPackage(name: string, from: string): string | undefined {
+function findPackage(name: string, from: string, accepts: (folder: string) => boolean): string | undefined {
   for (const base of [join(resolve(from), 'package.json'), import.meta.filename]) {
     let manifest: string | undefined;
     try {
@@ -60,10 +66,17 @@ function findPackage(name: string, from: string): string | undefined {
       // not found here; try the next location
     }
     const folder = manifest === undefined ? undefined : dirname(manifest);
-    const file = folder === undefined ? undefined : (resolveEsmEntry(folder) ?? resolveWithRequire(name, base));
+    if (folder === undefined || !accepts(folder)) continue;
+    const file = resolveEsmEntry(folder) ?? resolveWithRequire(name, base);
     if (file !== undefined) return file;
   }
   return undefined;
+}
+
+function isPluginPackage(kind: PluginKind, folder: string): boolean {
+  const { keywords, dependencies, peerDependencies } = readManifest(folder);
+  if (Array.isArray(keywords) && keywords.includes(`robust-${kind}`)) return true;
+  return [dependencies, peerDependencies].some((names) => isRecord(names) && '@robustmq/core' in names);
 }
 
 /** The file that `import` of the package's root resolves to, for packages whose `exports` declare only an ESM entry. */

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { load, loadError } from '../config/fixture.ts';
 
 let from = '';
-const table = new Map([['own', async (): Promise<unknown> => ({ default: { name: 'own' } })]]);
+const table = new Map([['s3', async (): Promise<unknown> => ({ default: { name: 's3' } })]]);
 
 const definition = (fields: Readonly<Record<string, string>> = {}): string => {
   const all = {
@@ -40,7 +40,7 @@ const files: Readonly<Record<string, string>> = {
   'older.mjs': esm({ apiVersion: '0.01' }),
   'unversioned.mjs': esm({ apiVersion: 'undefined' }),
   'nameless.mjs': esm({ name: 'undefined' }),
-  'clash.mjs': esm({ name: "'own'" }),
+  'clash.mjs': esm({ name: "'s3'" }),
   'closed.mjs': esm({ open: '5' }),
   'loose.mjs': esm({ configSchema: "{ type: 'object' }" }),
   'schema.mjs': esm({
@@ -110,7 +110,7 @@ describe('each failure has its own error:', () => {
   test.each([
     [
       './gone.mjs',
-      /^PLUGIN_NOT_FOUND there is no engine ".\/gone.mjs": tried the server's own \(own\), then \/gone.mjs Install/,
+      /^PLUGIN_NOT_FOUND there is no engine ".\/gone.mjs": tried the server's own \(s3\), then \/gone.mjs Install/,
     ],
     [
       'gone',
@@ -135,7 +135,7 @@ describe('each failure has its own error:', () => {
     ['./durable.mjs', /^PLUGIN_INVALID .*: capabilities.durability is not one of none, fsync/],
     ['./small.mjs', /^PLUGIN_INVALID .*: capabilities.maxBatchBytes is not a number of at least 1048576/],
     ['./broker.mjs', /^PLUGIN_INVALID .*: capabilities is missing/],
-    ['./clash.mjs', /^PLUGIN_NAME_CLASH .* is named "own"/],
+    ['./clash.mjs', /^PLUGIN_NAME_CLASH .* is named "s3"/],
     ['liar', /^PLUGIN_INVALID .*: name is "other", expected "liar"/],
   ])('%s', async (use, message) => expect(await loadErrorText(use)).toMatch(message));
 

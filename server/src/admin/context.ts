@@ -1,5 +1,5 @@
 import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
-import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
+import type { Clock, ConsumerGroups, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
 import type { Tables } from '@robustmq/tables';
@@ -9,6 +9,7 @@ import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { DeletionWatch } from '../node/deletion-watch.ts';
 import type { NodeEngine } from '../node/engine-facts.ts';
 import type { NodeStatus, Readiness } from '../node/readiness.ts';
+import type { RouteTable } from '../plugins/route-table.ts';
 import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import type { AdminNames } from './browser-guard.ts';
 import type { NodeReports } from './node-reports.ts';
@@ -49,8 +50,7 @@ export interface AdminParts {
   readonly tableMemoryBytes?: number | undefined;
   /** Available once the MQTT broker is open. */
   readonly retained?: () => RetainedStore | undefined;
-  /** Routes of the brokers that are open. */
-  readonly brokerRoutes?: () => readonly HttpRoute[];
+  readonly routes?: RouteTable;
 }
 
 /** The context passed to routes. Routes that need the storage respond with 503 until it is open. */

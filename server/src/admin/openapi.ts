@@ -46,7 +46,7 @@ export function documented(description: RouteDescription): RouteOptions {
 }
 
 /** Returns the document's `paths`, to which each route is added as it is registered. Call it before the first route. */
-export function collectPaths(app: FastifyInstance): object {
+export function collectPaths(app: FastifyInstance): Readonly<Record<string, object>> {
   const paths: Record<string, object> = {};
   app.addHook('onRoute', ({ method, url, config }) => {
     // Fastify adds a HEAD route with the same configuration for each GET route

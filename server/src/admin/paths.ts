@@ -26,3 +26,6 @@ export const TABLES: string = '/api/v1/tables';
 export const TOPICS: string = '/api/v1/topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
 export const USAGE: string = '/api/v1/usage';
+
+/** With this header, a request reaches the built-in route even if a plug-in has a route that matches it. */
+export const BUILT_IN_ROUTE = { name: 'robust-route', value: 'built-in' } as const;

@@ -3,6 +3,7 @@ import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-
 import { type Listener, RobustError, type Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import Fastify, { type FastifyInstance } from 'fastify';
+import { RouteTable } from '../plugins/route-table.ts';
 import { accessImportRoute } from './access-import-route.ts';
 import { accessRoutes } from './access-routes.ts';
 import { archiveRoutes } from './archive-routes.ts';
@@ -11,7 +12,7 @@ import { authenticateClients } from './authenticate.ts';
 import { backlogRoutes } from './backlog-routes.ts';
 import { limitBodies } from './bodies.ts';
 import { bridgeRoutes } from './bridge-routes.ts';
-import { brokerPaths, brokerRoutes } from './broker-routes.ts';
+import { brokerRoutes, routedUrl, withBrokerPaths } from './broker-routes.ts';
 import { BrowserGuard } from './browser-guard.ts';
 import { clientRoutes } from './client-routes.ts';
 import { clockRoutes } from './clock-routes.ts';
@@ -91,7 +92,7 @@ export class AdminServer {
       },
     };
     const setting = 'admin.tls';
-    const { tls, clock, logger } = parts;
+    const { tls, clock, logger, routes = new RouteTable() } = parts;
     this.#tls = tls;
     this.#app = Fastify({
       ...(tls && {
@@ -104,6 +105,7 @@ export class AdminServer {
       keepAliveTimeout: 30_000,
       // routes validate their bodies with the settings validator, so Fastify need not load its own compilers
       schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
+      rewriteUrl: (request) => routedUrl(routes, request),
       routerOptions: { maxParamLength: 512 },
       frameworkErrors: (error, request, reply) => sendError(error, request, reply, parts.logger),
     });
@@ -121,6 +123,9 @@ export class AdminServer {
     auditChanges(this.#app);
     limitBodies(this.#app, parts.memory, clock);
     const paths = collectPaths(this.#app);
+    this.#app.addHook('onRoute', ({ method, url }) => {
+      if (typeof method === 'string') routes.admin.push({ method, path: url.replaceAll(/:(\w+)/g, '{$1}') });
+    });
     healthRoutes(this.#app, context);
     topicRoutes(this.#app, context);
     groupRoutes(this.#app, context);
@@ -151,11 +156,11 @@ export class AdminServer {
     schemaRoutes(this.#app, context);
     tableRoutes(this.#app, context);
     icebergRoutes(this.#app, context);
-    brokerRoutes(this.#app, context);
+    brokerRoutes(this.#app, routes);
     dashboardRoutes(this.#app);
     permissionRoutes(this.#app);
     this.#app.get('/openapi.json', { config: { isPublic: true } }, async () =>
-      openApi(parts.status().version, { ...paths, ...brokerPaths(parts.brokerRoutes?.() ?? []) }),
+      openApi(parts.status().version, withBrokerPaths(paths, routes)),
     );
   }
 

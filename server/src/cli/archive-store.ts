@@ -11,6 +11,7 @@ import {
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import { archiveTiers } from '@robustmq/core/internal';
+import { engineWith } from '../plugins/name-clashes.ts';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from './command.ts';
 import { configure } from './configure.ts';
 import { keepAlive } from './keep-alive.ts';
@@ -90,12 +91,14 @@ export function integerFlag({ flags }: Call, command: Command, name: string): nu
   return Number(text);
 }
 
-function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEngine {
-  const candidates = engines.filter(({ definition }) => definition.openArchive !== undefined);
+export function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEngine {
+  const candidates = engines.filter(
+    ({ definition, clash }) => (definition.openArchive ?? clash?.builtIn?.definition.openArchive) !== undefined,
+  );
   const [only] = candidates;
-  if (name === undefined && only !== undefined && candidates.length === 1) return only;
+  if (name === undefined && only !== undefined && candidates.length === 1) return engineWith('openArchive', only);
   const found = engines.find((engine) => engine.name === name);
-  if (found !== undefined) return found;
+  if (found !== undefined) return engineWith('openArchive', found);
   const names = candidates.map((engine) => engine.name).join(', ');
   throw new StorageError(
     'ENGINE_UNKNOWN',

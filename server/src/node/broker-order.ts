@@ -12,6 +12,7 @@ export function createsBridge({ definition, config }: Broker): boolean {
   return definition.name === 'mqtt' && config.amqpVirtualHost !== undefined;
 }
 
-export function isAmqp({ definition }: Broker): boolean {
-  return definition.name === 'amqp';
+/** Also true while it is undecided whether the entry gets the built-in or a plug-in of that name. */
+export function isAmqp({ definition, source, clash }: Broker): boolean {
+  return definition.name === 'amqp' && (source === 'first-party' || clash?.builtIn !== undefined);
 }

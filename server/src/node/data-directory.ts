@@ -1,4 +1,4 @@
-import { open, readdir, readFile, rename } from 'node:fs/promises';
+import { open, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
@@ -24,6 +24,8 @@ export interface DataDirectory {
   readonly path: string;
   readonly metaDir: string;
   readonly raftDir: string;
+  /** Whether other users could read it before it was opened, as releases up to 015ad3f6 left it. */
+  readonly wasPublic: boolean;
   engineDir(instance: string): string;
   release(): Promise<void>;
 }
@@ -41,8 +43,10 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
     await nodeFileSystem.mkdir(path);
     await refuseForeign(path);
     const lock = await lockDirectory(path);
+    let wasPublic: boolean;
     try {
       await checkFormat(path);
+      wasPublic = ((await stat(join(path, FORMAT_FILE))).mode & 0o004) !== 0;
       await makePrivate(path);
       await nodeFileSystem.mkdir(join(path, 'meta'));
     } catch (error) {
@@ -53,6 +57,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       path,
       metaDir: join(path, 'meta'),
       raftDir: join(path, 'raft'),
+      wasPublic,
       engineDir: (instance) => join(path, 'engines', instance),
       release: () => lock.release(),
     };

@@ -4,6 +4,7 @@ import type { Config } from '@robustmq/core/config';
 import { isRaftMember } from '@robustmq/meta';
 import { refuseFormerCluster } from '@robustmq/meta/internal';
 import { hasFiles, leftoverClusterDataError } from './data-directory.ts';
+import { isJournal } from './journal.ts';
 import type { MetaDependencies } from './open-meta.ts';
 
 /**
@@ -17,7 +18,7 @@ export async function refuseSecondCluster(config: Config, world: MetaDependencie
   const { data, begin, clock, random, signal } = world;
   if (meta.use === 'etcd' || begin?.kind === 'join') return;
   if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
-  const journalDir = config.engines.find(({ definition }) => definition.name === 'journal')?.config.dir;
+  const journalDir = config.engines.find((engine) => isJournal(engine.clash?.builtIn ?? engine))?.config.dir;
   const leftover = await leftoverClusterDataError(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;
   if (begin !== undefined || (meta.addrs ?? []).length > 0) return;

@@ -4,6 +4,7 @@ import type { Clock } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 import { SlowReading } from '../metrics/slow-reading.ts';
+import { isJournal } from './journal.ts';
 
 const DISK_TIMEOUT_MS = 2000;
 
@@ -46,9 +47,10 @@ export function addDiskUsageMetric(metrics: PrometheusMetrics, engines: readonly
   );
 }
 
-async function diskUsageOf({ definition, config, dir }: NodeEngine): Promise<SpaceUsage | undefined> {
+async function diskUsageOf(engine: NodeEngine): Promise<SpaceUsage | undefined> {
+  const { definition, config, dir } = engine;
   const { placement, durability } = definition.capabilities;
-  if (definition.name !== 'journal' && (placement !== 'node' || durability === 'none')) return undefined;
+  if (!isJournal(engine) && (placement !== 'node' || durability === 'none')) return undefined;
   const disk = await statfs(typeof config.dir === 'string' ? config.dir : dir).catch(() => undefined);
   if (disk === undefined || disk.blocks === 0) return undefined;
   // as in df, blocks reserved for root do not count as capacity

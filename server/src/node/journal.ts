@@ -5,11 +5,16 @@ const NAME = 'journal';
 
 /** The journal of a cluster node: the configured one, or else a default instance. */
 export async function journalOf({ engines }: Pick<Config, 'engines'>): Promise<ConfiguredEngine> {
-  const known = engines.find(({ definition, name }) => definition.name === NAME || name === NAME);
+  const known = engines.find((engine) => isJournal(engine) || engine.name === NAME);
   if (known !== undefined) return known;
   const { default: journal } = await import('@robustmq/engine-journal');
   const definition = journal as EngineDefinition; // it is opened with its own configuration type
   return { name: NAME, use: NAME, definition, source: 'first-party', config: {} };
+}
+
+/** False for a plug-in of that name. */
+export function isJournal({ definition, source }: ConfiguredEngine): boolean {
+  return source === 'first-party' && definition.name === NAME;
 }
 
 /**

@@ -116,5 +116,6 @@ export function withRotatedSettings<Engine extends ConfiguredEngine>(open: Engin
 }
 
 export function isSameEngine(one: ConfiguredEngine, other: ConfiguredEngine): boolean {
-  return one.use === other.use && isDeepStrictEqual(one.config, other.config);
+  const isSameUse = one.source === other.source && one.definition.name === other.definition.name;
+  return isSameUse && isDeepStrictEqual(one.config, other.config);
 }

@@ -20,6 +20,8 @@ import type { AdminServer } from '../admin/server.ts';
 import { COMMIT } from '../commit.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
+import { isBuiltIn } from '../plugins/owners.ts';
+import { RouteTable } from '../plugins/route-table.ts';
 import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import type { NodeEngine } from './engine-facts.ts';
@@ -43,7 +45,8 @@ export interface NodeWorld {
 
 /** The state shared by the steps of a node's startup, including the components that they have opened so far. */
 export class NodeParts {
-  readonly config: Config;
+  /** Replaced once Meta is open, when the owners of its instances are known. */
+  config: Config;
   readonly world: NodeWorld;
   readonly machineClock: Clock;
   readonly random: Random;
@@ -58,6 +61,7 @@ export class NodeParts {
   readonly steps: StartSteps;
   readonly shutdown: Shutdown;
   readonly brokers: Broker[] = [];
+  readonly routes: RouteTable;
   readonly nodeEngines: NodeEngine[] = [];
   nodeId: number;
   clusterId: string | undefined;
@@ -88,11 +92,12 @@ export class NodeParts {
       isDisposable: config.node.disposable === true,
     });
     this.#startedAt = clock.monotonic();
-    this.metrics = new PrometheusMetrics(clock);
+    this.metrics = new PrometheusMetrics(clock, logger);
     this.metrics.addProcessMetrics();
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });
     this.shutdown = new Shutdown({ clock, logger, drainTimeoutMs: config.node.drainTimeoutMs });
+    this.routes = new RouteTable(config.brokers.filter((broker) => !isBuiltIn(broker)).map(({ name }) => name));
     this.nodeId = config.node.id;
   }
 

@@ -3,6 +3,7 @@ import { type Config, ConfigError } from '@robustmq/core/config';
 import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
+import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
 import { startTables } from '../tables/start-tables.ts';
 import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
@@ -25,8 +26,7 @@ export async function startNode(
   config: Config,
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
-  const [fatalIssue] = fatalIssues(config);
-  if (fatalIssue !== undefined) throw new ConfigError([fatalIssue]);
+  refuseFatalIssues(config);
   const parts = new NodeParts(config, world);
   const { signal, expedite, shutdown } = parts;
   const abortPendingWork = (): void => expedite.abort();
@@ -44,8 +44,13 @@ export async function startNode(
   }
 }
 
+function refuseFatalIssues(config: Config): void {
+  const [fatalIssue] = fatalIssues(config);
+  if (fatalIssue !== undefined) throw new ConfigError([fatalIssue]);
+}
+
 async function start(parts: NodeParts): Promise<RunningNode> {
-  const { config, random, logger, metrics, readiness, steps, expedite } = parts;
+  const { random, logger, metrics, readiness, steps, expedite } = parts;
   const local = await startLocal(parts);
   const admin = await startAdmin(parts, local);
   const startedMeta = await startMeta(parts, local);
@@ -55,16 +60,29 @@ async function start(parts: NodeParts): Promise<RunningNode> {
 
   // without a cluster, this Meta belongs to one node, so any other node id in it is a former node that no longer exists
   const isStandalone = (await steps.run('the cluster in meta', () => founderOf(meta))) === undefined;
-  // a cluster on etcd gets no default journal: it may have only two nodes, and a majority of two tolerates no failure
-  const journal = parts.member === undefined ? undefined : await journalOf(config);
-  const withClusterDefaults = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
-  const effectiveConfig = withClusterDefaults(config);
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
   if (!isStandalone) await startLinks(parts, context);
   const rows = await steps.run('added engine instances', () => followAddedEngines(common));
   parts.shutdown.addStorageClient('the watch of added engine instances', () => rows.close());
+  const settleClashes = (given: Config): Promise<Config> =>
+    withOwners(given, {
+      meta,
+      wasPublic: local.data.wasPublic,
+      instancesOf: (template) =>
+        [...rows.current.instances, ...rows.current.removed].flatMap((one) =>
+          one.template === template ? one.name : [],
+        ),
+    });
+  const config = await steps.run('the owners of instances', () => settleClashes(parts.config));
+  parts.config = config;
+  for (const warning of clashWarnings(config)) logger.warn({}, warning);
+  refuseFatalIssues(config);
   refuseNameClash(config, rows.current);
+  // a cluster on etcd gets no default journal: it may have only two nodes, and a majority of two tolerates no failure
+  const journal = parts.member === undefined ? undefined : await journalOf(config);
+  const withClusterDefaults = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
+  const effectiveConfig = withClusterDefaults(config);
   const engines = await startEngines(parts, context, {
     inForce: effectiveConfig,
     data: local.data,
@@ -111,8 +129,9 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     status: () => parts.status(),
     listeners: () => parts.listeners(),
     reload: reloadRules,
-    reloadWithEngines: (now) =>
+    reloadWithEngines: (given) =>
       engines.exclusively(async () => {
+        const now = await settleClashes(given);
         const isApplied = await added.reloadEngines(withClusterDefaults(now));
         return [...(isApplied ? [] : ['engines']), ...reloadRules(now).filter((name) => name !== 'engines')];
       }),

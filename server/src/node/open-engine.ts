@@ -8,6 +8,7 @@ import {
   type TopicUsage,
 } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
+import { claimInstance } from '../plugins/owners.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { makeEngineFilesPrivate, makePrivate } from './private-files.ts';
 
@@ -18,6 +19,7 @@ export async function openEngine(
   usage: TopicUsage,
 ): Promise<OpenEngineInstance> {
   const dir = data.engineDir(engine.name);
+  await claimInstance(common, 'engine', engine, data.wasPublic);
   await makeEngineDir(dir);
   if (engine.source === 'first-party' && typeof engine.config.dir === 'string')
     await makeEngineFilesPrivate(engine.config.dir);

@@ -5,6 +5,7 @@ import type { Listener, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { clientPorts, scopedMeta } from '@robustmq/core/internal';
 import { reportingAuthorizer } from '../access/access.ts';
+import { claimInstance, isBuiltIn } from '../plugins/owners.ts';
 import { inOpeningOrder } from './broker-order.ts';
 import { serveQuorum } from './meta-quorum.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -30,6 +31,7 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
     const ctx = {
       ...common,
       meta: scopedMeta(common.meta, `brokers/${broker.name}/`),
+      metrics: isBuiltIn(broker) ? common.metrics : common.metrics.forPlugIn(),
       storage,
       node,
       ...(links !== undefined && { nodes: links.nodes }),
@@ -41,11 +43,16 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
       schemas,
       later,
     };
-    const running = await steps.run(`broker ${broker.name}`, () => openBroker(broker, ctx));
+    const running = await steps.run(`broker ${broker.name}`, async () => {
+      await claimInstance(common, 'broker', broker);
+      return openBroker(broker, ctx);
+    });
     brokers.push(running);
-    if (broker.source !== 'first-party') ofPlugIns.set(broker.name, running.listeners());
+    parts.routes.add(broker.name, isBuiltIn(broker), running);
+    if (!isBuiltIn(broker)) ofPlugIns.set(broker.name, running.listeners());
     shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());
   }
+  for (const warning of parts.routes.clashWarnings()) logger.warn({}, warning);
   await steps.run('the other nodes', () =>
     storage.announce(parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port')),
   );

@@ -120,7 +120,7 @@ export async function startAdmin(
     tableMemoryBytes: config.tables?.memoryBytes,
     later: () => parts.later,
     retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,
-    brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),
+    routes: parts.routes,
   });
   parts.admin = admin;
   shutdown.add('admin', () => admin.close());

@@ -15,6 +15,7 @@ import { openDirectoryMarker } from '@robustmq/core/internal';
 import { ClusterGroups } from '../admin/cluster-groups.ts';
 import { COMMIT } from '../commit.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
+import { isBuiltIn } from '../plugins/owners.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import { clusterSecretOf } from './cluster-id.ts';
@@ -70,7 +71,10 @@ export async function startEngines(
   const engines = new NodeEngines({
     list: nodeEngines,
     dirOf: (name) => data.engineDir(name),
-    open: (engine, currentConfig) => openEngine(engine, data, { ...common, ...identity, currentConfig }, usage),
+    open: (engine, currentConfig) => {
+      const own = isBuiltIn(engine) ? metrics : metrics.forPlugIn();
+      return openEngine(engine, data, { ...common, ...identity, metrics: own, currentConfig }, usage);
+    },
     storage: () => readiness.storage,
     onStop: (name, close) => shutdown.add(name, close),
   });

@@ -1,5 +1,6 @@
 import { type ArchiveContext, type BlobStore, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { engineWith } from '../plugins/name-clashes.ts';
 import { directoryStore } from './directory-store.ts';
 
 /**
@@ -11,7 +12,8 @@ export async function withSnapshotStore<T>(
   world: Omit<ArchiveContext, 'config'>,
   run: (store: BlobStore) => Promise<T>,
 ): Promise<T> {
-  const engine = engines.find(({ name }) => name === snapshots.engine);
+  const found = engines.find(({ name }) => name === snapshots.engine);
+  const engine = found && engineWith('openBlobs', found);
   const store =
     snapshots.dir === undefined
       ? await engine?.definition.openBlobs?.({ ...world, config: engine.config })

@@ -13,6 +13,7 @@ import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicResto
 import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../node/data-directory.ts';
 import { openEngine } from '../node/open-engine.ts';
+import { engineWith } from '../plugins/name-clashes.ts';
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
@@ -44,7 +45,11 @@ export async function restoreData(
         amend: new Map([['__transactions', abortIfOngoing]]),
         async openEngines(own) {
           for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);
-          for (const engine of config.engines) engines.set(engine.name, await openEngine(engine, data, common, usage));
+          for (const given of config.engines) {
+            // the instance that holds the snapshot stays with the engine that has read it
+            const engine = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
+            engines.set(engine.name, await openEngine(engine, data, common, usage));
+          }
           return engines;
         },
       });

@@ -10,7 +10,8 @@ import {
 import { formatUnit } from '@robustmq/core/config';
 import { openDataDirectory } from '../../node/data-directory.ts';
 import { openMeta } from '../../node/open-meta.ts';
-import { headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
+import { recordRestoredEngine } from '../../plugins/owners.ts';
+import { archiveIn, headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
 import { type Command, EXIT } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { usage } from '../parse.ts';
@@ -69,7 +70,7 @@ async function restore(
     const standalone = { ...config, meta: { ...config.meta, addrs: [] } };
     const meta = await openMeta(standalone, { data, clock: systemClock, random: systemRandom, logger: silentLogger });
     try {
-      return await restoreArchive({
+      const report = await restoreArchive({
         meta,
         clock: systemClock,
         random: systemRandom,
@@ -83,6 +84,9 @@ async function restore(
         stray,
         progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
       });
+      for (const name of [instance, ...otherTiers.map((tier) => tier.instance)])
+        await recordRestoredEngine(meta, systemRandom, archiveIn(config, name));
+      return report;
     } finally {
       await meta.close();
     }

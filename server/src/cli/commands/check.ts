@@ -16,7 +16,13 @@ export const check: Command = {
     const issues = configIssues(config);
     const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
-    const warnings = [...checkWarnings(config), ...joinWarnings(config), ...securityWarnings(config).map(problemText)];
+    const { clashWarnings } = await import('../../plugins/name-clashes.ts');
+    const warnings = [
+      ...checkWarnings(config),
+      ...clashWarnings(config),
+      ...joinWarnings(config),
+      ...securityWarnings(config).map(problemText),
+    ];
     for (const warning of warnings) io.error(`warning: ${warning}\n`);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));

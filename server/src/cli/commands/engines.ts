@@ -1,5 +1,5 @@
 import { loadEngine } from '@robustmq/core/config';
-import { errorMessage } from '@robustmq/core/internal';
+import { builtInUse, errorMessage } from '@robustmq/core/internal';
 import { ENGINES } from '../../admin/paths.ts';
 import type { EnginesJson } from '../../admin/usage-routes.ts';
 import { FIRST_PARTY_ENGINES } from '../../node/plugins.ts';
@@ -38,21 +38,25 @@ export const enginesLs: Command = {
       instance?: string,
     ): void => {
       const { name, version, apiVersion, capabilities } = definition;
-      const before = loaded.get(name)?.instances ?? [];
+      // a plug-in may have the name of a built-in
+      const key = source === 'first-party' ? builtInUse('engine', name) : name;
+      const before = loaded.get(key)?.instances ?? [];
       const instances = instance === undefined ? before : [...before, instance];
-      loaded.set(name, { engine: name, version, apiVersion, source, ...capabilities, instances });
+      loaded.set(key, { engine: name, version, apiVersion, source, ...capabilities, instances });
     };
     for (const { name, definition, source } of config.engines) add(definition, source, name);
     for (const { definition, source } of config.engineTemplates ?? []) add(definition, source);
-    for (const use of FIRST_PARTY_ENGINES.keys())
+    for (const use of [...FIRST_PARTY_ENGINES.keys()].map((name) => builtInUse('engine', name)))
       if (!loaded.has(use)) {
         const { definition, source } = await loadEngine(use, { from: call.io.cwd, table: FIRST_PARTY_ENGINES });
         add(definition, source);
       }
     for (const { instance, use } of await runningInstances(call)) {
-      const row = loaded.get(use);
+      if ([...loaded.values()].some((row) => row.engine === use && row.instances.includes(instance))) continue;
+      const key = loaded.has(use) ? use : builtInUse('engine', use);
+      const row = loaded.get(key);
       if (row === undefined) call.io.error(`The node also has ${instance}, of the plug-in ${use}; -c FILE lists it.\n`);
-      else if (!row.instances.includes(instance)) loaded.set(use, { ...row, instances: [...row.instances, instance] });
+      else loaded.set(key, { ...row, instances: [...row.instances, instance] });
     }
     const rows = [...loaded.values()];
     if (call.flags.has('json')) call.io.out(`${JSON.stringify(rows)}\n`);
