@@ -10,7 +10,7 @@ export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';
-export { findNodeWithout, initCluster } from './cluster/cluster.ts';
+export { initCluster } from './cluster/cluster.ts';
 export {
   admittedNodeRow,
   DISPOSABLE_IDS_KEY,
@@ -24,10 +24,33 @@ export {
   removeDisposable,
   wasDisposed,
 } from './cluster/disposable-rows.ts';
+export {
+  FEATURES,
+  type Feature,
+  featuresOfSettings,
+  isFeature,
+  NODE_FEATURES,
+  RELEASES,
+  type Release,
+  releaseHas,
+} from './cluster/features.ts';
+export type { FormatBarrier, FormatBarrierContext } from './cluster/format-barrier.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
 export { countMachines } from './cluster/roles.ts';
-export { HEARTBEATS } from './cluster/rows.ts';
+export { HEARTBEATS, NODES, type NodeRow, nodeCodec } from './cluster/rows.ts';
+export {
+  changeUsedFeatures,
+  describeMissing,
+  evictNode,
+  missingFeatures,
+  readUsedFeatures,
+  refuseUnknownFeatures,
+  requireFeature,
+  USED_FEATURES_KEY,
+  type UsedFeatures,
+  usedFeaturesCodec,
+} from './cluster/used-features.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { INSECURE_SCHEMA } from './config/insecure-schema.ts';
 export { redactUrl, SECRET_MASK } from './config/redact-url.ts';
@@ -64,6 +87,7 @@ export { enginesChanged, tablePositionsOf, waitForEngine } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { usersOfInstance } from './topics/instance-users.ts';
 export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';
+export { settingsOfPolicy } from './topics/policy.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { NO_TABLE, TABLE_DIRECTORY, TABLE_ROWS, type TableSettings, tableSettingsOf } from './topics/table-settings.ts';
 export {

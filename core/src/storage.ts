@@ -23,13 +23,15 @@ import { sleep } from './async/sleep.ts';
 import { settlesWithin } from './async/timeout.ts';
 import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
-import { Cluster, findNodeWithout } from './cluster/cluster.ts';
+import { Cluster } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
-import { checkAllNodesSupport, nodesLacking } from './cluster/engines-everywhere.ts';
+import { checkEnginesEverywhere, nodesLacking } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
+import { featuresOfSettings, isFeature } from './cluster/features.ts';
 import { refusePinnedShard } from './cluster/only-copies.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import { topicReplication } from './cluster/topic-replication.ts';
+import { findNodeWithout, refuseUnknownFeatures, requireFeature } from './cluster/used-features.ts';
 import { localNodeProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
@@ -51,7 +53,7 @@ import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './
 import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
-import { policyFor, type TopicPolicy } from './topics/policy.ts';
+import { policyFor, settingsOfPolicy, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
@@ -80,6 +82,7 @@ const OPEN_CONCURRENCY = 64;
  * @throws CORRUPT, META_UNAVAILABLE, FORMAT_TOO_NEW
  */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
+  await refuseUnknownFeatures(options.meta);
   let storage: NodeStorage | undefined;
   const cluster = await Cluster.open({
     ...options,
@@ -337,9 +340,10 @@ class NodeStorage implements Storage {
 
   async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
     checkPolicy(policy, this.#environment.engines, this.#environment.lacksTableDirectory);
-    for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
-      await checkAllNodesSupport(settings, this.#environment);
+    for (const [, settings] of settingsOfPolicy(policy)) checkEnginesEverywhere(settings, this.#environment.cluster);
     if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);
+    for (const feature of settingsOfPolicy(policy).flatMap(([, settings]) => featuresOfSettings(settings)))
+      await requireFeature(this.#environment, feature);
     if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
     else await this.#cluster.sharedPolicy.set(policy);
   }
@@ -486,6 +490,11 @@ class NodeStorage implements Storage {
   async findNodeWithout(feature: string): Promise<number | undefined> {
     const { cluster, meta } = this.#environment;
     return cluster && (await findNodeWithout(meta, feature));
+  }
+
+  async requireFeature(feature: string): Promise<void> {
+    if (!isFeature(feature)) throw new StorageError('INVALID_ARGUMENT', `this release has no feature ${feature}`);
+    await requireFeature(this.#environment, feature);
   }
 
   announce(listeners: readonly Listener[]): Promise<void> {

@@ -15,8 +15,8 @@ try {
   nodes.install(2, BIN);
   await nodes.begin();
   await nodes.allUp();
-  await assertRefused(viaJoin(1), /ROLES_INVALID.*node 3 runs a release that does not support/s);
-  await assertRefused(viaAddrs(3, 2, 1), /ROLES_INVALID.*node 3 runs a release that does not support/s);
+  await assertRefused(viaJoin(1), /ROLES_INVALID.*node 3 runs an older release, which does not support/s);
+  await assertRefused(viaAddrs(3, 2, 1), /ROLES_INVALID.*node 3 runs an older release, which does not support/s);
   for (const spawn of [viaJoin, viaAddrs])
     await assertRefused(spawn(3), /ROLES_INVALID.*the node at \S+ runs a release that does not support/s);
   const ids = async () => (await nodes.status(1)).nodes.map(({ id }) => id);

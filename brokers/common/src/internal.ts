@@ -3,6 +3,7 @@
 export { reportAutoCreated } from './access/created-topics.ts';
 export { lruSet } from './access/lru-set.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
+export { hasExclusion } from './access/rules.ts';
 export { Semaphore } from './access/semaphore.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
 export { withAuthor } from './delayed/intake-author.ts';

@@ -144,13 +144,14 @@ describe('an imported hash', () => {
   test('is refused while a node runs an earlier release, which could still read the row', async () => {
     const meta = new MemoryMeta();
     const access = await openAccess(meta);
+    const value = rowCodec('N', 1, (json) => json).encode({ session: 's', state: 'down', features: [] });
+    await meta.commit({ id: 'older', puts: [{ key: 'node/2', value }] });
+    await expect(access.importUsers([meter])).rejects.toThrow('node 2 runs an older release');
+    expect(access.hasUser('meter')).toBe(false);
+    await meta.commit({ id: 'removed', deletes: ['node/2'] });
     await access.importUsers([meter]);
     const earlierCodec = rowCodec('U', 1, ({ role, keys }) => ({ role, keys }));
     expect(earlierCodec.decode((await meta.get('user/meter')).value, '')).toEqual({ role: 'none', keys: {} });
-    const value = rowCodec('N', 1, (json) => json).encode({ session: 's', state: 'down', features: [] });
-    await meta.commit({ id: 'older', puts: [{ key: 'node/2', value }] });
-    await expect(access.importUsers([{ ...meter, name: 'second' }])).rejects.toThrow('node 2 runs an older release');
-    expect(access.hasUser('second')).toBe(false);
   });
 });
 

@@ -15,6 +15,7 @@ import type { FramePool, ValidationThread } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { GroupCoordinator } from './groups/commands.ts';
+import type { ProtocolUse } from './groups/consumer/protocol-use.ts';
 import type { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import type { KafkaMetrics } from './metrics.ts';
 import type { OutputAccount } from './output-account.ts';
@@ -41,6 +42,7 @@ export interface Services {
   readonly readAhead: FetchReadAhead;
   readonly filtered: FilteredTopics;
   readonly patterns: TopicPatterns;
+  readonly consumerProtocol: ProtocolUse;
   readonly settings: KafkaSettings;
   readonly clock: Clock;
   readonly random: Random;

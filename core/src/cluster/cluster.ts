@@ -63,15 +63,6 @@ export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
   return nodes;
 }
 
-/** A node whose release lacks one of `NODE_FEATURES`, if there is any. */
-export async function findNodeWithout(meta: Meta, feature: string): Promise<number | undefined> {
-  for await (const { key, value } of rowsOf(meta, NODES)) {
-    const { state, features } = nodeCodec.decode(value, key);
-    if (state !== 'removed' && features?.includes(feature) !== true) return Number(key.slice(NODES.length));
-  }
-  return undefined;
-}
-
 /** @returns an empty array for a node that is not expected to return */
 function asRegistered(id: string, row: NodeRow): RegisteredNode[] {
   if (row.state === 'removed' || (row.state === 'down' && row.isDisposable === true)) return [];

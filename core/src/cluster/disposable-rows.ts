@@ -7,7 +7,8 @@ import { META_LIMITS, type Meta, type MetaGuard, type MetaMutation } from '../me
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Random } from '../world.ts';
-import { HEARTBEATS, NODE_FEATURES, NODES, type NodeRow, nodeCodec } from './rows.ts';
+import { NODE_FEATURES } from './features.ts';
+import { HEARTBEATS, NODES, type NodeRow, nodeCodec } from './rows.ts';
 
 /** Disposable brokers have their own range of ids, which leaves the small ones to nodes that set `node.id`. */
 export const FIRST_DISPOSABLE_ID = 1_000_000;

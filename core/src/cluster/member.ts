@@ -8,13 +8,13 @@ import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { Balancer } from './balancer.ts';
 import { Controller } from './controller.ts';
 import { Disposal } from './disposal.ts';
+import { NODE_FEATURES } from './features.ts';
 import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEATS,
   type HeartbeatRow,
   heartbeatCodec,
-  NODE_FEATURES,
   NODES,
   type NodeRow,
   nodeCodec,

@@ -4,6 +4,7 @@
  *     cluster                        there may be several nodes; without this row a single node owns everything
  *     cluster/disposable-ids         the counter for the ids of disposable brokers (disposable-rows.ts)
  *     cluster/engines/added          the engine instances that were added through the Admin API
+ *     cluster/features               the features in use, which every node must have (used-features.ts)
  *     node/<id>                      a node and the addresses of its process
  *     beat/<id>                      the heartbeat, which increases while the process runs
  *     controller                     the node that assigns owners
@@ -62,17 +63,6 @@ export interface NodeRow extends NodeTraits {
 }
 
 export const NODES = 'node/';
-export const NODE_FEATURES: readonly string[] = [
-  'disposable',
-  'direct-writes',
-  'archive-tiers',
-  'added-engines',
-  'password-hashes',
-  'rule-exclusions',
-  'amqp-policies',
-  'amqp-consistent-hash',
-  'tables',
-];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   const { session, state } = json;

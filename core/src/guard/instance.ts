@@ -1,4 +1,5 @@
-import { findNodeWithout, founderOf, isRemoved, registeredNodes } from '../cluster/cluster.ts';
+import { founderOf, isRemoved, registeredNodes } from '../cluster/cluster.ts';
+import { findNodeWithout } from '../cluster/used-features.ts';
 import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.ts';
 import { ENGINE_API_VERSION } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';

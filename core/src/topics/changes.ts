@@ -1,6 +1,8 @@
 import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides, TopicSettings } from '../adapter.ts';
-import { checkAllNodesSupport } from '../cluster/engines-everywhere.ts';
+import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
+import { featuresOfSettings } from '../cluster/features.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
+import { requireFeature } from '../cluster/used-features.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
@@ -11,7 +13,7 @@ import {
   internalSettings,
   isInternal,
 } from './internal.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic } from './internal-names.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, PRESENCE_TOPIC } from './internal-names.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
@@ -111,10 +113,12 @@ export class TopicChanges {
     checkTiersApply(overrides, settings);
     this.#checkTable(name, overrides, settings);
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
-    if (!isInternal(name)) await checkAllNodesSupport(overrides, this.#environment);
+    if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
     await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, settings.shards);
     const row: TopicRow = { id: this.#environment.random.uuid(), name, shards: settings.shards, overrides };
+    if (name === PRESENCE_TOPIC) await requireFeature(this.#environment, 'mqtt-presence');
+    for (const feature of featuresOfSettings(overrides)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
@@ -179,7 +183,7 @@ export class TopicChanges {
     checkSettings(settings, this.#environment.engines);
     checkTiersApply(changes, settings);
     this.#checkTable(name, changes, settings);
-    if (!isInternal(name)) await checkAllNodesSupport(changes, this.#environment);
+    if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, row.shards - known.row.shards);
@@ -189,6 +193,7 @@ export class TopicChanges {
       throw new StorageError('WEAKER_DURABILITY', weaker, {
         hint: 'Pass --allow-weaker-durability if this is intended',
       });
+    for (const feature of featuresOfSettings(changes)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return changed;
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),

@@ -30,3 +30,13 @@ export interface TopicRule {
   readonly match: string;
   readonly overrides: TopicOverrides;
 }
+
+/** The defaults and each rule's settings, with a name for messages. */
+export function settingsOfPolicy({ defaults, rules }: TopicPolicy): (readonly [name: string, TopicOverrides])[] {
+  // a default interval or retention alone gives no topic a table
+  const { table, ...others } = defaults;
+  return [
+    ['the defaults', table?.to === undefined ? others : defaults],
+    ...rules.map(({ match, overrides }) => [`topic rule ${match}`, overrides] as const),
+  ];
+}

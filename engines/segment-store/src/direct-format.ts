@@ -1,14 +1,16 @@
 import type { EngineContext } from '@robustmq/core';
+import type { FormatBarrierContext } from '@robustmq/core/internal';
 import { BASE_FORMAT, DIRECT_FORMAT, setFormat } from './instance-file.ts';
 
-type FormatContext = Pick<EngineContext<unknown>, 'fs' | 'clock' | 'logger' | 'allNodesSupport'>;
+type FormatContext = Pick<EngineContext<unknown>, 'fs' | 'clock' | 'logger' | 'allNodesSupport'> & FormatBarrierContext;
 
 /** Minimum time between attempts to raise the format. */
 const RETRY_MS = 10_000;
 
 /**
  * Keeps the directory's format raised while the WAL may contain `direct` entries. An older release would skip those
- * entries and lose their records, so it must refuse the directory. Segment files are the same in both formats.
+ * entries and lose their records, so it must refuse the directory. Segment files are the same in both formats. The
+ * format is also raised while the node's `FormatBarrier` is.
  */
 export class DirectFormat {
   readonly #ctx: FormatContext;
@@ -20,6 +22,7 @@ export class DirectFormat {
   #nextAttemptAt = Number.NEGATIVE_INFINITY;
   #writing: Promise<void> | undefined;
   #closed = false;
+  readonly #stopListening: (() => void) | undefined;
 
   /** @param neededUntil the end of the WAL, if the directory was found with the raised format */
   constructor(ctx: FormatContext, dir: string, incarnation: string, neededUntil: number | undefined) {
@@ -27,6 +30,15 @@ export class DirectFormat {
     this.#dir = dir;
     this.#incarnation = incarnation;
     this.#neededUntil = neededUntil;
+    this.#stopListening = ctx.formatBarrier?.onRaise(() => this.followBarrier());
+  }
+
+  /** Raises the format if the barrier is raised. A failure is logged, and `close` tries again. */
+  async followBarrier(): Promise<void> {
+    if (this.#isRaised || this.#ctx.formatBarrier?.isRaised !== true) return;
+    await this.#write().catch((error: unknown) =>
+      this.#ctx.logger.warn({ error, dir: this.#dir }, 'the directory could not be closed to older releases yet'),
+    );
   }
 
   /**
@@ -54,7 +66,9 @@ export class DirectFormat {
   /** Restores the base format if replay starts at `checkpointed`, after all `direct` entries. */
   async close(checkpointed: number): Promise<void> {
     this.#closed = true;
+    this.#stopListening?.();
     await this.#writing?.catch(() => {});
+    if (this.#ctx.formatBarrier?.isRaised === true) return await this.followBarrier();
     if (this.#neededUntil === undefined || checkpointed < this.#neededUntil) return;
     await setFormat(this.#ctx.fs, this.#dir, this.#incarnation, BASE_FORMAT).catch((error: unknown) =>
       this.#ctx.logger.warn({ error, dir: this.#dir }, 'the format could not be lowered for older releases'),
@@ -63,9 +77,20 @@ export class DirectFormat {
 
   async #raise(): Promise<void> {
     if ((await this.#ctx.allNodesSupport?.('direct-writes')) === false || this.#closed) return;
+    await this.#write();
+  }
+
+  #write(): Promise<void> {
     this.#neededUntil ??= 0;
-    this.#writing = setFormat(this.#ctx.fs, this.#dir, this.#incarnation, DIRECT_FORMAT);
-    await this.#writing;
-    this.#isRaised = true;
+    this.#writing ??= setFormat(this.#ctx.fs, this.#dir, this.#incarnation, DIRECT_FORMAT).then(
+      () => {
+        this.#isRaised = true;
+      },
+      (error: unknown) => {
+        this.#writing = undefined;
+        throw error;
+      },
+    );
+    return this.#writing;
   }
 }

@@ -171,13 +171,15 @@ async function openLocked(
       else if (!space.full) services.engine?.report({ status: 'ok', detail: '' });
     },
   });
+  const format = new DirectFormat(ctx, dir, incarnation, known?.format === DIRECT_FORMAT ? end : undefined);
+  await format.followBarrier();
   const direct = new DirectWrites({
     fs,
     paths,
     cache,
     wal,
     writeBack,
-    format: new DirectFormat(ctx, dir, incarnation, known?.format === DIRECT_FORMAT ? end : undefined),
+    format,
     minBytes: settings.directWriteBytes ?? DIRECT_WRITE_BYTES,
     maxQueuedBytes: settings.ringBytes,
     writtenBytes: ctx.metrics.counter(

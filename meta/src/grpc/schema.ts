@@ -24,7 +24,7 @@ interface Calls {
     { nonce: string; proof: string; version: number },
   ];
   Join: [
-    { disk: string; address: string; id: number; roles: readonly NodeRole[] },
+    { disk: string; address: string; id: number; roles: readonly NodeRole[]; features?: readonly string[] },
     { id: number; seeds: readonly { id: number; address: string }[] },
   ];
   JoinDisposable: Calls['Join'];

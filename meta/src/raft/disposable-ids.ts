@@ -53,11 +53,10 @@ export const IDS_USED_UP: ErrorJson = {
   hint: 'Start brokers without node.disposable, or restore a snapshot into a new cluster',
 };
 
-/** @param node the node that runs an older release, as the subject of the message */
-export function disposablesUnsupported(node: string): ErrorJson {
+export function disposablesUnsupported(message: string): ErrorJson {
   return {
     code: 'ROLES_INVALID',
-    message: `${node} runs a release that does not support disposable brokers`,
+    message,
     hint: 'Upgrade all nodes first, and remove those that will not return. Or leave out node.disposable',
   };
 }

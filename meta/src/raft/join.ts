@@ -3,6 +3,7 @@ import {
   type Clock,
   type ErrorJson,
   isSplit,
+  isStorageError,
   type Meta,
   type NodeRole,
   type Random,
@@ -14,12 +15,14 @@ import {
 } from '@robustmq/core';
 import {
   FIRST_DISPOSABLE_ID,
-  findNodeWithout,
   isSpentId,
   readDisposableIds,
+  readUsedFeatures,
+  requireFeature,
   wasDisposed,
 } from '@robustmq/core/internal';
 import { disposablesUnsupported, IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
+import type { JoinFence } from './join-fence.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 
@@ -33,6 +36,8 @@ export interface JoinRequest {
   readonly id?: number;
   /** Asks for an id for a new disposable broker. */
   readonly isDisposable?: boolean;
+  /** What the node's release supports. Commit a633bc55 and earlier ones omit this. */
+  readonly features?: readonly string[];
 }
 
 export interface Admission {
@@ -57,6 +62,7 @@ export async function admit(
   random: Random,
   request: JoinRequest,
   maxNodes: number = Number.POSITIVE_INFINITY,
+  fence?: JoinFence,
 ): Promise<JoinAnswer> {
   const { disk, address } = request;
   // an older release would assign shards, replicas and the Raft log to every node, regardless of roles
@@ -64,9 +70,12 @@ export async function admit(
     ? (await registeredNodes(meta)).find(({ id, roles }) => roles === undefined && id !== request.id)
     : undefined;
   if (old !== undefined) return { refused: rolesUnsupported(old.id) };
-  // a release without disposable brokers would give them shards on their own disks
-  const older = request.isDisposable === true ? await findNodeWithout(meta, 'disposable') : undefined;
-  if (older !== undefined) return { refused: disposablesUnsupported(`node ${older}`) };
+  try {
+    if (request.isDisposable === true) await requireFeature({ meta, random }, 'disposable');
+  } catch (error) {
+    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
+    return { refused: disposablesUnsupported(error.message) };
+  }
   for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     // read the counter first: the guard on it then covers every disposable broker that the list may lack
     const ids = await readDisposableIds(meta);
@@ -78,6 +87,9 @@ export async function admit(
     const count = [...members.values()].filter(({ isRemoved }) => isRemoved !== true).length;
     const isNew = known === undefined && !members.has(request.id ?? 0);
     if (isNew && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
+    // a disposable broker is at least of a633bc55, and has no vote; it stops at startup if it lacks a feature
+    const lacking = isNew && request.isDisposable !== true && fence?.refusal(await readUsedFeatures(meta), request);
+    if (lacking) return { refused: lacking };
     if (known === undefined && request.isDisposable === true) {
       const next = nextDisposable(disk, members, ids);
       if (next === undefined) return { refused: IDS_USED_UP };

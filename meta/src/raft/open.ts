@@ -8,6 +8,7 @@ import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { finishForming } from './forming.ts';
 import { admit, admitted, removeMember } from './join.ts';
+import { JoinFence } from './join-fence.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
@@ -64,6 +65,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   } finally {
     options.signal?.removeEventListener('abort', interrupt);
   }
+  const fence = new JoinFence(clock);
   return {
     member: {
       nodeId: id,
@@ -71,7 +73,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       isRecovered: identity.isRecovered === true,
       passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
-      letIn: (limits) => client.letIn((request) => admit(client, random, request, limits?.maxNodes)),
+      letIn: (limits) => client.letIn((request) => admit(client, random, request, limits?.maxNodes, fence)),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       status: () => client.status(),
       remove: (member) => removeMember(client, member, { clock, random }),

@@ -1,4 +1,5 @@
 import { isSplit, NODE_ROLES, RobustError, StorageError, silentLogger } from '@robustmq/core';
+import { NODE_FEATURES } from '@robustmq/core/internal';
 import { type Address, NodeLinks, type NodeLinksOptions } from '@robustmq/proto';
 import { Channel } from '../grpc/channel.ts';
 import { disposablesUnsupported } from './disposable-ids.ts';
@@ -48,13 +49,17 @@ export async function requestJoin(request: JoinRequest, options: JoinOptions): P
   try {
     if (listen !== undefined) await links.listen({ ...listen, setting: 'meta' });
     try {
-      const { id, seeds } = await channel.call(call, { ...request, id: node, roles }, TIMEOUT_MS);
+      const { id, seeds } = await channel.call(
+        call,
+        { ...request, id: node, roles, features: NODE_FEATURES },
+        TIMEOUT_MS,
+      );
       return { id, seeds: Object.fromEntries(seeds.map((seed) => [seed.id, seed.address])) };
     } catch (error) {
       // a member without gRPC would assume that the node has all roles
       if (!isUnanswered(error) || isSplit(request)) throw error;
     }
-    const bytes = await links.callAt(at, JOIN, Buffer.from(JSON.stringify(request)), {
+    const bytes = await links.callAt(at, JOIN, Buffer.from(JSON.stringify({ ...request, features: NODE_FEATURES })), {
       timeoutMs: TIMEOUT_MS,
       ...(signal && { signal }),
     });
@@ -77,7 +82,9 @@ function explainJoinError(cause: unknown, request: JoinRequest, { where, tls }: 
   if (!isUnanswered(cause)) return cause;
   if (/is of cluster/.test(cause.message)) return otherToken(`at ${where}`);
   if (request.isDisposable === true && /does not implement/.test(cause.message))
-    return refusal(disposablesUnsupported(`the node at ${where}`));
+    return refusal(
+      disposablesUnsupported(`the node at ${where} runs a release that does not support disposable brokers`),
+    );
   const hints = ['Specify meta.host and meta.port of a running node that has the role meta'];
   const wasDropped = cause.code !== 'NOT_SUPPORTED' && !NOT_RUNNING_PATTERN.test(cause.message);
   if (wasDropped) {

@@ -42,7 +42,7 @@ it('2,500 brokers join and leave with different ids, and leave only the counter 
     expect([id, Object.keys(seeds).length]).toEqual([FIRST + count, 3]);
     await dispose(id);
   }
-  expect(await keys()).toEqual([DISPOSABLE_IDS_KEY, ...before, `member/${FIRST + 2500}`].sort());
+  expect(await keys()).toEqual([DISPOSABLE_IDS_KEY, 'cluster/features', ...before, `member/${FIRST + 2500}`].sort());
 });
 
 it('more member rows than fit in one page are all read', async () => {
@@ -106,7 +106,9 @@ it('no disposable broker joins while a node of an older release is registered', 
   const { meta, joinDisposable, put } = await threeMembers();
   const row = { session: 's', state: 'up', roles: ['meta'] };
   await put('node/2', nodeCodec.encode(row));
-  expect((await joinDisposable()).refused.message).toMatch(/node 2 runs a release that does not support disposable/);
+  expect((await joinDisposable()).refused.message).toMatch(
+    /node 2 runs an older release, which does not support disposable/,
+  );
   await put('node/2', nodeCodec.encode({ ...row, features: ['disposable'] }));
   expect((await joinDisposable()).id).toBe(FIRST);
   // a broker that has not started is not expected to run

@@ -4,6 +4,7 @@ import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
 import type { Tables } from '@robustmq/tables';
 import type { EngineChanges } from '../engines/engine-changes.ts';
+import type { Rollback } from '../features/rollback.ts';
 import type { History } from '../metrics/history.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { DeletionWatch } from '../node/deletion-watch.ts';
@@ -40,6 +41,8 @@ export interface AdminParts {
   readonly snapshots?: () => NodeSnapshots | undefined;
   /** Available once the storage is open. */
   readonly engineChanges?: () => EngineChanges | undefined;
+  /** Available once the node has started. */
+  readonly rollback?: () => Rollback | undefined;
   /** Available once Meta is open. */
   readonly schemas?: () => Schemas | undefined;
   /** Available once the storage is open. */

@@ -39,6 +39,7 @@ import { keepLastParameters } from './query.ts';
 import { queueRoutes } from './queue-routes.ts';
 import { recordRoutes } from './record-routes.ts';
 import { retainedRoutes } from './retained-routes.ts';
+import { rollbackRoutes } from './rollback-routes.ts';
 import { schemaRoutes } from './schema-routes.ts';
 import { searchRoutes } from './search-routes.ts';
 import { sessionRoutes } from './session-routes.ts';
@@ -139,6 +140,7 @@ export class AdminServer {
     engineRoutes(this.#app, context);
     snapshotRoutes(this.#app, context);
     clockRoutes(this.#app, context);
+    rollbackRoutes(this.#app, context);
     accessRoutes(this.#app, context);
     accessImportRoute(this.#app, context);
     clientRoutes(this.#app, context);

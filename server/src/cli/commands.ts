@@ -23,6 +23,7 @@ const ENTRIES: readonly Entry[] = [
   [['status'], () => import('./commands/status.ts').then((m) => [m.status])],
   [['check'], () => import('./commands/check.ts').then((m) => [m.check])],
   [['config'], () => import('./commands/config.ts').then((m) => [m.configPrint, m.configSchema, m.configInit])],
+  [['rollback'], () => import('./commands/rollback.ts').then((m) => [m.rollbackCheck])],
   [['clock'], () => import('./commands/clock.ts').then((m) => [m.clockShow, m.clockAccept])],
   [['cluster'], () => import('./commands/cluster-begin.ts').then((m) => [m.clusterInit, m.clusterJoin])],
   [['cluster'], () => import('./commands/cluster.ts').then((m) => m.clusterCommands)],

@@ -32,8 +32,8 @@ export interface AddedEngineRows {
   close(): Promise<void>;
 }
 
-const PREFIX = 'cluster/engines/';
-const KEY = 'added';
+const PREFIX = 'cluster/engines/added';
+const KEY = '';
 const EMPTY: AddedEnginesRow = { instances: [], removed: [] };
 
 const codec = rowCodec<AddedEnginesRow>('E', 1, (json) => {

@@ -3,6 +3,7 @@ import {
   type Broker,
   type Clock,
   type ConsumerGroups,
+  hasRole,
   type Listener,
   type Logger,
   type Meta,
@@ -19,6 +20,7 @@ import type { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AdminServer } from '../admin/server.ts';
 import { COMMIT } from '../commit.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
+import type { Rollback } from '../features/rollback.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { isBuiltIn } from '../plugins/owners.ts';
 import { RouteTable } from '../plugins/route-table.ts';
@@ -73,6 +75,7 @@ export class NodeParts {
   engineChanges: EngineChanges | undefined;
   snapshots: NodeSnapshots | undefined;
   schemas: Schemas | undefined;
+  rollback: Rollback | undefined;
   later: DelayedMessages | undefined;
   /** Undefined until the cluster has a table. */
   tables: Tables | undefined;
@@ -126,6 +129,12 @@ export class NodeParts {
         : [{ protocol: 'meta', host: config.meta.host, port: config.meta.port, setting: 'meta.port' }]),
       ...(admin === undefined ? [] : [admin.listener]),
     ];
+  }
+
+  /** The groups of the whole cluster. */
+  allGroups(): ConsumerGroups | undefined {
+    const own = this.groups();
+    return hasRole(this.traits, 'broker') ? own && (this.clusterGroups ?? own) : this.clusterGroups;
   }
 
   groups(): ConsumerGroups | undefined {

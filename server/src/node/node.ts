@@ -4,6 +4,7 @@ import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
 import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
+import { startRollback } from '../features/start-rollback.ts';
 import { startTables } from '../tables/start-tables.ts';
 import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
@@ -54,7 +55,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const local = await startLocal(parts);
   const admin = await startAdmin(parts, local);
   const startedMeta = await startMeta(parts, local);
-  const { meta, clusterId } = startedMeta;
+  const { meta, fence, clusterId } = startedMeta;
   const firstPassword = await startUsers(parts, local, meta);
   const schemas = startSchemas(parts, meta);
 
@@ -62,6 +63,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const isStandalone = (await steps.run('the cluster in meta', () => founderOf(meta))) === undefined;
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
+  if (!isStandalone) await steps.run('the releases of the other nodes', () => fence.watchNodes());
   if (!isStandalone) await startLinks(parts, context);
   const rows = await steps.run('added engine instances', () => followAddedEngines(common));
   parts.shutdown.addStorageClient('the watch of added engine instances', () => rows.close());
@@ -87,6 +89,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     inForce: effectiveConfig,
     data: local.data,
     isAlone: isStandalone,
+    formatBarrier: fence,
   });
   const added = new AddedEngines({ config: effectiveConfig, rows, engines, common });
   await steps.run('added engine instances', () => added.sync());
@@ -106,6 +109,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     nodeId: parts.nodeId,
     nodes: parts.links?.nodes,
   });
+  const rollback = await startRollback(parts, fence, { ...common, storage, access: local.access, addedEngines: rows });
   await serveStorage(parts, storage, admin);
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
@@ -116,6 +120,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     const effective = withClusterDefaults(now);
     const needRestart = reload(config, { ...effective, policy: added.policyOf(effective) }, storage);
     added.configure(effective);
+    rollback.scanSoon();
     return needRestart;
   };
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;

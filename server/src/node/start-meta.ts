@@ -2,9 +2,10 @@
 
 import { Schemas } from '@robustmq/broker-common';
 import { type Meta, refuseHalfRestored } from '@robustmq/core';
-import { initCluster, skipLostCommits } from '@robustmq/core/internal';
+import { initCluster, refuseUnknownFeatures, skipLostCommits } from '@robustmq/core/internal';
 import { makeFirstAdmin, watchAdmins } from '../access/first-admin.ts';
 import { watchStoredRules } from '../access/stored-rule-watch.ts';
+import { FeatureFence } from '../features/feature-fence.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { refuseOtherCluster } from './data-directory.ts';
 import { removeSelf } from './disposable.ts';
@@ -16,6 +17,7 @@ import type { LocalParts } from './start-local.ts';
 
 export interface StartedMeta {
   readonly meta: Meta;
+  readonly fence: FeatureFence;
   readonly clusterId: string;
   isAvailable(): boolean;
   /** Idempotent. */
@@ -46,8 +48,13 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   readiness.meta = opened;
   const closeMeta = once(() => opened.close());
   shutdown.add('meta', closeMeta);
-  const meta = world.wrapMeta?.(opened) ?? opened;
-  if (config.node.disposable === true) shutdown.add('membership', () => removeSelf(parts, meta));
+  const unfenced = world.wrapMeta?.(opened) ?? opened;
+  if (config.node.disposable === true) shutdown.add('membership', () => removeSelf(parts, unfenced));
+  await steps.run('meta', () => refuseUnknownFeatures(unfenced));
+  const fence = await steps.run('meta', () => FeatureFence.open({ meta: unfenced, clock, random, logger }));
+  shutdown.addStorageClient('the watch of used features', () => fence.close());
+  readiness.warningSources.push(() => fence.warnings());
+  const { meta } = fence;
   // must run before the engines open, or an engine could find its part of a half-restored Meta empty
   await steps.run('meta', () => refuseHalfRestored(meta));
   const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));
@@ -66,7 +73,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   if (config.meta.use === 'etcd' || member?.isFounder === true)
     await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
   member?.letIn({ maxNodes: config.cluster.maxNodes });
-  return { meta, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
+  return { meta, fence, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
 }
 
 /** Loads the users and rules. @returns the password of the user `admin`, if this start generated it */

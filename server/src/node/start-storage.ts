@@ -11,7 +11,7 @@ import {
   TopicUsage,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { openDirectoryMarker } from '@robustmq/core/internal';
+import { type FormatBarrier, openDirectoryMarker } from '@robustmq/core/internal';
 import { ClusterGroups } from '../admin/cluster-groups.ts';
 import { COMMIT } from '../commit.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
@@ -56,13 +56,24 @@ export async function startLinks(parts: NodeParts, { node, common: { meta } }: N
 export async function startEngines(
   parts: NodeParts,
   { common }: NodeContext,
-  { inForce, data, isAlone }: { readonly inForce: Config; readonly data: DataDirectory; readonly isAlone: boolean },
+  {
+    inForce,
+    data,
+    isAlone,
+    formatBarrier,
+  }: {
+    readonly inForce: Config;
+    readonly data: DataDirectory;
+    readonly isAlone: boolean;
+    readonly formatBarrier: FormatBarrier;
+  },
 ): Promise<NodeEngines> {
   const { config, machineClock, traits, metrics, readiness, steps, shutdown, nodeEngines, nodeId, links } = parts;
   const usage = new TopicUsage(metrics, () => readiness.storage?.topics() ?? []);
   const identity = {
     node: nodeId,
     traits,
+    formatBarrier,
     markDirectory: (dir: string) =>
       openDirectoryMarker(dir, { check: config.node.restoreCheck ?? 'copies', clock: machineClock }),
     ...(isAlone && { isGone: async () => true }),

@@ -1,4 +1,5 @@
 import { isStorageError, RobustError } from '@robustmq/core';
+import { AmqpError } from '../errors.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
@@ -114,11 +115,9 @@ export class Import {
   /** Otherwise every policy would be skipped, and the queues created without them. */
   async #checkAllNodesApplyPolicies(): Promise<void> {
     if (this.#items('policies').length === 0 && !this.#items('parameters').some(isOperatorPolicy)) return;
-    const older = await this.#call.managed.ctx.storage.findNodeWithout?.('amqp-policies');
-    if (older !== undefined)
-      throw badRequest(
-        `nothing was imported: node ${older} runs an older release, which does not support policies. Upgrade or remove that node first`,
-      );
+    await this.#call.topology.requireFeature('amqp-policies').catch((error: unknown) => {
+      throw error instanceof AmqpError ? badRequest(`nothing was imported: ${error.message}`) : error;
+    });
   }
 
   /** Stops the import if, without this refused policy, the file's queues would discard their dead letters. */

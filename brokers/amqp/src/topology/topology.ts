@@ -1,6 +1,7 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Meta, Pace } from '@robustmq/core';
+import { type BrokerContext, isStorageError, type Meta, Pace } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
+import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
@@ -18,6 +19,7 @@ import {
   type BindingEntry,
   bindingKeyOf,
   type Entry,
+  featureOf,
   type HostMetadata,
   isInMemory,
   keyOf,
@@ -37,7 +39,6 @@ import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { UnfinishedQueues } from './unfinished-queues.ts';
-import { checkAllNodesUnderstand } from './upgrade.ts';
 
 const COMMIT_CONCURRENCY = 10;
 const PEER_CHECK_INTERVAL_MS = 1000;
@@ -180,10 +181,18 @@ export class Topology {
     await deleteContents();
   }
 
+  /** @throws PRECONDITION_FAILED if a node's release lacks the feature */
+  async requireFeature(feature: string): Promise<void> {
+    await this.#ctx.storage.requireFeature?.(feature).catch((error: unknown) => {
+      if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
+      throw new AmqpError('PRECONDITION_FAILED', `${error.message}. ${error.hint}`);
+    });
+  }
+
   /** Creates or replaces a policy. @throws PRECONDITION_FAILED */
   async putPolicy(entry: PolicyEntry): Promise<void> {
     const { vhost } = entry;
-    await checkAllNodesUnderstand(this.#ctx.storage, entry);
+    await this.requireFeature('amqp-policies');
     do {
       const host = this.catalog.host(vhost);
       if (host === undefined) throw vhostDeletedError(vhost);
@@ -222,7 +231,8 @@ export class Topology {
         internal,
         ...tables,
       };
-      await checkAllNodesUnderstand(this.#ctx.storage, entry);
+      const feature = featureOf(entry);
+      if (feature !== undefined) await this.requireFeature(feature);
       // another client may have declared it meanwhile
       if (this.catalog.host(vhost)?.exchanges.has(name) === false)
         await this.#commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, entry]] });

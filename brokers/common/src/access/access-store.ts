@@ -9,7 +9,7 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
-import { findNodeWithout } from '@robustmq/core/internal';
+import { type Feature, requireFeature } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
 import { hashCost, isSameHash, matchesHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
 import { QuotaTracker, quotaKey } from './quotas.ts';
@@ -198,7 +198,7 @@ export class AccessStore {
     if (newHash) {
       const problem = passwordHashProblem(newHash);
       if (problem !== undefined) throw new RobustError('USER_INVALID', problem);
-      await this.#checkAllNodesReadHashes();
+      await this.#require('password-hashes');
     }
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
     // setting the same password again keeps the imported hash, and so disconnects nobody
@@ -227,7 +227,7 @@ export class AccessStore {
 
   async importUsers(users: readonly ImportedUser[], options: ImportOptions): Promise<UserImportResult[]> {
     const rows = this.#requireOpen(this.#users);
-    if (users.some(({ passwordHash }) => passwordHash !== undefined)) await this.#checkAllNodesReadHashes();
+    if (users.some(({ passwordHash }) => passwordHash !== undefined)) await this.#require('password-hashes', options);
     const results: UserImportResult[] = [];
     const puts = new Map<string, FollowedRow<UserRow>>();
     const seen = new Set<string>();
@@ -268,13 +268,13 @@ export class AccessStore {
 
   async addRule(rule: Rule): Promise<void> {
     checkRule(rule);
-    if (hasExclusion(rule)) await this.#checkAllNodesReadExclusions();
+    if (hasExclusion(rule)) await this.#require('rule-exclusions');
     await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
   async importRules(rules: readonly Rule[], { validateOnly }: ImportOptions): Promise<Rule[]> {
     for (const rule of rules) checkRule(rule);
-    if (rules.some(hasExclusion)) await this.#checkAllNodesReadExclusions();
+    if (rules.some(hasExclusion)) await this.#require('rule-exclusions', { validateOnly });
     const rows = this.#requireOpen(this.#rules);
     const keyed = rules.map((row) => [ruleKey(row), { row, revision: 0 }] as const);
     const puts = new Map(keyed.filter(([key]) => rows.get(key) === undefined));
@@ -302,22 +302,8 @@ export class AccessStore {
     await this.#requireOpen(this.#quotas).change(key, () => (rates.length === 0 ? undefined : quota));
   }
 
-  /** An older node would refuse the password, and drop the hash when it changes the user's role. */
-  #checkAllNodesReadHashes(): Promise<void> {
-    return this.#checkAllNodesRead('password-hashes', 'imported passwords');
-  }
-
-  /** On an older node such a rule would match nothing. */
-  #checkAllNodesReadExclusions(): Promise<void> {
-    return this.#checkAllNodesRead('rule-exclusions', 'rules that exclude names');
-  }
-
-  async #checkAllNodesRead(feature: Parameters<typeof findNodeWithout>[1], what: string): Promise<void> {
-    const older = await findNodeWithout(this.#requireOpen(this.#meta), feature);
-    if (older === undefined) return;
-    throw new RobustError('NOT_SUPPORTED', `node ${older} runs an older release, which cannot read ${what}`, {
-      hint: 'Upgrade or remove that node first',
-    });
+  #require(feature: Feature, options?: Parameters<typeof requireFeature>[2]): Promise<void> {
+    return requireFeature({ meta: this.#requireOpen(this.#meta), random: this.#options.random }, feature, options);
   }
 
   #noteHash(hash: PasswordHash | undefined): void {

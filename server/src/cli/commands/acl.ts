@@ -130,13 +130,14 @@ function ruleIn({ operands, flags }: Call, command: Command): object {
  * Warnings for rules that are valid but unlikely to do what was intended. A deny rule that matches nothing would
  * otherwise go unnoticed.
  */
-function ruleWarnings([, user = '', , resource, name = '']: readonly string[]): string[] {
+function ruleWarnings([effect, user = '', , resource, name = '']: readonly string[]): string[] {
+  const isExclusion = effect === 'allow' && resource === 'topic' && name.includes('*!');
   return [
     ruleUserWarning(user),
     resource === 'mqtt-topic' && name.includes('*') && '* is an ordinary character in an MQTT filter: use + or #',
     resource === 'topic' &&
       /[/#+]/.test(name) &&
       'topic names never contain /, + or #: use the resource mqtt-topic for MQTT names',
-    resource !== 'mqtt-topic' && /\*./.test(name) && '* is a wildcard only at the end of a name',
+    resource !== 'mqtt-topic' && /\*./.test(name) && !isExclusion && '* is a wildcard only at the end of a name',
   ].filter((warning) => typeof warning === 'string');
 }

@@ -1,0 +1,135 @@
+/**
+ * The features that older releases would undo or misread. A cluster records each in Meta at its first use
+ * (used-features.ts), and from then on refuses nodes whose release lacks it.
+ */
+import type { TopicOverrides } from '../adapter.ts';
+import { asksForTable } from '../topics/table-settings.ts';
+import type { NodeRow } from './rows.ts';
+
+/** The releases that a cluster can be rolled back to, oldest first, and this one. */
+export const RELEASES = ['015ad3f6', 'a633bc55', '0.1.1'] as const;
+export type Release = (typeof RELEASES)[number];
+
+export interface FeatureDefinition {
+  /** The first release that has the feature. */
+  readonly since: Release;
+  /** Completes "does not support". */
+  readonly what: string;
+  /** What an older release would do. */
+  readonly risk: string;
+  /** How to stop using it. */
+  readonly toClear: string;
+}
+
+export type Feature =
+  | 'added-engines'
+  | 'amqp-consistent-hash'
+  | 'amqp-policies'
+  | 'archive-tiers'
+  | 'consumer-protocol'
+  | 'disposable'
+  | 'machines'
+  | 'mqtt-presence'
+  | 'password-hashes'
+  | 'rule-exclusions'
+  | 'tables';
+
+export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
+  'added-engines': {
+    since: 'a633bc55',
+    what: 'added engine instances',
+    risk: 'It does not open them, so their topics cannot be read',
+    toClear:
+      'Move the topics to instances of the configuration file, then run `engines remove NAME` for each, and `engines default --reset`',
+  },
+  'amqp-consistent-hash': {
+    since: 'a633bc55',
+    what: 'x-consistent-hash exchanges',
+    risk: 'It does not see the exchange, and refuses its publishers',
+    toClear: 'Delete those exchanges',
+  },
+  'amqp-policies': {
+    since: 'a633bc55',
+    what: 'policies',
+    risk: 'It ignores their limits and dead-letter exchanges, and refuses writes to a queue with `reject-publish`',
+    toClear: 'Delete all policies and operator policies',
+  },
+  'archive-tiers': {
+    since: 'a633bc55',
+    what: 'archive.tiers',
+    risk: 'It moves cold segments back to `archive.to`, and drops the setting when it alters the topic',
+    toClear: 'Remove `archive.tiers` from all topics, topic rules and defaults',
+  },
+  'consumer-protocol': {
+    since: 'a633bc55',
+    what: "Kafka's consumer group protocol (KIP-848)",
+    risk: 'Consumers whose group it coordinates end with a fatal error',
+    toClear: 'Restart the consumers with `group.protocol=classic`, or stop them. Their offsets are kept',
+  },
+  disposable: {
+    since: 'a633bc55',
+    what: 'disposable brokers',
+    risk: 'It gives them shards that are stored on their own disks',
+    toClear:
+      'Give another node the role `broker`, stop the disposable brokers, and wait until `cluster status` no longer lists them',
+  },
+  machines: {
+    since: 'a633bc55',
+    what: 'node.machine',
+    risk: "It places a segment's replicas on one machine",
+    toClear: 'Restart each node without `node.machine`',
+  },
+  'mqtt-presence': {
+    since: 'a633bc55',
+    what: 'the MQTT presence topic',
+    risk: 'It lets roles and wildcard rules read the addresses and user names in that topic',
+    toClear:
+      "Restart each node without `brokers.mqtt.presence`, and run `acl add deny '*' read topic __robust.mqtt.presence`",
+  },
+  'password-hashes': {
+    since: 'a633bc55',
+    what: 'imported passwords',
+    risk: "It refuses these users' logins, and drops the password when it changes the user",
+    toClear: 'Give each imported user a new password with `user alter NAME --password-file FILE`, or delete the user',
+  },
+  'rule-exclusions': {
+    since: 'a633bc55',
+    what: 'rules that exclude names',
+    risk: 'Such a rule matches nothing, so its user loses access',
+    toClear: 'Replace each rule whose name contains `*!` with rules for plain prefixes',
+  },
+  tables: {
+    since: 'a633bc55',
+    what: 'tables',
+    risk: 'The tables stop, and retention deletes records that they still need',
+    toClear: 'Set `table.to` to `none` on all topics, and remove `table` from topic rules and defaults',
+  },
+};
+
+/** What this release writes into its node's row. Direct writes are recorded in each engine's directory, not in Meta. */
+export const NODE_FEATURES: readonly string[] = [...Object.keys(FEATURES), 'direct-writes'];
+
+/** Commit a633bc55 has these features, but does not list them. It is the first release that lists `tables`. */
+const UNLISTED: readonly string[] = ['consumer-protocol', 'machines', 'mqtt-presence'] satisfies Feature[];
+
+export function isFeature(name: string): name is Feature {
+  return Object.hasOwn(FEATURES, name);
+}
+
+export function supports({ features = [] }: Pick<NodeRow, 'features'>, feature: string): boolean {
+  return features.includes(feature) || (UNLISTED.includes(feature) && features.includes('tables'));
+}
+
+/** @param since a release that is not in {@link RELEASES} is newer than this one */
+export function releaseHas(release: Release, since: string): boolean {
+  const first = (RELEASES as readonly string[]).indexOf(since);
+  return first >= 0 && first <= RELEASES.indexOf(release);
+}
+
+/** The features that these settings of a topic or a topic rule use. */
+export function featuresOfSettings(settings: TopicOverrides): Feature[] {
+  const features: Feature[] = [];
+  if ((settings.archive?.tiers ?? []).length > 0) features.push('archive-tiers');
+  if (asksForTable(settings)) features.push('tables');
+  return features;
+}

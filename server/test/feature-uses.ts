@@ -1,0 +1,95 @@
+/**
+ * How a user begins and ends the use of each feature that a request turns on. `begin` takes `{ run, url, kafka }`: a
+ * function that runs a command, the address of the Admin API, and Kafka's port. It returns the function that ends it.
+ */
+import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
+import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
+
+export const FEATURE_SETS = [
+  'brokers.amqp.port=0',
+  'engines.warm.use=local-file',
+  'engines.cold.use=local-file',
+  'engineTemplates.disk.use=local-file',
+  'tables.dir=./tables',
+];
+
+const byCommands = (listed, begin, end) => ({
+  listed,
+  async begin({ run }) {
+    await run(begin);
+    return () => run(end);
+  },
+});
+
+const byManagementApi = (listed, path, body) => ({
+  listed,
+  async begin({ url }) {
+    const request = async (method, json) => {
+      const headers = json && { 'content-type': 'application/json' };
+      const response = await fetch(`${url}/api/${path}`, { method, headers, body: JSON.stringify(json) });
+      const text = await response.text();
+      if (!response.ok) throw new Error(text);
+    };
+    await request('PUT', body);
+    return () => request('DELETE');
+  },
+});
+
+export const USES = {
+  'added-engines': byCommands('instance fast', 'engines add fast --use local-file', 'engines remove fast'),
+  'amqp-consistent-hash': byManagementApi('exchange spread in virtual host /', 'exchanges/%2F/spread', {
+    type: 'x-consistent-hash',
+    durable: true,
+  }),
+  'amqp-policies': byManagementApi('policy short in virtual host /', 'policies/%2F/short', {
+    pattern: '.*',
+    definition: { 'max-length': 5 },
+  }),
+  'archive-tiers': byCommands(
+    'topic tiered',
+    'topic create tiered --archive-to warm --archive-tiers cold:2d',
+    'topic alter tiered --archive-tiers none',
+  ),
+  'consumer-protocol': { listed: 'group g', begin: joinGroup },
+  'password-hashes': byManagementApi('user app', 'users/app', {
+    tags: '',
+    password_hash: Buffer.alloc(36, 1).toString('base64'),
+    hashing_algorithm: 'rabbit_password_hashing_sha256',
+  }),
+  'rule-exclusions': byCommands(
+    'rule *!secret-* of app',
+    'acl add allow app read topic *!secret-*',
+    'acl delete allow app read topic *!secret-*',
+  ),
+  tables: byCommands('topic rows', 'topic create rows --table-every 1m', 'topic alter rows --table-to none'),
+};
+
+async function joinGroup({ kafka }) {
+  const [FIND_COORDINATOR, HEARTBEAT, LOADING] = [10, 68, [14, 15, 16]];
+  const client = await RawClient.connect(kafka);
+  const call = async (key, version, message) => {
+    client.send(key, version, message);
+    return decodeResponse(await client.frame(), key, version);
+  };
+  const send = async (fields) => {
+    for (;;) {
+      const { errorCode, errorMessage } = await call(HEARTBEAT, 1, { groupId: 'g', memberId: 'm', ...fields });
+      if (errorCode === 0) return;
+      if (!LOADING.includes(errorCode)) throw new Error(errorMessage);
+    }
+  };
+  await call(FIND_COORDINATOR, 4, { keyType: 0, coordinatorKeys: ['g'] });
+  const join = { memberEpoch: 0, rebalanceTimeoutMs: 1000, subscribedTopicNames: ['t'], topicPartitions: [] };
+  await send(join).catch((error) => {
+    client.close();
+    throw error;
+  });
+  let beating = Promise.resolve();
+  const timer = setInterval(() => (beating = send({ memberEpoch: 1 })), 500).unref();
+  return async () => {
+    clearInterval(timer);
+    await beating;
+    await send({ memberEpoch: -1 });
+    client.close();
+  };
+}
