@@ -139,7 +139,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   JOIN_REFUSED: {
     means:
-      'The node cannot join the cluster: the peer at the address is not a member or has different TLS settings, the token belongs to another cluster, or its `node.id` is taken.',
+      'The node cannot join the cluster: the peer at the address is not a member or has different TLS settings, the token belongs to another cluster, its `node.id` is taken, or its release lacks a feature that the cluster uses.',
     todo: 'The message says which. The address is `meta.host` and `meta.port` of any member; each has the token in its data directory, in `raft/TOKEN`. A node that has lost its disk cannot reuse its id: run `cluster remove ID --machine-is-off`, and join without `node.id`.',
   },
   TOKEN_INVALID: {
@@ -172,8 +172,9 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Stop the other node, or give each node and each instance its own directory.',
   },
   FORMAT_TOO_NEW: {
-    means: 'The data was written by a newer version.',
-    todo: 'Start that version. Older versions never modify data in a format they do not know.',
+    means:
+      'The data was written by a newer version, or uses a feature that this release lacks. As a warning: another node was stopped, because its release lacks a feature that is in use.',
+    todo: 'Start the newer version. Older versions never modify data in a format they do not know. `robust-server rollback check RELEASE` on an upgraded node lists what blocks a rollback.',
   },
   INSTANCE_CHANGED: {
     means:

@@ -1,5 +1,5 @@
-// Generates the parts of docs/ that derive from the source: error codes, metrics and settings. `npm run docs` writes
-// them, and test/docs.node.test.ts checks that they are current.
+// Generates the parts of docs/ that derive from the source: error codes, metrics, settings and features.
+// `npm run docs` writes them, and test/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { STORAGE_CODES } from '@robustmq/core';
@@ -12,6 +12,7 @@ import {
   TOPIC_SETTINGS,
   type Unit,
 } from '@robustmq/core/config';
+import { FEATURES } from '@robustmq/core/internal';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
 import { ERRORS } from '../../server/src/errors-explained.ts';
 
@@ -33,6 +34,7 @@ export async function pages(): Promise<readonly { readonly path: string; readonl
       path: 'docs/metrics-and-errors.md',
       text: fillSections('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
     },
+    { path: 'docs/upgrading.md', text: fillSections('docs/upgrading.md', { features: featuresTable() }) },
   ];
 }
 
@@ -188,6 +190,16 @@ function defaultOf({ default: value, unit }: Keywords): string {
 
 function isUnit(unit: unknown): unit is Unit {
   return unit === 'ms' || unit === 'bytes';
+}
+
+// ---- features
+
+function featuresTable(): string {
+  const rows = Object.entries(FEATURES).map(
+    ([name, { what, since, risk, toClear }]) => `| \`${name}\` | ${what} | \`${since}\` | ${risk} | ${toClear} |`,
+  );
+  const head = '| Feature | Covers | Since | Why an older node is refused | To stop using it |';
+  return `${head}\n| --- | --- | --- | --- | --- |\n${rows.join('\n')}\n`;
 }
 
 // ---- files

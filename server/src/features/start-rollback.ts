@@ -15,8 +15,12 @@ export async function startRollback(
   shutdown.addStorageClient('the scan for used features', () => rollback.close());
   fence.changed = () => rollback.scanSoon();
   await steps.run('used features', () => rollback.start());
-  const help = '1 if the feature is recorded as used, which keeps out nodes whose release lacks it';
   for (const feature of Object.keys(FEATURES))
-    metrics.gauge('robust_feature_used', help, () => Number(feature in fence.used), { feature });
+    metrics.gauge(
+      'robust_feature_used',
+      '1 if the feature is recorded as used, which keeps out nodes whose release lacks it',
+      () => Number(feature in fence.used),
+      { feature },
+    );
   return rollback;
 }
