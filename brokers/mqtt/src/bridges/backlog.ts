@@ -17,6 +17,8 @@ export class Backlog {
   /** The range of each shard that was last counted. A measurement and the reader may both find it. */
   readonly #counted = new WeakMap<Shard, { readonly from: number; readonly to: number }>();
   #measured: LocalClient | undefined;
+  /** Where the measured connection resumed, for each shard that has not reported its offsets since. */
+  #resumedAt = new Map<Shard, number>();
 
   constructor(options: BacklogOptions) {
     this.#options = options;
@@ -24,6 +26,9 @@ export class Backlog {
 
   /** @returns the number of shards that were measured */
   async measure(local: LocalClient): Promise<number> {
+    // a new connection needs the log again for the messages that the previous one left unacknowledged
+    if (local !== this.#measured) this.#resumedAt = this.#byShard(local.resumedAt);
+    this.#measured = local;
     const oldest = this.#byShard(local.pending());
     const logStarts = new Map<Shard, number>();
     let lag = 0;
@@ -33,13 +38,12 @@ export class Backlog {
       lag += lagFrom(offset, offsets);
       logStarts.set(shard, offsets.logStart);
     }
-    // a new connection needs the log again for the messages that the previous one left unacknowledged
-    const resumedAt = this.#byShard(local === this.#measured ? [] : local.resumedAt);
-    this.#measured = local;
     // during an outage nothing is read, so the reader would find the loss only afterwards
     const unread = local.unread();
-    for (const [shard, logStart] of logStarts)
-      this.countSkipped(shard, resumedAt.get(shard) ?? unread.get(shard) ?? logStart, logStart);
+    for (const [shard, logStart] of logStarts) {
+      this.countSkipped(shard, this.#resumedAt.get(shard) ?? unread.get(shard) ?? logStart, logStart);
+      this.#resumedAt.delete(shard);
+    }
     this.lag = lag;
     return oldest.size;
   }

@@ -1,7 +1,9 @@
+import { silentLogger } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Link, numbered } from '../../../../test/support/bridge-site.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
+import { Backlog } from '../../src/bridges/backlog.ts';
 import { startOn } from '../start-broker.ts';
 import { bridgeTo, openClient, openHub } from './helpers.ts';
 
@@ -101,4 +103,24 @@ test('messages in memory are counted once if they are removed and the connection
   link.restore();
   await expect.poll(() => hub.accepted).toEqual(['0', ...numbered(20, 1980)]);
   await node.until({ lag: 0, skipped: 1979 });
+});
+
+test('unacknowledged messages are counted once their shard answers, if it did not when the bridge resumed', async () => {
+  const { storage, shard, start } = await openSite();
+  await (await start([])).publish(100);
+  await shard().trim(80);
+  const skipped = { value: 0 };
+  const backlog = new Backlog({ storage, logger: silentLogger, skipped });
+  // everything was sent before, and the messages from offset 30 on were not acknowledged
+  const resumedAt = [[shard().topic.id, 0, 30]];
+  const local = { resumedAt, pending: () => resumedAt, unread: () => new Map([[shard(), 100]]) };
+  vi.spyOn(shard(), 'offsets').mockRejectedValueOnce(new Error('unavailable'));
+  await backlog.measure(local);
+  expect(skipped.value).toBe(0);
+  await backlog.measure(local);
+  expect(skipped.value).toBe(50);
+  // the connection has read these by now, so their removal is no loss
+  await shard().trim(90);
+  await backlog.measure(local);
+  expect(skipped.value).toBe(50);
 });
