@@ -3,6 +3,7 @@ import {
   type BrokerContext,
   type Clock,
   type Counter,
+  type JsonSchema,
   MemoryShare,
   type Metrics,
   type Nodes,
@@ -62,7 +63,7 @@ export async function startOn<Storage extends StorageAdapter>(
   const memory = options.memory ?? new MemoryShare('inflight', 64 * 1024 * 1024);
   const broker = await mqtt.open({
     instance: 'mqtt',
-    config: { ...defaultSettings(), port: 0, ...settings },
+    config: { ...defaultsOf(settingsSchema), port: 0, ...settings } as MqttSettings,
     storage,
     node: { id: options.node ?? 1, clusterId: 'test' },
     ...(options.nodes && { nodes: options.nodes }),
@@ -88,9 +89,8 @@ export async function startOn<Storage extends StorageAdapter>(
   };
 }
 
-function defaultSettings(): MqttSettings {
-  const properties = settingsSchema.properties as Record<string, { default: unknown }>;
-  return Object.fromEntries(
-    Object.entries(properties).map(([name, schema]) => [name, schema.default]),
-  ) as unknown as MqttSettings;
+/** The default of each property of an object schema. */
+export function defaultsOf({ properties }: JsonSchema): Record<string, unknown> {
+  const schemas = properties as Record<string, { default: unknown }>;
+  return Object.fromEntries(Object.entries(schemas).map(([name, schema]) => [name, schema.default]));
 }

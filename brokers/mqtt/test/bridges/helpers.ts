@@ -2,9 +2,7 @@ import { onTestFinished } from 'vitest';
 import { Watcher } from '../../../../test/support/bridge-site.ts';
 import { scriptedBroker } from '../../../../test/support/scripted-mqtt-broker.ts';
 import { bridgesSchema } from '../../src/bridges/settings.ts';
-
-const defaultsOf = ({ properties }) =>
-  Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name, schema.default]));
+import { defaultsOf } from '../start-broker.ts';
 
 export function bridgeTo(address, direction, patterns = ['#']) {
   const rule = defaultsOf(bridgesSchema.items.properties.topics.items);
