@@ -48,7 +48,7 @@ export class LiveFeed {
     );
     this.skipped = metrics.counter(
       'robust_subscriber_skipped_total',
-      'Offsets that retention removed before a slow subscriber had read them',
+      'Offsets that readers skipped because retention had removed them. A range counts once per reader that skips it, not per subscriber: a shard has one live reader, and one for each group of subscribers that catch up together',
       labels,
     );
     const unnamed = metrics.counter(
