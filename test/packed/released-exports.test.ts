@@ -8,7 +8,9 @@ for (const page of writtenReports().values())
   for (const [, entry, list = ''] of page.matchAll(/^## `(.+)`\n\n((?:- .*\n)*)/gm))
     for (const [, name] of list.matchAll(/^- `([^`]+)`/gm)) exported.add(`${entry} ${name}`);
 
-test.each(['12e6491/exports.txt', '015ad3f6/surface.txt'])('every name listed in %s is still exported', (file) => {
+const LISTS = ['12e6491/exports.txt', '015ad3f6/surface.txt', 'a633bc55/surface.txt'];
+
+test.each(LISTS)('every name listed in %s is still exported', (file) => {
   const text = readFileSync(new URL(`../released/${file}`, import.meta.url), 'utf8');
   const released = [...text.matchAll(/^(?:export|type) (.+)$/gm)].map(([, name = '']) => name);
   expect(released.length).toBeGreaterThan(100);

@@ -7,27 +7,30 @@ import { test } from 'vitest';
 const ROOT = join(import.meta.dirname, '../..');
 const TIMEOUT_MS = 300_000;
 
-/**
- * The parts of the compatibility check against release 015ad3f6. Each uses 40 ports starting at `firstPort`, so that
- * all can run at once. `freePort` returns only lower ports.
- */
-const PARTS = [
-  { part: 'cluster', firstPort: 25_100, promise: 'the data of three nodes opens intact' },
-  { part: 'single', firstPort: 25_140, promise: 'the data of a single node opens intact' },
-  { part: 'snapshot', firstPort: 25_180, promise: 'a snapshot is restored intact' },
-  {
-    part: 'surface',
-    firstPort: 25_220,
-    promise: 'no export, command, flag, setting, route or metric has been removed',
-  },
+/** The releases that bring their own check. `freePort` returns only ports below `firstPort`. */
+const RELEASES = [
+  { release: 'a633bc55', firstPort: 25_300 },
+  { release: '015ad3f6', firstPort: 25_100 },
 ];
+/** The slowest come first, because vitest runs five tests at a time. */
+const PARTS = [
+  { part: 'cluster', promise: 'the data of three nodes opens intact' },
+  { part: 'single', promise: 'the data of a single node opens intact' },
+  { part: 'snapshot', promise: 'a snapshot is restored intact' },
+  { part: 'surface', promise: 'no export, command, flag, setting, route or metric has been removed' },
+];
+const PORTS_PER_PART = 40;
 
-test.concurrent.for(PARTS)(
-  '015ad3f6 $part: $promise',
+const checks = PARTS.flatMap(({ part, promise }, index) =>
+  RELEASES.map(({ release, firstPort }) => ({ release, part, promise, firstPort: firstPort + index * PORTS_PER_PART })),
+);
+
+test.concurrent.for(checks)(
+  '$release $part: $promise',
   { timeout: TIMEOUT_MS },
-  async ({ part, firstPort }, { expect, signal }) => {
+  async ({ release, part, firstPort }, { expect, signal }) => {
     // On a timeout the check gets SIGTERM, and stops its nodes.
-    const check = spawn(join(import.meta.dirname, '015ad3f6/check'), [part], {
+    const check = spawn(join(import.meta.dirname, release, 'check'), [part], {
       cwd: ROOT,
       env: { ...process.env, FIRST_PORT: `${firstPort}` },
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -35,7 +35,8 @@ export function entriesIn(folders: readonly string[]): Entries {
  * @param work holds the packages of the release, and is modified; `@types/node` must be resolvable from it
  */
 export function incompatibilities(work: string, current: Entries): Map<string, string> {
-  const released = entriesIn(globSync('**/package.json', { cwd: work }).map((path) => join(work, dirname(path))));
+  const folders = globSync('**/package.json', { cwd: work }).map((path) => join(work, dirname(path)));
+  const released = new Map([...entriesIn(folders)].filter(([entry]) => !/\/internal(\/|$)/.test(entry)));
   const pairs = pairsOf(released, current);
   const lines = pairs.flatMap(checksOf);
   const found = new Map(lostOptionalMembers(released, current).map((label) => [label, 'The member is gone.']));
