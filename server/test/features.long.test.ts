@@ -122,6 +122,7 @@ test('a node that registers without a used feature is stopped, and a633bc55 is n
   return withNodes(meta, async ({ start }) => {
     const node = await start(1, 'node.machine=rack-7');
     await expect.poll(() => usedIn(meta)).toEqual(['machines']);
+    expect(await run(node, 'cluster status')).toContain('Features that every node needs: machines.');
     await putNode(meta, { state: 'up' });
     await expect.poll(rowOf).toMatchObject({ state: 'down', session: '' });
     expect(warningsOf(node)).toMatchObject([{ where: 'node 9', detail: expect.stringContaining('lacks machines') }]);

@@ -14,11 +14,13 @@ import { checkBody, findTopic } from './topic-routes.ts';
 export interface ClusterJson extends ClusterStatus {
   /** The node that served this request. */
   readonly asked: number;
+  /** The recorded features, which every node must have. Earlier releases omit this. */
+  readonly features?: readonly string[];
   /** Present when the nodes store the metadata themselves. */
   readonly meta?: Pick<MemberStatus, 'leader' | 'members' | 'silentMs'>;
 }
 
-export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'meta'>;
+export type ClusterSummaryJson = ClusterSummary & Pick<ClusterJson, 'asked' | 'features' | 'meta'>;
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
 const DRAIN_NODE: JsonSchema = {
@@ -77,6 +79,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     return {
       asked: context.status().nodeId,
       ...status,
+      features: context.usedFeatures?.() ?? [],
       ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
     };
   };
@@ -103,12 +106,12 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     }),
     async (request): Promise<ClusterSummaryJson> => {
       allow(request, 'describe');
-      const { asked, meta, ...status } = await sharedStatus.get();
+      const { asked, features, meta, ...status } = await sharedStatus.get();
       const summary = clusterSummary(status, {
         mayDescribe: (name) => mayDo(request, 'describe', { type: 'topic', name }),
         visible: (text) => withoutHiddenTopics(request, context.storage(), text),
       });
-      return { asked, ...summary, ...(meta && { meta }) };
+      return { asked, ...summary, ...(features && { features }), ...(meta && { meta }) };
     },
   );
 

@@ -41,6 +41,7 @@ export interface AdminParts {
   readonly snapshots?: () => NodeSnapshots | undefined;
   /** Available once the storage is open. */
   readonly engineChanges?: () => EngineChanges | undefined;
+  readonly usedFeatures?: () => readonly string[];
   /** Available once the node has started. */
   readonly rollback?: () => Rollback | undefined;
   /** Available once Meta is open. */

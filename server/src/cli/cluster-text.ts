@@ -75,6 +75,7 @@ export function statusText(cluster: ClusterJson): string {
       );
   if (cluster.disposable !== undefined)
     lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
+  if (cluster.features?.length) lines.push(`\nFeatures that every node needs: ${cluster.features.join(', ')}.\n`);
   lines.push(disksText(cluster), replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
   lines.push(waitingText(cluster));

@@ -20,6 +20,7 @@ import type { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AdminServer } from '../admin/server.ts';
 import { COMMIT } from '../commit.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
+import type { FeatureFence } from '../features/feature-fence.ts';
 import type { Rollback } from '../features/rollback.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { isBuiltIn } from '../plugins/owners.ts';
@@ -75,6 +76,7 @@ export class NodeParts {
   engineChanges: EngineChanges | undefined;
   snapshots: NodeSnapshots | undefined;
   schemas: Schemas | undefined;
+  fence: FeatureFence | undefined;
   rollback: Rollback | undefined;
   later: DelayedMessages | undefined;
   /** Undefined until the cluster has a table. */

@@ -110,6 +110,7 @@ export async function startAdmin(
     tls: config.admin.tls,
     names: adminNames(config),
     groups: () => parts.allGroups(),
+    usedFeatures: () => Object.keys(parts.fence?.used ?? {}).sort(),
     rollback: () => (readiness.phase === 'starting' ? undefined : parts.rollback),
     queues: () => parts.queues,
     deletion,

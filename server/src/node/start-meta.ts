@@ -54,6 +54,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   const fence = await steps.run('meta', () => FeatureFence.open({ meta: unfenced, clock, random, logger }));
   shutdown.addStorageClient('the watch of used features', () => fence.close());
   readiness.warningSources.push(() => fence.warnings());
+  parts.fence = fence;
   const { meta } = fence;
   // must run before the engines open, or an engine could find its part of a half-restored Meta empty
   await steps.run('meta', () => refuseHalfRestored(meta));
