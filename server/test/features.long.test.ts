@@ -69,6 +69,14 @@ test.each(Object.entries(USES))('%s waits for older nodes, blocks a rollback, an
   });
 });
 
+test('a node without a Kafka broker does not clear the consumer protocol while another node has such a group', () =>
+  withNodes(new MemoryMeta(), async ({ start }) => {
+    const end = await USES['consumer-protocol'].begin(driverOf(await start(1)));
+    const other = await start(2, 'brokers.kafka.enabled=false');
+    expect(await blockersOf(other, '015ad3f6', '--clear')).toEqual({ 'consumer-protocol': ['group g'] });
+    await end();
+  }));
+
 test('a request that is only validated, or is refused, records nothing', () =>
   withNodes(undefined, async ({ start }) => {
     const node = await start(1);

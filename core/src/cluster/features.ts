@@ -40,7 +40,7 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'added engine instances',
     risk: 'It does not open them, so their topics cannot be read',
     toClear:
-      'Move the topics to instances of the configuration file, then run `engines remove NAME` for each, and `engines default --reset`',
+      'Run `engines default --reset`, move topics and tables to instances of the configuration file, and run `engines remove NAME` for each',
   },
   'amqp-consistent-hash': {
     since: 'a633bc55',
@@ -58,7 +58,8 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     since: 'a633bc55',
     what: 'archive.tiers',
     risk: 'It moves cold segments back to `archive.to`, and drops the setting when it alters the topic',
-    toClear: 'Remove `archive.tiers` from all topics, topic rules and defaults',
+    toClear:
+      'Remove `archive.tiers` from all topics, topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
   },
   'consumer-protocol': {
     since: 'a633bc55',
@@ -102,7 +103,8 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     since: 'a633bc55',
     what: 'tables',
     risk: 'The tables stop, and retention deletes records that they still need',
-    toClear: 'Set `table.to` to `none` on all topics, and remove `table` from topic rules and defaults',
+    toClear:
+      'Set `table.to` to `none` on all topics, and remove `table` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
   },
 };
 

@@ -10,6 +10,7 @@ import {
   rowsOf,
   settingsOfPolicy,
 } from '@robustmq/core/internal';
+import { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AddedEngineRows } from '../engines/rows.ts';
 
 export interface UseSources {
@@ -19,8 +20,8 @@ export interface UseSources {
   readonly access: Access;
   readonly addedEngines: AddedEngineRows;
   nodes(): readonly (readonly [id: string, row: NodeRow])[];
-  /** The groups of the whole cluster. Undefined without a Kafka broker. */
-  groups(): ConsumerGroups | undefined;
+  /** Undefined on a single node without a Kafka broker. */
+  groups(): ClusterGroups | ConsumerGroups | undefined;
 }
 
 /** Names what uses a feature now, such as `topic orders`. */
@@ -37,10 +38,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'amqp-consistent-hash': ({ meta }) => newerAmqpEntries(meta, ['exchange/']),
   'amqp-policies': ({ meta }) => newerAmqpEntries(meta, ['0-operator-policy/', '0-policy/']),
   'archive-tiers': ({ storage }) => settingsWith('archive-tiers', storage),
-  'consumer-protocol': async ({ groups }) =>
-    ((await groups()?.list()) ?? []).flatMap(({ group, type, members }) =>
-      type === 'consumer' && members > 0 ? `group ${group}` : [],
-    ),
+  'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
   disposable: ({ nodes }) => nodes().flatMap(([id, row]) => (row.isDisposable === true ? `node ${id}` : [])),
   machines: ({ nodes }) => nodes().flatMap(([id, row]) => (row.machine === undefined ? [] : `node ${id}`)),
   'mqtt-presence': ({ config, storage, access }) => {
@@ -59,6 +57,19 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
     [...access.rules()].flatMap((rule) => (hasExclusion(rule) ? `rule ${rule.name} of ${rule.user}` : [])),
   tables: ({ storage }) => settingsWith('tables', storage),
 };
+
+async function consumerProtocolGroups(groups: ReturnType<UseSources['groups']>): Promise<string[]> {
+  if (groups === undefined) return [];
+  const { answers, silent = [] } =
+    groups instanceof ClusterGroups ? await groups.listByNode() : { answers: [{ answer: await groups.list() }] };
+  const active = answers
+    .flatMap(({ answer }) => answer)
+    .filter(({ type, members }) => type === 'consumer' && members > 0);
+  return [
+    ...active.map(({ group }) => `group ${group}`),
+    ...silent.map((node) => `possibly groups on node ${node}, which did not respond`),
+  ];
+}
 
 function settingsWith(feature: Feature, storage: Storage): string[] {
   const uses = (storage.policy === undefined ? [] : settingsOfPolicy(storage.policy)).flatMap(([name, settings]) =>

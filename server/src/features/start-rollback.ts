@@ -10,7 +10,12 @@ export async function startRollback(
   sources: Omit<RollbackOptions, 'config' | 'nodes' | 'groups'>,
 ): Promise<Rollback> {
   const { config, metrics, steps, shutdown } = parts;
-  const rollback = new Rollback({ ...sources, config, nodes: () => fence.nodes(), groups: () => parts.allGroups() });
+  const rollback = new Rollback({
+    ...sources,
+    config,
+    nodes: () => fence.nodes(),
+    groups: () => parts.clusterGroups ?? parts.groups(),
+  });
   parts.rollback = rollback;
   shutdown.addStorageClient('the scan for used features', () => rollback.close());
   fence.changed = () => rollback.scanSoon();

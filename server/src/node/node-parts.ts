@@ -3,7 +3,6 @@ import {
   type Broker,
   type Clock,
   type ConsumerGroups,
-  hasRole,
   type Listener,
   type Logger,
   type Meta,
@@ -131,12 +130,6 @@ export class NodeParts {
         : [{ protocol: 'meta', host: config.meta.host, port: config.meta.port, setting: 'meta.port' }]),
       ...(admin === undefined ? [] : [admin.listener]),
     ];
-  }
-
-  /** The groups of the whole cluster. */
-  allGroups(): ConsumerGroups | undefined {
-    const own = this.groups();
-    return hasRole(this.traits, 'broker') ? own && (this.clusterGroups ?? own) : this.clusterGroups;
   }
 
   groups(): ConsumerGroups | undefined {

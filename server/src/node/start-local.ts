@@ -1,7 +1,7 @@
 /** The first steps of a node's startup, which need neither Meta nor other nodes. */
 
 import type { Access } from '@robustmq/broker-common';
-import { type ConnectedClients, type ConsumerGroups, MemoryShare } from '@robustmq/core';
+import { type ConnectedClients, type ConsumerGroups, hasRole, MemoryShare } from '@robustmq/core';
 import { accessOf } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
 import { adminNames } from '../admin/browser-guard.ts';
@@ -72,7 +72,7 @@ export async function startAdmin(
   parts: NodeParts,
   { deletion, clock, memory, access }: LocalParts,
 ): Promise<StartedAdmin> {
-  const { config, machineClock, logger, metrics, readiness, shutdown, brokers, nodeEngines } = parts;
+  const { config, machineClock, logger, traits, metrics, readiness, shutdown, brokers, nodeEngines } = parts;
   const clients = (): ConnectedClients[] => brokers.flatMap(({ clients: own = [] }) => own);
   const groups = (): ConsumerGroups | undefined => parts.groups();
   const queues = new LocalQueues({
@@ -109,7 +109,7 @@ export async function startAdmin(
     access,
     tls: config.admin.tls,
     names: adminNames(config),
-    groups: () => parts.allGroups(),
+    groups: () => (hasRole(traits, 'broker') ? groups() && (parts.clusterGroups ?? groups()) : parts.clusterGroups),
     usedFeatures: () => Object.keys(parts.fence?.used ?? {}).sort(),
     rollback: () => (readiness.phase === 'starting' ? undefined : parts.rollback),
     queues: () => parts.queues,
