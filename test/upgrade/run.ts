@@ -7,10 +7,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LoadedCluster } from '../chaos/loaded-cluster.ts';
-import { describeOutages } from '../chaos/results.ts';
 import { seed } from '../support/seeds.ts';
 import { BIN } from '../support/server-process.ts';
 import { requireRelease } from './release.ts';
+import { restartWith } from './restart.ts';
 
 const BINS = { old: requireRelease(), new: BIN };
 
@@ -32,7 +32,8 @@ for (const name of selected) {
   console.log(name);
   try {
     await cluster.start(['journal', 'local']);
-    for (const step of CASES[name]) await restartWith(cluster, step);
+    for (const [id, version] of CASES[name])
+      console.log(`  node ${id} runs the ${version} version; ${await restartWith(cluster, id, BINS[version])}`);
     await cluster.finish();
     await cluster.close();
     console.log(`  all ${cluster.history.counts.acknowledged} acknowledged records are there`);
@@ -45,19 +46,3 @@ for (const name of selected) {
 }
 console.log(`${selected.length - failed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);
-
-async function restartWith(cluster: LoadedCluster, [id, version]: Step): Promise<void> {
-  const { nodes, workload } = cluster;
-  // Spread the shards so that nodes of both versions own some, and hand them over to each other.
-  await cluster.spreadShards();
-  workload.takeOutages();
-  // --force, because the topic on the nodes' local disks is unavailable meanwhile
-  await nodes.command(id, 'cluster', 'drain', `${id}`, '--force');
-  await nodes.stop(id);
-  await workload.waitUntilServed('replicated');
-  nodes.install(id, BINS[version]);
-  await nodes.start(id);
-  await nodes.allUp();
-  await cluster.check();
-  console.log(`  node ${id} runs the ${version} version; ${describeOutages(workload.takeOutages())}`);
-}

@@ -7,6 +7,7 @@ cd "$(dirname "$0")/../.."
 tools/install/commands.sh kcat
 tools/install/kafka.sh
 tools/install/kafka.sh streams-connect
+tools/install/kafka-python.sh
 
 programs=$PWD/test/kafka-clients
 built=$PWD/.cache/kafka-clients
@@ -15,16 +16,7 @@ mkdir -p "$built"
 packages=()
 command -v javac >/dev/null || packages+=(default-jdk-headless)
 command -v go >/dev/null || packages+=(golang-go)
-python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
-[ ${#packages[@]} -eq 0 ] || tools/install/apt-install.sh "programs in Java, Go and Python" "${packages[@]}" ca-certificates
-
-if ! cmp -s "$programs/python/requirements.txt" "$built/python/requirements.txt"; then
-  echo "fetching Kafka clients for Python"
-  rm -rf "$built/python"
-  python3 -m venv "$built/python"
-  "$built/python/bin/pip" install --quiet --only-binary :all: -r "$programs/python/requirements.txt"
-  cp "$programs/python/requirements.txt" "$built/python/"
-fi
+[ ${#packages[@]} -eq 0 ] || tools/install/apt-install.sh "programs in Java and Go" "${packages[@]}" ca-certificates
 
 (cd "$programs/go" && GOTOOLCHAIN=auto GOFLAGS=-mod=readonly go build -o "$built/go-clients" .)
 

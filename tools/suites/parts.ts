@@ -43,9 +43,9 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/three-hosts/run.ts',
   },
   upgrade: {
-    what: 'a rolling upgrade under load loses nothing, nor does a rollback halfway',
-    needs: ['commands kcat', 'release 015ad3f6'],
-    run: 'node test/upgrade/internal-shards.ts && node test/upgrade/disposable.ts && node test/upgrade/direct-writes.ts && node test/upgrade/run.ts',
+    what: 'a rolling upgrade under load loses nothing, nor does a rollback',
+    needs: ['commands kcat', 'release 015ad3f6', 'release a633bc55', 'kafka-python'],
+    run: 'node test/upgrade/internal-shards.ts && node test/upgrade/disposable.ts && node test/upgrade/direct-writes.ts && node test/upgrade/run.ts && node test/upgrade/with-features.ts',
   },
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',
