@@ -100,6 +100,20 @@ test('a single node records the features of its configuration before it serves, 
     expect(await formatIn(folder, 2)).toBe('2');
   }));
 
+test('a restored directory refuses older releases, and its node records the features of the snapshot', () =>
+  withNodes(undefined, async ({ start, folder }) => {
+    const snapshots = `snapshots.dir=${join(folder, 'snapshots')}`;
+    const node = await start(1, snapshots);
+    await run(node, 'acl add allow app read topic *!secret-*');
+    expect((await command(['snapshot', 'create', 'first'], { node })).code).toBe(0);
+    const restored = await command(['snapshot', 'restore', 'first', '--data', './2', '--set', snapshots], {
+      cwd: folder,
+    });
+    expect(restored).toMatchObject({ code: 0 });
+    expect(await formatIn(folder, 2)).toBe('2');
+    expect(await (await start(2)).metrics.text()).toContain('robust_feature_used{feature="rule-exclusions"} 1');
+  }));
+
 test('node.machine and presence are recorded once the last older node has been upgraded', () => {
   const meta = new MemoryMeta();
   return withNodes(meta, async ({ start, folder }) => {

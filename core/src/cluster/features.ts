@@ -59,7 +59,7 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'archive.tiers',
     risk: 'It moves cold segments back to `archive.to`, and drops the setting when it alters the topic',
     toClear:
-      'Remove `archive.tiers` from all topics, topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
+      'Run `topic alter NAME --archive-tiers none` for each topic, and remove `archive.tiers` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
   },
   'consumer-protocol': {
     since: 'a633bc55',
@@ -104,7 +104,7 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'tables',
     risk: 'The tables stop, and retention deletes records that they still need',
     toClear:
-      'Set `table.to` to `none` on all topics, and remove `table` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
+      'Run `topic alter NAME --table-to none` for each topic, and remove `table` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
   },
 };
 

@@ -33,6 +33,8 @@ export interface RollbackBlocker {
 export interface RollbackReport {
   readonly release: string;
   readonly blockers: readonly RollbackBlocker[];
+  /** The features that `clear` has removed from the list. */
+  readonly cleared?: readonly string[];
 }
 
 export interface RollbackOptions extends UseSources {
@@ -86,7 +88,7 @@ export class Rollback {
       await changeUsedFeatures(this.#options, (used) =>
         Object.fromEntries(Object.entries(used).filter(([feature]) => !unused.includes(feature))),
       );
-    return await this.check(name);
+    return { ...(await this.check(name)), cleared: unused };
   }
 
   close(): Promise<void> {
@@ -113,5 +115,7 @@ function releaseNamed(name: string): Release {
   const why = name.startsWith('12e6491')
     ? 'a rollback to 12e6491 cannot be checked: it has no clusters, users or transactions'
     : `${JSON.stringify(name.slice(0, 64))} is not a release that this node knows`;
-  throw new RobustError('INVALID_ARGUMENT', why, { hint: `Name one of ${RELEASES.join(', ')}` });
+  throw new RobustError('INVALID_ARGUMENT', why, {
+    hint: `Name one of ${RELEASES.join(', ')}. All earlier releases report the version 0.1.0; only a633bc55 has the command \`table ls\``,
+  });
 }

@@ -1,4 +1,5 @@
 /** Restores a snapshot into the data directory and the engines of a configuration, as those of a single node. */
+
 import { readdir } from 'node:fs/promises';
 import {
   noopMetrics,
@@ -9,11 +10,15 @@ import {
   TopicUsage,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import type { FormatBarrierContext } from '@robustmq/core/internal';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../node/data-directory.ts';
 import { openEngine } from '../node/open-engine.ts';
 import { engineWith } from '../plugins/name-clashes.ts';
+
+/** The snapshot may use features that older releases lack. The node records them when it first starts. */
+const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, onRaise: () => () => {} } };
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
@@ -48,7 +53,7 @@ export async function restoreData(
           for (const given of config.engines) {
             // the instance that holds the snapshot stays with the engine that has read it
             const engine = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
-            engines.set(engine.name, await openEngine(engine, data, common, usage));
+            engines.set(engine.name, await openEngine(engine, data, { ...common, ...RAISED_BARRIER }, usage));
           }
           return engines;
         },

@@ -14,14 +14,20 @@ export const rollbackCheck: Command = {
     ...ADMIN_FLAG,
     json: JSON_FLAG,
   },
-  notes: ['RELEASE is a commit such as a633bc55, or a version. The exit code is 1 if anything blocks the rollback.'],
+  notes: [
+    'RELEASE is 015ad3f6, a633bc55, or a version from 0.1.1. The exit code is 1 if anything blocks the rollback.',
+  ],
   async run(call) {
     const path = `${ROLLBACK}/${encodeURIComponent(call.operands[0] ?? '')}`;
     const client = new AdminClient(call);
     const report = await (call.flags.has('clear')
       ? client.json<RollbackReport>('POST', `${path}/clear`)
       : client.json<RollbackReport>('GET', path));
-    printResult(call, report, () => describe(report));
+    printResult(
+      call,
+      report,
+      () => (report.cleared?.length ? `Cleared ${report.cleared.join(', ')}.\n` : '') + describe(report),
+    );
     return report.blockers.length === 0 ? EXIT.ok : EXIT.failed;
   },
 };
@@ -29,7 +35,7 @@ export const rollbackCheck: Command = {
 function describe({ release, blockers }: RollbackReport): string {
   if (blockers.length > 0)
     return `A rollback to ${release} is blocked by:\n\n${blockers.map((one) => describeBlocker(one, release)).join('\n')}`;
-  return `Nothing blocks a rollback to ${release}.
+  return `Nothing blocks a rollback to ${release}. To go back further, check that release now: earlier releases cannot.
 Check each configuration file with that release's \`robust-server check\`. Then stop each node with SIGTERM, and start that release.
 `;
 }
@@ -38,5 +44,5 @@ function describeBlocker({ feature, risk, uses, useCount, toClear }: RollbackBlo
   const clear = `robust-server rollback check ${release} --clear`;
   if (useCount === 0) return `${feature}\n  used by   nothing any more\n  to clear  Run \`${clear}\`\n`;
   const more = useCount > uses.length ? ` and ${useCount - uses.length} more` : '';
-  return `${feature}\n  used by   ${uses.join(', ')}${more}\n  on ${release}: ${risk}\n  to clear  ${toClear}. Then run \`${clear}\`\n`;
+  return `${feature}\n  used by   ${uses.join(', ')}${more}\n  risk      That release lacks it. ${risk}\n  to clear  ${toClear}. Then run \`${clear}\`\n`;
 }
