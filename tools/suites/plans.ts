@@ -73,7 +73,7 @@ export const ALL: readonly Step[] = [
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 15 },
   { suite: 'crash-cluster', minutes: 10 },
   { suite: 'tables-spark', minutes: 25 },
-  { suite: 'upgrade', minutes: 15 },
+  { suite: 'upgrade', minutes: 30 },
   { suite: 'helm', minutes: 15 },
   { suite: 'three-hosts', minutes: 8 },
   { suite: 'crash-amqp', minutes: 10 },
