@@ -53,22 +53,15 @@ describe('scheduling', () => {
       return [...active.keys()].sort();
     };
   }
-  const step = (suite: string, more: Partial<Step> = {}): Step => ({ suite, minutes: 1, ...more });
+  const step = (suite: string): Step => ({ suite, minutes: 1 });
 
-  test('installers run one at a time from the start, and no lane waits for them while it has other work', async () => {
+  test('installers run one at a time from the start, and occupy one of the lanes', async () => {
     const activeAfter = await start([FIRST, step('tables'), step('quic'), step('long'), step('quick')]);
     expect(await activeAfter()).toEqual(['check', 'install tables']);
-    expect(await activeAfter('check')).toEqual(['install tables', 'long', 'quick']);
-    expect(await activeAfter('long')).toEqual(['install tables', 'quick']);
-    expect(await activeAfter('install tables')).toEqual(['install quic', 'quick', 'tables']);
-  });
-
-  test('after the installers, the extra lane runs only steps that mostly wait', async () => {
-    const steps = [step('long'), step('quick'), step('tables'), step('crash', { mostlyWaits: true })];
-    const activeAfter = await start(steps);
-    expect(await activeAfter()).toEqual(['install tables', 'long', 'quick']);
-    expect(await activeAfter('install tables')).toEqual(['crash', 'long', 'quick']);
-    expect(await activeAfter('crash')).toEqual(['long', 'quick']);
+    expect(await activeAfter('check')).toEqual(['install tables', 'long']);
+    expect(await activeAfter('install tables')).toEqual(['install quic', 'long']);
+    expect(await activeAfter('install quic')).toEqual(['long', 'tables']);
+    expect(await activeAfter('long')).toEqual(['quic', 'tables']);
   });
 
   test.each([1, 2, 5])('every step runs exactly once in %i lanes', async (jobs) => {

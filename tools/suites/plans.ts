@@ -15,8 +15,6 @@ export interface Step {
    * counts as failed.
    */
   readonly maySkip?: true;
-  /** The step uses about half a core or less, so it may run beside two others. See schedule.ts. */
-  readonly mostlyWaits?: true;
 }
 
 /** Runs before the other steps of either plan: other suites use what `tsc -b` builds. */
@@ -42,11 +40,11 @@ export const CI: readonly Step[] = [
   { suite: 'differential', flags: ['--modes', 'original,kill', '--scenarios', '30'], minutes: 20 },
   { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables', minutes: 20 },
-  { suite: 'amqp-suites', mostlyWaits: true, minutes: 16 },
-  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, mostlyWaits: true, minutes: 18 },
+  { suite: 'amqp-suites', minutes: 16 },
+  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 18 },
   { suite: 'released', minutes: 16 },
   { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
-  { suite: 'paho-go', mostlyWaits: true, minutes: 16 },
+  { suite: 'paho-go', minutes: 16 },
   { suite: 'quic', minutes: 16 },
   { suite: 'three-hosts', minutes: 16 },
   { suite: 's3-archive', maySkip: true, minutes: 16 },

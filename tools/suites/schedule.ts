@@ -8,9 +8,9 @@ export interface StepRunner {
 }
 
 /**
- * Runs the steps in `jobs` lanes, each of which takes the first step that is installed. One more lane uses the CPU time
- * that these leave idle: it installs the prerequisites of all steps, and then runs steps that mostly wait. Installers
- * share caches, so they run one at a time.
+ * Runs the steps in `jobs` lanes, each of which takes the first step that is installed. The last lane begins by
+ * installing the prerequisites of all steps, already during the first step. Installers share caches, so they run one at
+ * a time. They get no lane of their own: on two cores, that made tests miss their time limits.
  */
 export async function schedule(steps: readonly Step[], jobs: number, runner: StepRunner): Promise<void> {
   const installing = new Map<Step, Promise<unknown>>();
@@ -21,18 +21,13 @@ export async function schedule(steps: readonly Step[], jobs: number, runner: Ste
   }
 
   const pending = new Set(steps);
-  const lane = async (accepts: (step: Step) => boolean): Promise<void> => {
-    for (;;) {
-      const candidates = [...pending].filter(accepts);
-      if (candidates.length === 0) return;
-      const step = candidates.find((candidate) => !installing.has(candidate));
-      if (step === undefined) await installing.get(candidates[0]);
+  const lane = async (): Promise<void> => {
+    while (pending.size > 0) {
+      const step = [...pending].find((candidate) => !installing.has(candidate));
+      if (step === undefined) await Promise.race(installing.values());
       else if (pending.delete(step)) await runner.run(step);
     }
   };
-  await lane((step) => step === FIRST);
-  await Promise.all([
-    ...Array.from({ length: jobs }, () => lane(() => true)),
-    allInstalled.then(() => lane(({ mostlyWaits }) => mostlyWaits === true)),
-  ]);
+  if (pending.delete(FIRST)) await runner.run(FIRST);
+  await Promise.all([...Array.from({ length: jobs - 1 }, lane), allInstalled.then(lane)]);
 }
