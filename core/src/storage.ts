@@ -31,7 +31,7 @@ import { featuresOfSettings, isFeature } from './cluster/features.ts';
 import { refusePinnedShard } from './cluster/only-copies.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import { topicReplication } from './cluster/topic-replication.ts';
-import { findNodeWithout, refuseUnknownFeatures, requireFeature } from './cluster/used-features.ts';
+import { findNodeWithout, requireFeature } from './cluster/used-features.ts';
 import { localNodeProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
@@ -82,7 +82,6 @@ const OPEN_CONCURRENCY = 64;
  * @throws CORRUPT, META_UNAVAILABLE, FORMAT_TOO_NEW
  */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
-  await refuseUnknownFeatures(options.meta);
   let storage: NodeStorage | undefined;
   const cluster = await Cluster.open({
     ...options,
