@@ -1,6 +1,7 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
 
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
+export { missingRanges } from './archive/missing-ranges.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { Loop } from './async/loop.ts';
@@ -97,5 +98,5 @@ export {
   tableChunkBytes,
 } from './topics/table-sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';
-export { archiveTiers } from './topics/tiers.ts';
+export { archiveTiers, instancesOf } from './topics/tiers.ts';
 export { unpooledCopy } from './unpooled-copy.ts';

@@ -88,7 +88,9 @@ test.each([
       expect(code).toBe(1);
       expect(out).toMatch(/CORRUPT/);
       expect(out).toMatch(/SEGMENT_LOST/);
-      const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone', '--json');
+      const refused = await archive('restore', '--data', 'new', '--old-cluster-is-gone');
+      expect(refused).toMatchObject({ code: 1, out: expect.stringContaining(gone.object) });
+      const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone', '--accept-loss', '--json');
       expect(restored.code).toBe(0);
       const { topics } = JSON.parse(restored.out);
       const segments = topics[0].shards.reduce((sum: number, shard: { segments: number }) => sum + shard.segments, 0);

@@ -63,9 +63,13 @@ export async function segmentsOn(
   known: ReadonlyMap<string, ArchivePlace>,
 ): Promise<ArchivedSegment[]> {
   const segments: ArchivedSegment[] = [];
-  for (const row of await sealedRows(meta, name, instance)) {
+  const { rows, gaps } = await sealedRows(meta, name, instance);
+  for (const row of rows) {
     const place = known.get(row.id) ?? (await placeOf(shelf, row.id));
-    if (place !== undefined) segments.push(toArchivedSegment(row, place));
+    if (place === undefined) continue;
+    let gapFrom = row.base;
+    for (let base = gaps.get(gapFrom); base !== undefined; base = gaps.get(gapFrom)) gapFrom = base;
+    segments.push({ ...toArchivedSegment(row, place), ...(gapFrom < row.base && { gapFrom }) });
   }
   return segments;
 }
@@ -82,21 +86,27 @@ async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | 
 
 /**
  * Retries if rows overlap: if a segment is replaced between two pages of the listing, both it and its replacement can
- * appear.
+ * appear. `gaps` maps the end of each offset gap to its base.
  */
-async function sealedRows(meta: Meta, name: string, instance: string): Promise<SegmentRow[]> {
+async function sealedRows(
+  meta: Meta,
+  name: string,
+  instance: string,
+): Promise<{ rows: SegmentRow[]; gaps: Map<number, number> }> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
     const rows: SegmentRow[] = [];
+    const gaps = new Map<number, number>();
     for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, Number(shard)))) {
       const row = segmentCodec.decode(value, key);
       if (isListed(row, instance)) rows.push(row);
+      else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row.base);
     }
     rows.sort((a, b) => a.base - b.base);
     // the source of a move overlaps its own copy if that has moved back here
-    if (rows.some((row) => row.movedTo !== undefined)) return withoutReplaced(rows);
+    if (rows.some((row) => row.movedTo !== undefined)) return { rows: withoutReplaced(rows), gaps };
     const hasNoOverlap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
-    if (hasNoOverlap || attempt === MAX_ATTEMPTS) return rows;
+    if (hasNoOverlap || attempt === MAX_ATTEMPTS) return { rows, gaps };
   }
 }
 

@@ -29,6 +29,8 @@ export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, ({ next,
   return { next, durable, cleared, ...(typeof movesUpTo === 'number' && { movesUpTo }) } as ManifestRow; // every field was checked above
 });
 
+export const MANIFEST_ROWS = 'manifests/';
+
 export function manifestKey(instance: string): string {
-  return `manifests/${instance}`;
+  return MANIFEST_ROWS + instance;
 }

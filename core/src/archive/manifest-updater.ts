@@ -10,14 +10,16 @@ import type { Topic } from '../adapter.ts';
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import { NEW_HEAD } from '../shard/chain.ts';
 import { asStorageError } from '../shard/failure.ts';
-import { isArchiveTier } from '../topics/tiers.ts';
+import { instancesOf, isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
 import { headsOf, segmentsOn, shardsOn } from './chains.ts';
 import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
 import {
   type DurableManifest,
+  MANIFEST_ROWS,
   type ManifestRow,
   manifestKey,
   manifestRowCodec,
@@ -62,6 +64,7 @@ export interface ManifestStatus {
 const MANIFESTS_KEPT = 10;
 /** The maximum number of documents deleted in one round. */
 const MAX_DELETES_PER_ROUND = 100;
+const EMPTY_DIGEST = digestOf([], []);
 
 export class ManifestUpdater {
   readonly #options: ManifestUpdaterOptions;
@@ -198,7 +201,8 @@ export class ManifestUpdater {
     const writtenAt = Math.floor(clock.wall());
     const movesUpTo = await this.#readChains(touched);
     const topics = await this.#collectTopics();
-    const digest = digestOf(topics);
+    const otherArchives = await this.#otherArchives();
+    const digest = digestOf(topics, otherArchives);
     const found = await meta.get(manifestKey(instance));
     const row = found === undefined ? NEW_MANIFESTS : manifestRowCodec.decode(found.value, found.key);
     const newest = row.durable.at(-1);
@@ -224,6 +228,7 @@ export class ManifestUpdater {
         writtenAt,
         cluster,
         instance,
+        ...(otherArchives.length > 0 && { otherArchives }),
       };
       await shelf.putManifest(document.number, encodeDocument({ ...document, kind: isLast ? 'manifest' : 'page' }));
     }
@@ -286,6 +291,22 @@ export class ManifestUpdater {
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
+  /** The other instances that a restore needs: those that a topic's settings name, or whose manifest has topics. */
+  async #otherArchives(): Promise<string[]> {
+    const { meta, instance, topics } = this.#options;
+    const archives = new Set(this.#options.archives?.());
+    const used = new Set<string>();
+    for await (const { key, value } of rowsOf(meta, MANIFEST_ROWS)) {
+      const name = key.slice(MANIFEST_ROWS.length);
+      const { digest = EMPTY_DIGEST } = manifestRowCodec.decode(value, key).durable.at(-1) ?? {};
+      if (archives.has(name) && digest !== EMPTY_DIGEST) used.add(name);
+      // this node may have failed to open the instance
+      archives.add(name);
+    }
+    for (const { settings } of topics()) for (const name of instancesOf(settings)) used.add(name);
+    return [...archives].filter((name) => name !== instance && used.has(name)).sort();
+  }
+
   /**
    * Deletes the documents of manifests that are no longer kept, stopping at the first failure.
    * @returns the number below which all are deleted
@@ -325,8 +346,9 @@ function idsOf(topics: readonly ArchivedTopic[]): Set<string> {
 }
 
 /** Hashes only the fields that warrant a new manifest, since shard heads change constantly. */
-function digestOf(topics: readonly ArchivedTopic[]): string {
+function digestOf(topics: readonly ArchivedTopic[], otherArchives: readonly string[]): string {
   const hash = createHash('sha256');
+  if (topics.length > 0) hash.update(otherArchives.join());
   for (const { name, id, shardCount, settings, otherInstances = [], shards } of topics) {
     hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));
     for (const { shard, logStart, segments } of shards) {

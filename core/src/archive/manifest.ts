@@ -21,6 +21,8 @@ export interface ArchiveManifest {
   readonly cluster: string;
   /** The instance's name in that cluster's configuration. */
   readonly instance: string;
+  /** The cluster's other instances with manifests that were in use, by any topic. */
+  readonly otherArchives?: readonly string[];
   readonly topics: readonly ArchivedTopic[];
 }
 
@@ -56,6 +58,8 @@ export interface ArchivedSegment
   /** Transactions whose abort marker is in this segment. */
   readonly aborted?: readonly AbortedTransaction[];
   readonly compacted?: true;
+  /** The log had no records from this offset up to `base`, because they had been lost or skipped. */
+  readonly gapFrom?: number;
   readonly place: ArchivePlace;
 }
 
@@ -72,6 +76,7 @@ interface Document {
   readonly writtenAt: number;
   readonly cluster: string;
   readonly instance: string;
+  readonly otherArchives?: readonly string[];
 }
 
 /** Splits a manifest's contents into pages. The last element goes into the manifest document itself. */
@@ -97,9 +102,10 @@ export function paginate(topics: readonly ArchivedTopic[], pageBytes: number = P
 
 /** Encodes one document. For a manifest, `pages` is the number of preceding documents that belong to it. */
 export function encodeDocument(document: Document): Uint8Array {
-  const { kind, number, topics, pages, writtenAt, cluster, instance } = document;
+  const { kind, number, topics, pages, writtenAt, cluster, instance, otherArchives } = document;
   const head = { magic: MANIFEST_MAGIC, version: MANIFEST_VERSION, kind, number };
-  const body = kind === 'page' ? { ...head, topics } : { ...head, pages, writtenAt, cluster, instance, topics };
+  const body =
+    kind === 'page' ? { ...head, topics } : { ...head, pages, writtenAt, cluster, instance, otherArchives, topics };
   const line = Buffer.from(`${JSON.stringify(body)}\n`);
   return Buffer.concat([line, Buffer.from(`${JSON.stringify({ crc32c: hex(crc32c(line)) })}\n`)]);
 }

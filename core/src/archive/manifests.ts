@@ -46,6 +46,8 @@ export class Manifests {
     const { engines } = this.#options;
     for (const name of this.#updaters.keys()) if (!engines.has(name)) this.#updaters.delete(name);
     for (const instance of engines.values()) if (!this.#updaters.has(instance.name)) this.#addUpdater(instance);
+    // each manifest names the other instances
+    for (const updater of this.#updaters.values()) updater.markTopicsChanged();
   }
 
   #addUpdater({ name, engine: { shelf } }: EngineInstance): void {
@@ -183,9 +185,12 @@ export class Manifests {
     const { state, instance, movedTo } = segmentCodec.decode(value, key);
     if (movedTo !== undefined) this.#updaters.get(movedTo)?.movedIn(shardNameOf(key), revision);
     if (state !== 'SEALED' && state !== 'DELETING' && state !== 'LOST') return;
-    this.#updaters.get(instance)?.touch(shardNameOf(key));
     const [, topicId = ''] = key.split('/');
-    for (const updater of this.#updaters.values()) updater.segmentChanged(topicId, instance, state === 'SEALED');
+    for (const [name, updater] of this.#updaters) {
+      // a gap is recorded with the next segment, which may be on any instance
+      if (name === instance || state === 'LOST') updater.touch(shardNameOf(key));
+      updater.segmentChanged(topicId, instance, state === 'SEALED');
+    }
   }
 
   #headChanged({ key, value }: MetaPut): void {

@@ -89,6 +89,14 @@ async function manifestAt(reader: ArchiveReader, number: number): Promise<Archiv
   const pages = [];
   for (let page = number - document.pages; page < number; page++)
     pages.push(decodeDocument(await reader.readManifest(page), page).topics);
-  const { writtenAt, cluster, instance, topics } = document;
-  return { number, pages: document.pages, writtenAt, cluster, instance, topics: joinTopics([...pages, topics]) };
+  const { writtenAt, cluster, instance, otherArchives, topics } = document;
+  return {
+    number,
+    pages: document.pages,
+    writtenAt,
+    cluster,
+    instance,
+    ...(otherArchives && { otherArchives }),
+    topics: joinTopics([...pages, topics]),
+  };
 }

@@ -11,6 +11,7 @@ import { isStorageError, StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../shard/chain.ts';
+import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
 import { NO_TABLE, TABLE_DIRECTORY } from '../topics/table-settings.ts';
@@ -19,6 +20,7 @@ import type { Clock, Random } from '../world.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
+import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
 import {
   RESTORE_MARKER_KEY,
@@ -48,6 +50,11 @@ export interface RestoreOptions {
    * object is not restored to any topic.
    */
   readonly stray?: (object: OrphanObject) => void;
+  /**
+   * Called with the records that cannot be restored, and may throw to stop the restore. It is called before anything is
+   * changed, and again before any topic is created, when lost objects are known too.
+   */
+  readonly missing?: (ranges: readonly MissingRange[]) => void;
   /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;
 }
@@ -60,6 +67,8 @@ export interface RestoredTopic {
   readonly name: string;
   readonly engine: string;
   readonly shards: readonly RestoredShard[];
+  /** The settings that could not be kept, if any. */
+  readonly changed?: readonly ChangedSetting[];
 }
 
 export interface RestoredShard {
@@ -85,6 +94,9 @@ interface AdoptedTier extends Tier {
 const MAX_ROWS = 100;
 const ADOPT_BATCH_SIZE = 1000;
 const OPEN_CONCURRENCY = 16;
+/** Manifest digests of the named store and of the others. Neither is a hash, so the new cluster writes at once. */
+const NAMED_DIGEST = '';
+const INCLUDED_DIGEST = 'included';
 
 /** Throws if a restore from an archive was started but not finished. @throws RESTORE_UNFINISHED */
 export async function refuseHalfRestored(meta: Meta): Promise<void> {
@@ -95,23 +107,35 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
   const { meta, random } = options;
+  options.missing?.(missingRanges(tiersOf(options)));
   const isResuming = await begin(options);
   const tiers: AdoptedTier[] = [];
-  for (const tier of tiersOf(options)) tiers.push(await adoptTier({ ...options, ...tier }));
+  for (const tier of tiersOf(options)) {
+    tiers.push(await adoptTier({ ...options, ...tier }));
+    await putManifestRow({ ...options, ...tier }, tier.instance === options.instance ? NAMED_DIGEST : INCLUDED_DIGEST);
+  }
+  const lost = new Set(tiers.flatMap((tier) => [...tier.lost]));
+  options.missing?.(missingRanges(tiers, lost));
   const tierOf = tierLookup(tiers);
-  const joined = joinTiers(tiers, (segment) => !tierOf(segment).lost.has(segment.id));
+  const joined = joinTiers(tiers, ({ id }) => !lost.has(id));
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
     options.progress?.('topics', topics.length, joined.length);
     const elapsedMs = options.clock.wall() - newest.manifest.writtenAt;
+    const settings = settingsFor(topic, newest.instance, options);
     const chains = Array.from({ length: topic.shardCount }, (_, shard) =>
       restoredChain(
         topic.shards.find((candidate) => candidate.shard === shard),
-        { topicId: topic.id, shard, elapsedMs, tierOf },
+        { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf },
       ),
     );
-    const settings = settingsFor(topic, newest.instance, options);
-    topics.push({ name: topic.name, engine: settings.engine, shards: chains.map(reportOf) });
+    const changed = changedSettings(topic.settings, settings);
+    topics.push({
+      name: topic.name,
+      engine: settings.engine,
+      shards: chains.map(reportOf),
+      ...(changed.length > 0 && { changed }),
+    });
     if (isResuming && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
     await putTopic(options, { ...topic, settings });
@@ -135,8 +159,9 @@ async function begin(options: RestoreOptions): Promise<boolean> {
       throw restoreUnfinishedError(before);
     return true;
   }
+  const isRepeated = await wasIncluded(options);
   for (const { name } of tiersOf(options).flatMap((tier) => tier.manifest.topics))
-    if ((await meta.get(topicKey(name))) !== undefined)
+    if (!isRepeated && (await meta.get(topicKey(name))) !== undefined)
       throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
         hint: 'Restore into a new data directory, specified with --data',
       });
@@ -147,7 +172,22 @@ async function begin(options: RestoreOptions): Promise<boolean> {
   });
   if (!result.ok)
     throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
-  return false;
+  return isRepeated;
+}
+
+/**
+ * Whether the restore of another store has just included all of these. Scripts for earlier releases restore one store
+ * after the other, which must still succeed.
+ */
+async function wasIncluded(options: RestoreOptions): Promise<boolean> {
+  for (const { instance, manifest } of tiersOf(options)) {
+    const found = await options.meta.get(manifestKey(instance));
+    const newest = found && manifestRowCodec.decode(found.value, found.key).durable.at(-1);
+    const isUnchanged =
+      newest?.digest === INCLUDED_DIGEST || (newest?.digest === NAMED_DIGEST && instance !== options.instance);
+    if (!isUnchanged || newest.writtenAt !== manifest.writtenAt) return false;
+  }
+  return true;
 }
 
 async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
@@ -158,7 +198,6 @@ async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
   for await (const object of strays) options.stray?.(object);
   const lost = await findLostSegments(options, missing);
   const incarnation = await adoptAll(options, ({ id }) => !lost.has(id));
-  await putManifestRow(options);
   return { reader, manifest, instance, incarnation, lost };
 }
 
@@ -198,13 +237,15 @@ async function adoptAll(
 }
 
 /** Makes the next manifest's number higher than that of any document in the store, finished or not. */
-async function putManifestRow({ meta, random, reader, manifest, instance }: RestoreOptions): Promise<void> {
+async function putManifestRow(
+  { meta, random, reader, manifest, instance }: RestoreOptions,
+  digest: string,
+): Promise<void> {
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt } = manifest;
   const row: ManifestRow = {
     next: Math.max(number, ...numbers.slice(-1)) + 1,
-    // an empty digest makes the new cluster write a manifest immediately
-    durable: [{ number, pages, writtenAt, digest: '' }],
+    durable: [{ number, pages, writtenAt, digest }],
     cleared: numbers[0] ?? number,
   };
   await meta.commit({
@@ -247,15 +288,18 @@ async function putTopic(options: RestoreOptions, topic: ArchivedTopic): Promise<
  * Keeps the settings that were in effect, so that the new cluster's rules (a shorter retention, for instance) do not
  * affect restored data.
  */
-function settingsFor({ settings }: ArchivedTopic, instance: string, options: RestoreOptions): TopicSettings {
+function settingsFor({ id, settings }: ArchivedTopic, newest: string, options: RestoreOptions): TopicSettings {
   const { engines, defaultEngine } = options;
   const renamed = (name: string): string | undefined =>
     tiersOf(options).find(({ manifest }) => manifest.instance === name)?.instance ??
     (engines.has(name) ? name : undefined);
   const known = renamed(settings.engine);
   const engine = known ?? defaultEngine;
-  // archived data stays in the archive until the setting is changed
-  const to = renamed(settings.archive.to) ?? instance;
+  const stores = tiersOf(options).filter(({ manifest }) => manifest.topics.some((topic) => topic.id === id));
+  const archives = [newest, ...stores.map(({ instance }) => instance)].filter((name) => name !== engine);
+  // archived data stays in a store with manifests until the setting is changed
+  const needsNoArchive = settings.archive.to === NO_ARCHIVE && stores.some(({ instance }) => instance === engine);
+  const to = renamed(settings.archive.to) ?? (needsNoArchive ? undefined : archives[0]) ?? NO_ARCHIVE;
   const colder = settings.archive.tiers?.map((tier) => ({ ...tier, to: renamed(tier.to) ?? tier.to }));
   const tiers =
     colder &&

@@ -18,6 +18,8 @@ export interface RestoredChainOptions {
   readonly shard: number;
   /** Time since the manifest was written, in ms. More records may have been appended during it. */
   readonly elapsedMs: number;
+  /** The topic's engine. Segments on it have not been archived yet. */
+  readonly engine: string;
   tierOf(segment: ArchivedSegment): Pick<SegmentRow, 'instance' | 'incarnation'>;
 }
 
@@ -61,8 +63,13 @@ export function restoredChain(found: JoinedShard | undefined, options: RestoredC
   return { head, rows };
 }
 
-function toSealedRow(archived: ArchivedSegment, { tierOf }: RestoredChainOptions): SegmentRow {
-  const { place: _, ...segment } = archived;
+/** Whether an earlier restore skipped the offsets before `segment`. Manifests of older releases have no `gapFrom`. */
+export function followsRestore(before: ArchivedSegment, segment: ArchivedSegment): boolean {
+  return segment.base % OFFSET_STEP === 0 && segment.epoch >= before.epoch + EPOCH_GAP;
+}
+
+function toSealedRow(archived: ArchivedSegment, { engine, tierOf }: RestoredChainOptions): SegmentRow {
+  const { place: _, gapFrom: __, ...segment } = archived;
   const { instance, incarnation } = tierOf(archived);
-  return { ...segment, instance, incarnation, state: 'SEALED', archived: true };
+  return { ...segment, instance, incarnation, state: 'SEALED', ...(instance !== engine && { archived: true }) };
 }

@@ -91,6 +91,16 @@ describe('A restore', () => {
     );
   });
 
+  it('leaves a gap that later manifests record, so that it does not count as missing records', async () => {
+    await openArchivedWorld();
+    await world.loseAllButArchive();
+    await restore(world.meta);
+    await world.start();
+    await world.fill(6, 1);
+    const newest = async () => (await world.manifest()).topics[0]?.shards[0]?.segments.at(-1);
+    await expect.poll(newest, { timeout: 15_000 }).toMatchObject({ gapFrom: 6 });
+  });
+
   it('can be interrupted at any step and repeated; no node starts until it finishes', async () => {
     await openArchivedWorld();
     await world.loseAllButArchive();

@@ -10,12 +10,13 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { archiveTiers } from '@robustmq/core/internal';
+import { archiveTiers, instancesOf, missingRanges } from '@robustmq/core/internal';
 import { engineWith } from '../plugins/name-clashes.ts';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from './command.ts';
 import { configure } from './configure.ts';
 import { keepAlive } from './keep-alive.ts';
 import { usage } from './parse.ts';
+import { missingText } from './restore-text.ts';
 
 /** Flags of the commands that read an archive's store directly, without a running node. */
 export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
@@ -23,7 +24,7 @@ export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
   engine: { value: 'INSTANCE', help: 'The engine instance that holds the archive (default: the only candidate)' },
   cluster: { value: 'ID', help: 'The cluster that owns the archive, if the store holds several' },
   manifest: { value: 'N', help: 'Use an older manifest instead of the latest; data deleted since then cannot be read' },
-  'skip-tier': { value: 'INSTANCE', repeatable: true, help: "Leave out this tier of the archive's topics" },
+  'skip-tier': { value: 'INSTANCE', repeatable: true, help: "Leave out this instance's store, and the records in it" },
   'tier-cluster': { value: 'INSTANCE=ID', repeatable: true, help: 'Like --cluster, for another tier' },
   json: JSON_FLAG,
 };
@@ -52,25 +53,55 @@ export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manif
   });
 }
 
-/** Like {@link withReader}, and also reads the selected manifest, by default the latest, and opens the other tiers. */
-export async function withStores<T>(call: Call, command: Command, run: (stores: Stores) => Promise<T>): Promise<T> {
+/**
+ * Like {@link withReader}, and also reads the selected manifest, by default the latest, and opens the other stores of
+ * its topics. With the scope `cluster`, or if they lack the topic in the operand, it opens all stores of the cluster.
+ */
+export async function withStores<T>(
+  call: Call,
+  command: Command,
+  run: (stores: Stores) => Promise<T>,
+  scope: 'topics' | 'cluster' = 'topics',
+): Promise<T> {
+  const [topic] = call.operands;
   const number = integerFlag(call, command, 'manifest');
   const clusters = tierClusters(call, command);
   return withReader(call, async (opened) => {
     const stores: [Store, ...Store[]] = [{ ...opened, manifest: await readManifest(opened.reader, number) }];
     const seen = new Set([stores[0].manifest.instance, opened.instance, ...call.flags.all('skip-tier')]);
-    try {
+    const follow = async (namedBy: (store: Store) => readonly string[]): Promise<void> => {
       // the loop also visits the stores that it adds, whose topics may have further tiers
-      for (const store of stores)
-        for (const instance of tiersNamedIn(store.manifest).filter((name) => !seen.has(name))) {
+      for (const store of stores) {
+        const tiers = tiersNamedIn(store.manifest);
+        for (const instance of [...tiers, ...namedBy(store)]) {
+          if (seen.has(instance)) continue;
+          try {
+            stores.push(await openTier(call, store, instance, clusters.get(instance)));
+          } catch (error) {
+            // an engine has no manifest until a segment has been sealed on it
+            if (tiers.includes(instance) || !(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY'))
+              throw error;
+          }
           seen.add(instance);
-          stores.push(await openTier(call, store, instance, clusters.get(instance)));
         }
+      }
+    };
+    try {
+      await follow((store) => storesInSettings(store, topic));
+      const hasTopic = stores.some(({ manifest }) => manifest.topics.some(({ name }) => name === topic));
+      if (scope === 'cluster' || (topic !== undefined && !hasTopic))
+        await follow((store) => [...storesInSettings(store, topic), ...(store.manifest.otherArchives ?? [])]);
       return await run(stores);
     } finally {
       await Promise.all(stores.slice(1).map(({ reader }) => reader.close()));
     }
   });
+}
+
+/** Lists the gaps between the segments of all topics, or of the one in the operand, on standard error. */
+export function warnOfMissing({ io, operands: [name] }: Call, stores: Stores): void {
+  const ranges = missingRanges(stores).filter(({ topic }) => name === undefined || topic === name);
+  if (ranges.length > 0) io.error(missingText(ranges));
 }
 
 export function headline({ manifest, reader }: Store): string {
@@ -92,9 +123,7 @@ export function integerFlag({ flags }: Call, command: Command, name: string): nu
 }
 
 export function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEngine {
-  const candidates = engines.filter(
-    ({ definition, clash }) => (definition.openArchive ?? clash?.builtIn?.definition.openArchive) !== undefined,
-  );
+  const candidates = engines.filter(hasManifests);
   const [only] = candidates;
   if (name === undefined && only !== undefined && candidates.length === 1) return engineWith('openArchive', only);
   const found = engines.find((engine) => engine.name === name);
@@ -112,6 +141,10 @@ export function archiveIn({ engines }: Config, name: string | undefined): Config
           : `Choose one with --engine: ${names}`,
     },
   );
+}
+
+export function hasManifests({ definition, clash }: ConfiguredEngine): boolean {
+  return (definition.openArchive ?? clash?.builtIn?.definition.openArchive) !== undefined;
 }
 
 function openReader({ io }: Call, engine: ConfiguredEngine, cluster: string | undefined): Promise<ArchiveReader> {
@@ -143,6 +176,15 @@ function tiersNamedIn({ topics }: ArchiveManifest): string[] {
   return [...new Set([...lists.flat().map(({ to }) => to), ...others])];
 }
 
+/** The engines and tiers of the topics, or of one, that write manifests according to the store or the configuration. */
+function storesInSettings({ config, manifest }: Store, topic: string | undefined): string[] {
+  const archives = [...config.engines.filter(hasManifests).map(({ name }) => name), ...(manifest.otherArchives ?? [])];
+  return manifest.topics
+    .filter(({ name }) => topic === undefined || name === topic)
+    .flatMap(({ settings }) => instancesOf(settings))
+    .filter((instance) => archives.includes(instance));
+}
+
 /** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */
 async function openTier(call: Call, from: Store, instance: string, cluster: string | undefined): Promise<Store> {
   const { config } = from;
@@ -160,7 +202,7 @@ async function openTier(call: Call, from: Store, instance: string, cluster: stri
     if (!(cause instanceof RobustError)) throw cause;
     throw new RobustError(cause.code, `cannot read tier ${instance}: ${cause.message}`, {
       cause,
-      hint: `Check engines.${instance} in the configuration. Select a cluster in its store with --tier-cluster ${instance}=ID, or leave its records out with --skip-tier ${instance}`,
+      hint: `Check engines.${instance} in the configuration; \`engines export\` prints it for an added instance. Select a cluster in its store with --tier-cluster ${instance}=ID, or leave its records out with --skip-tier ${instance}`,
     });
   }
 }

@@ -1,8 +1,10 @@
 import {
-  type OrphanObject,
+  type MissingRange,
   type RestoredTopic,
+  type RestoreOptions,
   type RestoreReport,
   restoreArchive,
+  StorageError,
   silentLogger,
   systemClock,
   systemRandom,
@@ -11,11 +13,12 @@ import { formatUnit } from '@robustmq/core/config';
 import { openDataDirectory } from '../../node/data-directory.ts';
 import { openMeta } from '../../node/open-meta.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
-import { archiveIn, headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
-import { type Command, EXIT } from '../command.ts';
+import { archiveIn, hasManifests, headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
+import { type Call, type Command, printResult } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { usage } from '../parse.ts';
 import { withProgress } from '../progress.ts';
+import { changedText, missingText } from '../restore-text.ts';
 import { table } from '../table.ts';
 
 export const archiveRestore: Command = {
@@ -24,45 +27,71 @@ export const archiveRestore: Command = {
   flags: {
     ...STORE_FLAGS,
     'old-cluster-is-gone': { help: 'Required: confirm that the old cluster will never write to this archive again' },
+    'accept-loss': { help: 'Restore the rest if records are missing' },
   },
   notes: [
+    'Restores the topics in all stores of the cluster, whichever one --engine names. If records are missing, it lists them and fails.',
     'The segments stay in place, and the store records the new cluster as their owner: the old cluster can no longer write or delete there. Offsets continue far above the last one that may have been assigned.',
     'Objects in the store that are not in the manifest are not restored. They are reported, and those that may be newer than the manifest are marked.',
   ],
   async run(call) {
-    const { flags, io } = call;
-    if (!flags.has('old-cluster-is-gone'))
+    if (!call.flags.has('old-cluster-is-gone'))
       throw usage(
         archiveRestore,
         'archive restore takes the archive over from the cluster that wrote it',
         'If that cluster will never run again, confirm with --old-cluster-is-gone.',
       );
-    return withStores(call, archiveRestore, async (stores) => {
-      const [store] = stores;
-      const orphans = new Orphans();
-      const report = await withProgress(io, (showProgress) =>
-        restore(stores, flags.all('skip-tier'), (object) => orphans.add(object), showProgress),
-      );
-      if (flags.has('json')) {
-        const { number, writtenAt } = store.manifest;
-        io.out(
-          `${JSON.stringify({ manifest: number, writtenAt, topics: report.topics, unlisted: orphans.summary() })}\n`,
-        );
-      } else {
-        io.out(`${stores.map(headline).join('\n')}\n${topicTable(report.topics)}`);
-        io.out(orphans.text());
-        io.out(`Start with: robust-server start --data ${store.config.data} and the same configuration\n`);
-      }
-      return EXIT.ok;
-    });
+    return withStores(call, archiveRestore, (stores) => restoreAndPrint(call, stores), 'cluster');
   },
 };
+
+async function restoreAndPrint(call: Call, stores: Stores): Promise<number> {
+  const { flags, io } = call;
+  const [{ config, manifest }] = stores;
+  const skipped = flags.all('skip-tier');
+  const orphans = new Orphans();
+  let missing: readonly MissingRange[] = [];
+  // skipping a store accepts the gaps that this leaves, but not objects that are lost from the others
+  const isAccepted = ({ lostFrom }: MissingRange): boolean =>
+    flags.has('accept-loss') || (skipped.length > 0 && lostFrom === undefined);
+  const { topics } = await withProgress(io, (showProgress) =>
+    restore(stores, skipped, {
+      stray: (object) => orphans.add(object),
+      progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
+      missing: (ranges) => {
+        missing = ranges;
+        if (ranges.every(isAccepted)) return;
+        io.out(flags.has('json') ? `${JSON.stringify({ missing })}\n` : missingText(missing));
+        throw new StorageError('SEGMENT_LOST', 'records are missing from the archive, so no topic was restored', {
+          hint: 'Put the listed objects back and run the command again, or restore the rest with --accept-loss',
+        });
+      },
+    }),
+  );
+  const notRestored = config.engines
+    .filter((engine) => hasManifests(engine) && !stores.some(({ instance }) => instance === engine.name))
+    .map(({ name }) => name);
+  const { number, writtenAt } = manifest;
+  const json = { manifest: number, writtenAt, topics, unlisted: orphans.summary(), missing, notRestored };
+  return printResult(call, json, () =>
+    [
+      `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
+      orphans.text(),
+      missingText(missing),
+      changedText(topics),
+      ...notRestored.map(
+        (name) => `Nothing was restored from ${name}. See what it holds with: archive ls --engine ${name}\n`,
+      ),
+      'Only a snapshot has records that no manifest listed yet, other topics, committed offsets, users and schemas.\n',
+      `Start with: robust-server start --data ${config.data} and the same configuration\n`,
+    ].join(''),
+  );
+}
 
 async function restore(
   [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
   skipped: readonly string[],
-  stray: (object: OrphanObject) => void,
-  showProgress: (text: string) => void,
+  callbacks: Pick<RestoreOptions, 'stray' | 'progress' | 'missing'>,
 ): Promise<RestoreReport> {
   const data = await openDataDirectory(config.data);
   try {
@@ -81,8 +110,7 @@ async function restore(
         // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
         engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
         defaultEngine: config.policy.defaults.engine,
-        stray,
-        progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
+        ...callbacks,
       });
       for (const name of [instance, ...otherTiers.map((tier) => tier.instance)])
         await recordRestoredEngine(meta, systemRandom, archiveIn(config, name));

@@ -1,7 +1,7 @@
 import { type Amount, type ErrorJson, StorageError, verifyArchive } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import { errorToJson } from '@robustmq/core/internal';
-import { headline, STORE_FLAGS, type Store, tiersJson, withStores } from '../archive-store.ts';
+import { headline, STORE_FLAGS, type Store, tiersJson, warnOfMissing, withStores } from '../archive-store.ts';
 import { type Call, type Command, EXIT } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { roughSize, withProgress } from '../progress.ts';
@@ -39,6 +39,7 @@ export const archiveVerify: Command = {
         if (!call.flags.has('json')) print(call, result);
       }
       if (call.flags.has('json')) call.io.out(tiersJson(results.map(toJson)));
+      warnOfMissing(call, stores);
       return results.every(({ wrong }) => wrong.length === 0) ? EXIT.ok : EXIT.failed;
     }),
 };

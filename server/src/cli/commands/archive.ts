@@ -18,6 +18,7 @@ import {
   type Store,
   type Stores,
   tiersJson,
+  warnOfMissing,
   withReader,
   withStores,
 } from '../archive-store.ts';
@@ -52,6 +53,7 @@ export const archiveCat: Command = {
       const wanted = integerFlag(call, archiveCat, 'shard');
       if (wanted !== undefined && wanted >= shardCount)
         throw new StorageError('SHARD_UNKNOWN', `the topic has ${shardCount} shards, there is no shard ${wanted}`);
+      warnOfMissing(call, stores);
       const tierOf = tierLookup(stores);
       const from = integerFlag(call, archiveCat, 'from') ?? 0;
       let left = integerFlag(call, archiveCat, 'limit') ?? Number.POSITIVE_INFINITY;
@@ -92,6 +94,7 @@ function listTopics(call: Call): Promise<number> {
   return withStores(call, archiveLs, async (all) => {
     const [name] = call.operands;
     if (name !== undefined) topicIn(all, name);
+    warnOfMissing(call, all);
     const stores = all.map((store) => {
       const topics = store.manifest.topics.filter((topic) => name === undefined || topic.name === name);
       return { ...store, manifest: { ...store.manifest, topics } };

@@ -1,0 +1,51 @@
+/** Describes what an archive or a restore lacks, and how to get it. */
+import type { ChangedSetting, MissingRange } from '@robustmq/core';
+import { table } from './table.ts';
+
+const MAX_RANGES = 100;
+const MAX_NAMED_TOPICS = 5;
+
+export function missingText(ranges: readonly MissingRange[]): string {
+  if (ranges.length === 0) return '';
+  const rows = ranges
+    .slice(0, MAX_RANGES)
+    .map(({ topic, shard, base, end, lostFrom }) => [
+      topic,
+      shard,
+      base,
+      end,
+      lostFrom === undefined
+        ? 'a disk of the old cluster, a skipped store or a snapshot'
+        : `an earlier version or a backup of ${lostFrom.object} in ${lostFrom.instance}`,
+    ]);
+  const more = ranges.length > MAX_RANGES ? `and ${ranges.length - MAX_RANGES} more ranges\n` : '';
+  return `These records are missing:\n${table(['TOPIC', 'SHARD', 'BASE', 'END', 'WHERE TO LOOK'], rows)}${more}`;
+}
+
+/** Has one row for all topics with the same change. */
+export function changedText(
+  topics: readonly { readonly name: string; readonly changed?: readonly ChangedSetting[] }[],
+): string {
+  const changes = new Map<string, { cells: string[]; names: string[] }>();
+  for (const { name, changed = [] } of topics)
+    for (const { setting, was, now } of changed) {
+      const cells = [setting, valueText(was), valueText(now)];
+      const change = changes.get(cells.join()) ?? { cells, names: [] };
+      change.names.push(name);
+      changes.set(cells.join(), change);
+    }
+  if (changes.size === 0) return '';
+  const rows = [...changes.values()].map(({ cells, names }) => {
+    const more = names.length > MAX_NAMED_TOPICS ? ` and ${names.length - MAX_NAMED_TOPICS} more` : '';
+    return [...cells, names.slice(0, MAX_NAMED_TOPICS).join(', ') + more];
+  });
+  return [
+    'These settings changed, because the engine instances that they need are not available under their former names:\n',
+    table(['SETTING', 'WAS', 'NOW', 'TOPICS'], rows),
+    'To get them back, configure or add the instances, then set the former values with `topic alter`.\n',
+  ].join('');
+}
+
+function valueText(value: unknown): string {
+  return typeof value === 'string' ? value : JSON.stringify(value ?? null);
+}

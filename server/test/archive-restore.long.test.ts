@@ -1,0 +1,128 @@
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { decodeDocument, encodeDocument } from '../../core/src/archive/manifest.ts';
+import { run } from './engine-nodes.ts';
+import { connectionTo, withStore } from './engine-stores.ts';
+import { command } from './node-fixture.ts';
+import { append, recordsOf, Site } from './snapshot/site.ts';
+
+const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
+const FAST = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20', 'storage.deleteGraceMs=0'];
+const POLL_OPTIONS = { timeout: 20_000 };
+const RESTORE = 'restore --data new --old-cluster-is-gone';
+const QUICKLY = { after: 1, keepLocal: 0 };
+
+/** A site with the topic `orders` in the stores `hot` and `cold`, and `audit` in `lake`. Its node has stopped. */
+async function openSite(store) {
+  const site = await Site.open(FAST);
+  const engines = {
+    hot: { ...connectionTo(store), bucket: 'archive' },
+    cold: { use: DIRECTORY_ENGINE, path: join(site.cwd, 'cold') },
+    lake: { use: DIRECTORY_ENGINE, path: join(site.cwd, 'lake') },
+  };
+  const setsFor = (names) => names.map((name) => `engines.${name}=${JSON.stringify(engines[name])}`);
+  const all = Object.keys(engines);
+  const archive = (line, names = all) =>
+    command(['archive', ...line.split(' '), ...setsFor(names).flatMap((set) => ['--set', set])], { cwd: site.cwd });
+  const listed = async (name) => {
+    const skips = all.map((other) => `--skip-tier ${other}`).join(' ');
+    const { topics = [] } = JSON.parse((await archive(`ls --engine ${name} ${skips} --json`, [name])).out || '{}');
+    return topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments.map(({ base }) => base)));
+  };
+  const node = await site.start('old', setsFor(all));
+  const orders = { engine: 'hot', segment: { ms: 1 }, archive: { to: 'cold', ...QUICKLY } };
+  await node.storage.createTopic('orders', { overrides: orders });
+  await node.storage.createTopic('audit', { overrides: { archive: { to: 'lake', ...QUICKLY } } });
+  await append(node, 'orders', ['old']);
+  for (const [offset, value] of ['a', 'b', 'c'].entries()) {
+    await append(node, 'audit', [value]);
+    await expect.poll(() => listed('lake'), POLL_OPTIONS).toContain(offset);
+  }
+  await expect.poll(() => listed('cold'), POLL_OPTIONS).toEqual([0]);
+  await node.storage.alterTopic('orders', { archive: { after: 86_400_000 } });
+  await append(node, 'orders', ['new']);
+  await expect.poll(() => listed('hot'), POLL_OPTIONS).toEqual([1]);
+  await node.stop();
+  await rm(join(site.cwd, 'old'), { recursive: true });
+  const folderOf = async (name) => join(engines[name].path, (await readdir(engines[name].path))[0]);
+  return { archive, folderOf, start: (names = all) => site.start('new', setsFor(names)) };
+}
+
+async function editNewestManifest(folder, edit) {
+  const number = Math.max(...(await readdir(join(folder, 'manifest'))).map(Number));
+  const file = join(folder, 'manifest', String(number));
+  const document = decodeDocument(await readFile(file), number);
+  edit(document);
+  await writeFile(file, encodeDocument(document));
+}
+
+test.each(['hot', 'cold', 'lake'])('all records and settings come back if %s is named first', (first) =>
+  withStore(async (store) => {
+    const { archive, start } = await openSite(store);
+    expect(await archive(`cat orders --engine ${first}`)).toMatchObject({ code: 0, out: 'old\nnew\n', error: '' });
+    const restored = await archive(`${RESTORE} --engine ${first} --json`);
+    expect(JSON.parse(restored.out)).toMatchObject({ missing: [], notRestored: [] });
+    expect(restored.out).not.toContain('changed');
+    // scripts for earlier releases name one store after the other
+    const second = first === 'lake' ? 'cold' : 'lake';
+    expect(await archive(`${RESTORE} --engine ${second}`)).toMatchObject({ code: 0, error: '' });
+    const node = await start();
+    expect(await recordsOf(node, 'orders')).toEqual(['0 old', '1 new']);
+    expect(await recordsOf(node, 'audit')).toEqual(['0 a', '1 b', '2 c']);
+    expect(node.storage.topic('orders').settings).toMatchObject({ engine: 'hot', archive: { to: 'cold' } });
+    await run(node, 'pub orders later');
+  }),
+);
+
+test("a manifest of an older release leads to the topic's engine, and other stores are pointed out", () =>
+  withStore(async (store) => {
+    const { archive, folderOf } = await openSite(store);
+    await editNewestManifest(await folderOf('cold'), (document) => delete document.otherArchives);
+    expect((await archive('cat orders --engine cold')).out).toBe('old\nnew\n');
+    expect((await archive(`${RESTORE} --engine cold --skip-tier hot`)).out).toContain('Nothing was restored from lake');
+  }));
+
+test('a store that is not configured stops a restore until it is skipped, and changed settings are listed', () =>
+  withStore(async (store) => {
+    const { archive, start } = await openSite(store);
+    const names = ['cold', 'lake'];
+    for (const line of [RESTORE, 'ls', 'cat orders', 'verify'])
+      expect(await archive(`${line} --engine cold`, names)).toMatchObject({
+        code: 1,
+        error: expect.stringMatching(/cannot read tier hot.*--skip-tier hot/s),
+      });
+    const { code, out } = await archive(`${RESTORE} --engine cold --skip-tier hot`, names);
+    expect([code, out]).toEqual([0, expect.stringMatching(/^engine +hot +local +orders$/m)]);
+    expect(await recordsOf(await start(names), 'orders')).toEqual(['0 old']);
+  }));
+
+test('a lost object stops a restore until it is put back', () =>
+  withStore(async (store) => {
+    const { archive, folderOf, start } = await openSite(store);
+    const folder = await folderOf('lake');
+    const last = (await readdir(join(folder, 'seg'))).sort().at(-1);
+    await rename(join(folder, 'seg', last), join(folder, 'backup'));
+    const { code, out, error } = await archive(`${RESTORE} --engine cold --skip-tier hot`);
+    expect([code, error]).toEqual([1, expect.stringMatching(/^SEGMENT_LOST.*--accept-loss/s)]);
+    expect(out).toMatch(new RegExp(`^audit +0 +2 +3 .*seg/${last} in lake$`, 'm'));
+    await expect(start()).rejects.toMatchObject({ code: 'RESTORE_UNFINISHED' });
+    await rename(join(folder, 'backup'), join(folder, 'seg', last));
+    expect(await archive(`${RESTORE} --engine cold --skip-tier hot`)).toMatchObject({ code: 0 });
+    expect(await recordsOf(await start(), 'audit')).toEqual(['0 a', '1 b', '2 c']);
+  }));
+
+test('offsets that no manifest lists are reported, and stop a restore until their loss is accepted', () =>
+  withStore(async (store) => {
+    const { archive, folderOf, start } = await openSite(store);
+    await editNewestManifest(await folderOf('lake'), ({ topics }) => topics[0].shards[0].segments.splice(1, 1));
+    for (const line of ['ls', 'cat audit', 'verify'])
+      expect((await archive(`${line} --engine lake`)).error).toMatch(/^audit +0 +1 +2 /m);
+    const objects = store.objects();
+    const { code, out } = await archive(`${RESTORE} --engine hot --json`);
+    expect([code, JSON.parse(out)]).toEqual([1, { missing: [{ topic: 'audit', shard: 0, base: 1, end: 2 }] }]);
+    expect(store.objects()).toEqual(objects);
+    const accepted = await archive(`${RESTORE} --engine cold --accept-loss`);
+    expect(accepted).toMatchObject({ code: 0, out: expect.stringContaining('These records are missing') });
+    expect(await recordsOf(await start(), 'audit')).toEqual(['0 a', '2 c']);
+  }));
