@@ -275,6 +275,30 @@ test('a snapshot restores a topic of an added instance to the default engine, or
     }
   }));
 
+test('a snapshot restore lists the settings that name an added instance, and the commands that add it again', () =>
+  withStore(async (store) => {
+    const site = await Site.open(['snapshots.dir=./snapshots', template(store)]);
+    const old = await site.start('old');
+    await run(old, `${ADD_COLD} --set prices.perGbMonth=7`);
+    await old.storage.createTopic('orders', { overrides: { engine: 'local', archive: { to: 'cold' } } });
+    await run(old, 'engines default memory');
+    await site.create(old, 'one');
+    const exported = await run(old, 'engines export');
+    await old.stop();
+    expect((await site.run('restore', 'one', '--data', 'text')).out).toMatch(
+      /^archive\.to +cold +none +orders$.*^ {2}robust-server engines add cold /ms,
+    );
+    const { topics, engineCommands } = JSON.parse((await site.run('restore', 'one', '--data', 'new', '--json')).out);
+    expect(topics.flatMap(({ changed = [] }) => changed)).toEqual([
+      { setting: 'archive.to', was: 'cold', now: 'none' },
+    ]);
+    const node = await site.start('new');
+    expect(engineCommands).toHaveLength(2);
+    for (const line of engineCommands) await run(node, line.replace('robust-server ', '').replaceAll("'", ''));
+    expect(await run(node, 'engines export')).toBe(exported);
+    await node.storage.alterTopic('orders', { archive: { to: 'cold' } });
+  }));
+
 test('a node that starts without the template of its default instance opens it when a reload adds the template', () =>
   withNodes(undefined, async ({ start, config }) => {
     const disk = 'engineTemplates.disk.use=local-file';

@@ -31,6 +31,8 @@ export interface SnapshotManifest {
   /** Lists of {@link SavedRow} and {@link SavedTopic}. */
   readonly rows: readonly BlobRef[];
   readonly topics: readonly BlobRef[];
+  /** The instances added with `engines add`, without secrets. A restore lists them, but does not add them. */
+  readonly addedEngines?: object;
 }
 
 /** A row of Meta. */
@@ -139,6 +141,9 @@ const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
   newBytes: isCount,
   rows: listOf(BLOB_SHAPE),
   topics: listOf(BLOB_SHAPE),
+  addedEngines: (value) =>
+    value === undefined ||
+    hasShape({ instances: listOf({ name: isText, use: isText, template: isText, settings: isObject }) })(value),
 };
 
 export const ROW_SHAPE: Shape<SavedRow> = { key: isText, value: isText };

@@ -11,6 +11,7 @@ import { META_LIMITS, type Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentIdPrefix, segmentKey } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
 import { policyFor, type TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
@@ -58,6 +59,8 @@ export interface TopicRestored {
   readonly formerEngine?: string;
   /** Set if the topic's table was turned off, because this instance is not configured. */
   readonly formerTableStore?: string;
+  /** The settings that could not be kept, if any. */
+  readonly changed?: readonly ChangedSetting[];
 }
 
 /** @throws DATA_NOT_EMPTY, RESTORE_UNFINISHED, SNAPSHOT_DAMAGED; what engines and the store throw */
@@ -135,12 +138,14 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const { engine } = topic.settings;
   const former = saved.settings.engine;
   const formerTableStore = tableSettingsOf(topic.settings) ? undefined : tableSettingsOf(saved.settings)?.to;
+  const changed = changedSettings(saved.settings, topic.settings);
   const report = {
     name,
     internal: topic.internal,
     shards: shards.length,
     engine,
     ...(formerTableStore && { formerTableStore }),
+    ...(changed.length > 0 && { changed }),
   };
   const done = former === engine ? report : { ...report, formerEngine: former };
   const segments = await folder.segments(saved);

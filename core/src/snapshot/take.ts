@@ -43,6 +43,8 @@ export interface TakeOptions {
   readonly store: BlobStore;
   readonly cluster: string;
   readonly server: string;
+  /** Stored in the manifest. */
+  readonly addedEngines?: object | undefined;
   /** Defaults to the current time. */
   readonly name?: string | undefined;
   /** Reads and stores everything again, which also replaces damaged data in the store. */
@@ -82,7 +84,8 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
         await throwIfNameTaken(folder, name);
         return new SnapshotAttempt({ ...options, folder, nodes, blobs, earlier }).run();
       });
-      const manifest = { name, cluster: options.cluster, server: options.server, ...taken };
+      const { cluster, server, addedEngines } = options;
+      const manifest = { name, cluster, server, ...taken, ...(addedEngines && { addedEngines }) };
       signal.throwIfAborted();
       checkLock();
       await folder.putManifest(manifest);

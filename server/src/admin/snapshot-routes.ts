@@ -22,7 +22,9 @@ const CREATE_SNAPSHOT: JsonSchema = {
   },
 };
 
-export type SnapshotJson = Omit<SnapshotManifest, 'rows' | 'topics' | 'takenAt'> & { readonly takenAt: string };
+export type SnapshotJson = Omit<SnapshotManifest, 'rows' | 'topics' | 'addedEngines' | 'takenAt'> & {
+  readonly takenAt: string;
+};
 
 export type SnapshotLine =
   | { readonly progress: TakeProgress }
@@ -83,7 +85,8 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
   );
 }
 
-export function snapshotJson({ rows: _rows, topics: _topics, takenAt, ...rest }: SnapshotManifest): SnapshotJson {
+export function snapshotJson(manifest: SnapshotManifest): SnapshotJson {
+  const { rows: _rows, topics: _topics, addedEngines: _added, takenAt, ...rest } = manifest;
   return { ...rest, takenAt: new Date(takenAt).toISOString() };
 }
 

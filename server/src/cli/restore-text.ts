@@ -1,5 +1,7 @@
 /** Describes what an archive or a restore lacks, and how to get it. */
 import type { ChangedSetting, MissingRange } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import type { SavedEngines } from '../engines/rows.ts';
 import { table } from './table.ts';
 
 const MAX_RANGES = 100;
@@ -44,6 +46,23 @@ export function changedText(
     table(['SETTING', 'WAS', 'NOW', 'TOPICS'], rows),
     'To get them back, configure or add the instances, then set the former values with `topic alter`.\n',
   ].join('');
+}
+
+/** The commands that repeat the old cluster's `engines add` and `engines default`, unless the file has that effect. */
+export function engineCommands({ instances, defaultEngine }: SavedEngines, { engines, policy }: Config): string[] {
+  const commands = instances
+    .filter(({ name }) => !engines.some((engine) => engine.name === name))
+    .map(({ name, use, template, settings }) => {
+      const sets = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${JSON.stringify(value)}`]);
+      return ['add', name, '--use', use, '--template', template, ...sets];
+    });
+  if (typeof defaultEngine === 'string' && defaultEngine !== policy.defaults.engine)
+    commands.push(['default', defaultEngine]);
+  return commands.map((words) => `robust-server engines ${words.map(shellWord).join(' ')}`);
+}
+
+function shellWord(word: string): string {
+  return /^[\w.=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 function valueText(value: unknown): string {

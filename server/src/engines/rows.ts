@@ -22,6 +22,8 @@ export interface AddedEnginesRow {
   readonly defaultEngine?: string | undefined;
 }
 
+export type SavedEngines = Omit<AddedEnginesRow, 'removed'>;
+
 export interface AddedEngineRows {
   readonly current: AddedEnginesRow;
   onChange(listener: () => void): void;
@@ -40,6 +42,13 @@ const codec = rowCodec<AddedEnginesRow>('E', 1, (json) => {
   if (!Array.isArray(json.instances) || !Array.isArray(json.removed)) throw new Error('a field is missing');
   return json as unknown as AddedEnginesRow; // validated before it was written
 });
+
+/** The added instances and the default for a snapshot's manifest, or `undefined` if there are none. */
+export async function savedEngines(meta: Meta): Promise<SavedEngines | undefined> {
+  const found = await meta.get(PREFIX + KEY);
+  const { instances, defaultEngine } = found === undefined ? EMPTY : codec.decode(found.value, found.key);
+  return instances.length === 0 && defaultEngine === undefined ? undefined : { instances, defaultEngine };
+}
 
 export async function followAddedEngines(context: {
   readonly meta: Meta;

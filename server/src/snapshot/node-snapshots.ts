@@ -15,6 +15,7 @@ import {
 import type { Config } from '@robustmq/core/config';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
+import { savedEngines } from '../engines/rows.ts';
 import { VERSION } from '../version.ts';
 
 /** Caller errors, which need no stack trace in the log. */
@@ -59,8 +60,9 @@ export class NodeSnapshots {
     const { withSnapshotStore } = await import('./open-store.ts');
     const parts = { ...asked, storage, meta, clock, random, cluster: node.clusterId, server: VERSION };
     try {
+      const addedEngines = await savedEngines(meta);
       const manifest = await withSnapshotStore(config, { clock, random, logger, signal: asked.signal }, (store) =>
-        takeSnapshot({ ...parts, store, ask: (request) => this.#callAll(request) }),
+        takeSnapshot({ ...parts, store, addedEngines, ask: (request) => this.#callAll(request) }),
       );
       const { name, takenAt, bytes, newBytes } = manifest;
       this.#takenAt = takenAt;

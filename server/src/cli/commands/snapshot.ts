@@ -13,6 +13,7 @@ import {
 } from '@robustmq/core/snapshot';
 import { SNAPSHOTS } from '../../admin/paths.ts';
 import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../../admin/snapshot-routes.ts';
+import type { SavedEngines } from '../../engines/rows.ts';
 import type { NodeStatus } from '../../node/readiness.ts';
 import { withSnapshotStore } from '../../snapshot/open-store.ts';
 import { restoreData } from '../../snapshot/restore-data.ts';
@@ -32,6 +33,7 @@ import { configure } from '../configure.ts';
 import { keepAlive } from '../keep-alive.ts';
 import { usage } from '../parse.ts';
 import { roughSize, withProgress } from '../progress.ts';
+import { changedText, engineCommands } from '../restore-text.ts';
 import { table } from '../table.ts';
 
 /** Flags of the commands that use the store directly, without a running node. */
@@ -160,14 +162,19 @@ const restore: Command = {
       const snapshot = snapshotJson(manifest);
       const absent = new Set(topics.flatMap(({ formerEngine = [] }) => formerEngine));
       const absentStores = new Set(topics.flatMap(({ formerTableStore = [] }) => formerTableStore));
-      return printResult(call, { snapshot, topics }, () =>
+      // the manifest's decoder has checked the shape
+      const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
+      return printResult(call, { snapshot, topics, engineCommands: commands }, () =>
         [
           `Restored snapshot ${name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
           ...[...absent].map(
             (engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`,
           ),
           ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
+          changedText(topics.filter(({ internal }) => !internal)),
           `Start with: robust-server start --data ${config.data} and the same configuration\n`,
+          commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
+          ...commands.map((command) => `  ${command}\n`),
         ].join(''),
       );
     }),
