@@ -21,7 +21,7 @@ export function shardNameOf(key: string): string {
 }
 
 /**
- * The names of all shards that have a segment for the instance's manifest. If a move from another archive waits for
+ * The names of all shards that have a segment for the instance's manifest. If a move from another instance waits for
  * that manifest, `movesUpTo` is the revision at which the listing began, otherwise 0.
  */
 export async function shardsOn(meta: Meta, instance: string): Promise<{ names: Set<string>; movesUpTo: number }> {

@@ -8,7 +8,7 @@ export interface ManifestRow {
   readonly durable: readonly DurableManifest[];
   /** Documents below this number have been deleted, except those of `durable`. */
   readonly cleared: number;
-  /** The newest manifest reflects all moves from other archives that were committed up to this Meta revision. */
+  /** The newest manifest reflects all moves from other instances that were committed up to this Meta revision. */
   readonly movesUpTo?: number;
 }
 

@@ -79,7 +79,7 @@ export class ManifestUpdater {
   #topicsChanged = false;
   /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
   #listed: Set<string> | undefined;
-  /** The Meta revision up to which all moves from other archives have been reported or read. */
+  /** The Meta revision up to which all moves from other instances have been reported or read. */
   #movesUpTo = 0;
   #writing = false;
   #newest: DurableManifest | undefined;
@@ -102,7 +102,7 @@ export class ManifestUpdater {
     if (this.#others.segmentChanged(topicId, instance, isSealed)) this.#topicsChanged = true;
   }
 
-  /** Call, in the order of revisions, when a segment has moved here from another archive. */
+  /** Call, in the order of revisions, when a segment has moved here from another instance. */
   movedIn(shard: string, revision: number): void {
     this.touch(shard);
     this.#movesUpTo = Math.max(this.#movesUpTo, revision);
@@ -244,7 +244,7 @@ export class ManifestUpdater {
 
   /**
    * Reads the chains of shards that have changed.
-   * @returns the revision up to which they include all moves from other archives
+   * @returns the revision up to which they include all moves from other instances
    */
   async #readChains(touched: ReadonlySet<string> | 'all'): Promise<number> {
     const { meta, instance, shelf } = this.#options;

@@ -57,8 +57,8 @@ export interface SegmentRow {
   /** For a DELETING segment: it has the same content as its replacement, and readers prefer it while it exists. */
   readonly kept?: boolean;
   /**
-   * For a DELETING segment that was moved between two archives: the target instance, until its manifest lists the
-   * replacement. Meanwhile this segment is kept, and stays in the manifest of its own instance.
+   * For a DELETING segment that was moved to an instance with manifests: that instance, until its manifest lists the
+   * replacement. Meanwhile this segment is kept unless its disk is full, and stays in any manifest of its own instance.
    */
   readonly movedTo?: string;
   /** The segment was archived because of its age. It moves back when the topic is no longer archived. */

@@ -1,10 +1,21 @@
-/** Releases the source of a move between two archives for deletion, once the target's manifest lists the copy. */
+/** Keeps the source of a move to an instance with manifests, until a manifest there lists the copy. */
 import { manifestKey, manifestRowCodec } from '../archive/manifest-row.ts';
+import type { EngineInstance } from '../storage-options.ts';
 import { type SegmentRow, segmentKey } from './chain.ts';
 import type { LogView } from './log-view.ts';
 
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
+
+/** Within one instance no mark is needed, because a single manifest replaces the source with the copy. */
+export function markMoved(source: SegmentRow, to: EngineInstance): Pick<SegmentRow, 'movedTo'> {
+  return to.engine.shelf !== undefined && source.instance !== to.name ? { movedTo: to.name } : {};
+}
+
+/** Whether the records of this DELETING segment are also in its replacement, so that a full disk may drop it early. */
+export function isSpareCopy(row: SegmentRow): boolean {
+  return row.kept === true || row.movedTo !== undefined;
+}
 
 export async function releaseMovedSegments(log: LogView): Promise<void> {
   const moved = log.deleting.filter((row) => row.movedTo !== undefined);

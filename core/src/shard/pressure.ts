@@ -2,6 +2,7 @@ import { isStorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardEnvironment } from './environment.ts';
 import type { ShardLog } from './log.ts';
+import { isSpareCopy } from './moved-segments.ts';
 import { dropLocalCopy, dropOldest } from './retention.ts';
 
 /** Maximum drops per round, so that a health report that never changes cannot cause an endless loop. */
@@ -46,8 +47,7 @@ function logWithOldestSegment(logs: readonly ShardLog[], instance: string): Shar
   let found: ShardLog | undefined;
   let oldest = Number.POSITIVE_INFINITY;
   for (const log of logs) {
-    const isOnInstance = (row: SegmentRow) =>
-      row.instance === instance && (row.state === 'SEALED' || row.kept === true);
+    const isOnInstance = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || isSpareCopy(row));
     const row = log.deleting.find(isOnInstance) ?? log.rows.find(isOnInstance);
     if (row === undefined || row.appendMaxTs >= oldest) continue;
     found = log;

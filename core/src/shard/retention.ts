@@ -7,6 +7,7 @@ import { ShardState } from '../producer-state/shard-state.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import type { SegmentRow } from './chain.ts';
 import type { LogView } from './log-view.ts';
+import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 
 /** Maximum rows changed per commit. */
@@ -134,7 +135,8 @@ export async function dropOldest(log: LogView, instance: string): Promise<boolea
 
 /** Drops the local copy of an archived segment early, which loses no data. @returns whether there was one */
 export async function dropLocalCopy(log: LogView, instance: string): Promise<boolean> {
-  const copy = log.deleting.find((row) => row.kept === true && row.instance === instance);
+  const copies = log.deleting.filter((row) => isSpareCopy(row) && row.instance === instance);
+  const copy = copies.find((row) => row.movedTo === undefined) ?? copies[0];
   if (copy === undefined) return false;
   await sweepDeleting(log, copy);
   return true;
@@ -146,14 +148,15 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
   const wall = deletionTime(environment.clock);
   // a local copy is not needed once the archived segment has expired
   const isDue = (row: SegmentRow) =>
-    row === unwanted || (row.deleteAfter ?? 0) <= wall || (row.kept === true && row.end <= log.logStart);
+    row === unwanted ||
+    (row.movedTo === undefined && ((row.deleteAfter ?? 0) <= wall || (row.kept === true && row.end <= log.logStart)));
   const delegated = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
   for (const row of log.deleting) {
     const put = delegateDeletion(environment, row);
     if (put !== undefined) delegated.set(row, put);
   }
   const due = log.deleting
-    .filter((row) => row.movedTo === undefined && isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
+    .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];
   for (const row of due) {

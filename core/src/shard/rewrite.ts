@@ -18,6 +18,7 @@ import { copyPrefix, epochStarts, type SegmentRow, SegmentStats } from './chain.
 import { ownDisk } from './environment.ts';
 import { appendedFrom } from './grouping.ts';
 import type { LogView } from './log-view.ts';
+import { markMoved } from './moved-segments.ts';
 import { useSegment } from './reading.ts';
 
 const READ_BYTES: number = 1024 * 1024;
@@ -100,7 +101,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   const deleteAfter = Math.floor(deletionTime(environment.clock) + environment.tuning.deleteGraceMs);
   const replaced = rows.map((row) => {
     const kept = options.keepUntil?.(row);
-    const copy = kept === undefined ? markMoved(log, row, options) : { kept: true };
+    const copy = { ...markMoved(row, options.to), ...(kept !== undefined && { kept: true }) };
     return { ...row, ...copy, state: 'DELETING' as const, deleteAfter: Math.max(deleteAfter, kept ?? 0) };
   });
   const row = replacement(rows, {
@@ -126,12 +127,6 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   if (isSwapped) environment.counters.rewrittenBytes.value += stats.bytes;
   else await dropCopy(log, intent, intentKey);
   return isSwapped;
-}
-
-/** Marks a segment that moves between two archives with manifests, so that one of them always lists its records. */
-function markMoved(log: LogView, row: SegmentRow, { to, keepUntil }: RewriteOptions): Pick<SegmentRow, 'movedTo'> {
-  const hasManifests = [log.environment.engines.get(row.instance), to].every((one) => one?.engine.shelf !== undefined);
-  return hasManifests && row.archived === true && keepUntil !== undefined ? { movedTo: to.name } : {};
 }
 
 /** The row's uncommitted transactions, without those committed since the segment was sealed. */

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { joinTiers } from '../../src/archive/join-tiers.ts';
 import { restoredChain } from '../../src/archive/restored-chain.ts';
 import { NODES, nodeCodec } from '../../src/cluster/rows.ts';
+import { dropLocalCopy } from '../../src/shard/retention.ts';
 import { scheduleOf } from '../../src/shard/tiering.ts';
 import { restoredOverrides } from '../../src/snapshot/restored-settings.ts';
 import { Nodes } from '../cluster/nodes.ts';
@@ -148,6 +149,65 @@ describe('A move between tiers with manifests', () => {
     },
     60_000,
   );
+});
+
+describe("A move from or to the topic's engine", () => {
+  const chainAfterRounds = () => world.rounds(1).then(() => world.chain());
+
+  /** Opens a node with one sealed segment on the topic's engine. */
+  async function openWithSegment(stores, { hasManifests, keepLocal = 0 }) {
+    const definitionOf = (name) => (name === 'hot' && !hasManifests ? durableMemoryEngine() : stores.definition(name));
+    world = await ArchiveWorld.open({ archive: { to: 'cold', after: 10 * MINUTE, keepLocal } }, definitionOf);
+    await world.restart({ manifestIntervalMs: 1 });
+    await world.fill(0, 1);
+    if (hasManifests) await expect.poll(() => stores.listed('hot'), POLL_OPTIONS).toHaveLength(1);
+  }
+
+  it.each([
+    { hasManifests: true, keepLocal: 0, source: '-0-1 hot' },
+    { hasManifests: true, keepLocal: HOUR, source: '~0-1 hot' },
+    { hasManifests: false, keepLocal: 0, source: '-0-1 hot' },
+    { hasManifests: false, keepLocal: HOUR, source: '~0-1 hot' },
+  ])("keeps the source until the archive's manifest lists the copy: %j", async ({ source, ...options }) => {
+    const stores = new TierStores();
+    await openWithSegment(stores, options);
+    stores.failing.add('cold');
+    await pass(11 * MINUTE);
+    await world.node.storage.drain();
+    await world.restart({ manifestIntervalMs: 1 });
+    await pass(2 * HOUR);
+    expect(await world.chain()).toEqual(['0-1 cold', source]);
+    stores.failing.clear();
+    await expect.poll(chainAfterRounds, POLL_OPTIONS).toEqual(['0-1 cold']);
+    expect(stores.listed('cold')).toHaveLength(1);
+    expect(stores.violations).toEqual([]);
+  });
+
+  it("keeps the archived source until the engine's manifest lists the copy", async () => {
+    const stores = new TierStores();
+    await openWithSegment(stores, { hasManifests: true });
+    await pass(11 * MINUTE);
+    await expect.poll(chainAfterRounds, POLL_OPTIONS).toEqual(['0-1 cold']);
+    stores.failing.add('hot');
+    await alter({ to: 'none' });
+    await world.rounds();
+    await world.node.storage.drain();
+    expect(stores.listed('cold')).toHaveLength(1);
+    await world.restart({ manifestIntervalMs: 1 });
+    stores.failing.clear();
+    await expect.poll(chainAfterRounds, POLL_OPTIONS).toEqual(['0-1 hot']);
+    expect(stores.violations).toEqual([]);
+  });
+
+  it.each([0, HOUR])('drops the source early if its disk is full (keepLocal %i)', async (keepLocal) => {
+    const stores = new TierStores();
+    await openWithSegment(stores, { hasManifests: false, keepLocal });
+    stores.failing.add('cold');
+    await pass(11 * MINUTE);
+    expect(await dropLocalCopy((await world.shard()).log, 'hot')).toBe(true);
+    expect(await world.chain()).toEqual(['0-1 cold']);
+    expect(await world.read()).toEqual(values(1));
+  });
 });
 
 describe('archive.tiers', () => {
