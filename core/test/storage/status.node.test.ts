@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { batch, openMemoryInstance, openNode } from './harness.ts';
+import { batch, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';
 
 const nodes = [];
 afterEach(async () => {
@@ -45,4 +45,19 @@ it('an engine missing from the configuration is reported if topics write to it o
   expect(problem()).toMatchObject({ where: 'second' });
   await expect.poll(() => problem().detail).toMatch(/no engines\.second, which topics need: .*moved/);
   expect(problem().detail).toMatch(/there/);
+});
+
+it('the segments of an added instance that did not open cannot be given up as lost', async () => {
+  const first = await open();
+  const { meta } = first;
+  const engines = new Map([...first.engines, ['added', await openMemoryInstance('added', meta)]]);
+  const { storage } = await open({ meta, engines });
+  const topic = await storage.createTopic('t', { overrides: { engine: 'added' } });
+  await storage.shard(topic, 0).append([batch(['a'])]);
+  await storage.close();
+
+  const unopened = await open({ meta, engines: first.engines, isAddedInstance: (name) => name === 'added' });
+  await expect(unopened.storage.acceptLosses('t')).rejects.toThrow(/needs the added instance added/);
+  await unopened.close();
+  expect(await readAll(await shardOf((await open({ meta, engines })).storage, 't'))).toEqual(['0:a']);
 });
