@@ -20,8 +20,11 @@ export interface ObjectBackend {
   readonly place: { readonly noun: string; readonly settings: string };
   /** Creates the container (a bucket), if the settings allow it. Succeeds if the container already exists. */
   readonly createPlace?: () => Promise<void>;
-  /** Returns a warning about the container for the operator. Called once the store has responded. Never throws. */
-  readonly warning?: () => Promise<string | undefined>;
+  /**
+   * Returns a warning about the container for the operator. Called once the store has responded. Never throws.
+   * @param root the prefix of all of this cluster's keys
+   */
+  readonly warning?: (root?: string) => Promise<string | undefined>;
   /** Advice for the operator by kind of error, where the general advice is not enough. */
   readonly hints: Hints;
 }

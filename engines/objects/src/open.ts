@@ -111,7 +111,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         if (backend.creates === 'probed')
           isConditional = await probe(backend.store, { budget, meter, keys: probes.map(keyOf) });
         logger.info({ conditionalCreates: isConditional }, 'the store has been probed');
-        const warning = await backend.warning?.();
+        const warning = await backend.warning?.(names.root);
         if (warning !== undefined) logger.warn({}, warning);
       },
     });

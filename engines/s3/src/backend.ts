@@ -18,20 +18,20 @@ export async function backendOf(
     creates: 'probed',
     place: { noun: 'bucket', settings: 'endpoint, bucket and prefix' },
     hints: hintsOf(settings),
-    warning: () => warningOf(store, settings),
+    // any other prefix also covers keys of the bucket's other users
+    warning: (root = settings.prefix) => warningOf(store, settings.prefix.endsWith('/') ? settings.prefix : root),
     ...(settings.createBucket ? { createPlace: () => store.createBucket() } : {}),
   };
 }
 
 /** Warns about a versioned bucket, where deleting an object frees no space. */
-async function warningOf(store: S3Store, { prefix }: S3Settings): Promise<string | undefined> {
+async function warningOf(store: S3Store, prefix: string): Promise<string | undefined> {
   if (!store.keepsVersions) return undefined;
   const rules = await store.lifecycle().catch((error: unknown) => {
     if (error instanceof StoreError) return error;
     throw error;
   });
-  const keys = prefix === '' ? 'the bucket' : `the prefix ${prefix}`;
-  const wanted = `a lifecycle rule for ${keys} with NoncurrentVersionExpiration`;
+  const wanted = `a lifecycle rule for the prefix ${prefix} with NoncurrentVersionExpiration`;
   if (rules instanceof StoreError && rules.trouble !== 'not-found')
     return `The bucket keeps old versions: deleted objects are still billed without ${wanted}, and the lifecycle rules cannot be read (s3:GetLifecycleConfiguration): ${rules.message}`;
   if (!(rules instanceof StoreError) && deletesOldVersions(rules, prefix)) return undefined;

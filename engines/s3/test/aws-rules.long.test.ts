@@ -120,7 +120,9 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
       `<Rule><Filter><Prefix>${prefix}</Prefix></Filter><Status>Enabled</Status><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule>`;
     for (const [options, isWarned] of [
       [{}, false],
+      [{ hasVersionIdOnPut: true }, false],
       [{ keepsVersions: true }, true],
+      [{ keepsVersions: 'recently' }, true],
       [{ keepsVersions: true, lifecycle: rule('another/') }, true],
       [{ keepsVersions: true, lifecycle: rule('') }, false],
       [{ keepsVersions: true, lifecycle: rule('robust/') }, false],
@@ -129,6 +131,13 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
       await open();
       expect(warnings, JSON.stringify(options)).toHaveLength(isWarned ? 1 : 0);
     }
+  });
+
+  test.each(['', 'prod'])("recommends a rule for the cluster's folder alone if the prefix is %j", async (prefix) => {
+    const { open, warnings, bucket } = await world(client, new AwsRules({ keepsVersions: true }), { prefix });
+    await open();
+    const [marker] = bucket.objects.keys();
+    expect(warnings).toEqual([expect.stringContaining(`rule for the prefix ${marker.replace(/medium$/, '')} with`)]);
   });
 
   test('needs exactly the permissions of the policy in the README', async () => {
@@ -154,5 +163,13 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
     cleanups.push(() => archived.close());
     await archived.manifests({ limit: 1 });
     expect([...rules.actions].sort()).toEqual(policy.Statement.flatMap(({ Action }) => Action).sort());
+  });
+});
+
+test("the README's lifecycle rule covers only one folder, and removes its delete markers", async () => {
+  const readme = await readFile(new URL('../README.md', import.meta.url), 'utf8');
+  expect(JSON.parse(/^\{ "ID".*/m.exec(readme)[0])).toMatchObject({
+    Filter: { Prefix: expect.stringMatching(/.\/$/) },
+    Expiration: { ExpiredObjectDeleteMarker: true },
   });
 });

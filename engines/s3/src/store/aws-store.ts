@@ -87,12 +87,11 @@ class AwsStore implements S3Store {
   async put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void> {
     const { PutObjectCommand } = this.#sdk;
     const input = { ...this.#newObject(key, options), Body: toSingleBuffer(body) };
-    const output = await this.#bucketTraits.send(input.Body, (ContentMD5) =>
+    await this.#bucketTraits.send(input.Body, (ContentMD5) =>
       this.#call(`PUT ${key}`, options, (abortSignal) =>
         this.#client.send(new PutObjectCommand({ ...input, ContentMD5 }), { abortSignal }),
       ),
     );
-    this.#bucketTraits.noteVersion(output.VersionId);
   }
 
   async getRange(key: string, at: number, bytes: number, options: CallOptions = {}): Promise<Uint8Array> {
@@ -159,9 +158,11 @@ class AwsStore implements S3Store {
   async delete(key: string, options: CallOptions = {}): Promise<void> {
     const { DeleteObjectCommand } = this.#sdk;
     await ignoreNotFound(
-      this.#call(`DELETE ${key}`, options, (abortSignal) =>
-        this.#client.send(new DeleteObjectCommand({ Bucket: this.#settings.bucket, Key: key }), { abortSignal }),
-      ),
+      this.#call(`DELETE ${key}`, options, async (abortSignal) => {
+        const command = new DeleteObjectCommand({ Bucket: this.#settings.bucket, Key: key });
+        const output = await this.#client.send(command, { abortSignal });
+        if (output.DeleteMarker === true) this.#bucketTraits.noteVersion(output.VersionId);
+      }),
     );
   }
 

@@ -12,8 +12,8 @@ export class BucketTraits {
   }
 
   /**
-   * Records the version id of an object that was put or read. The id `null` belongs to an object from before versioning
-   * was enabled.
+   * Records the version id of an object that was read, or of a delete marker. The id `null` belongs to an object from
+   * before versioning was enabled. The id of a put proves nothing: Cloudflare R2 sends one, and has no versioning.
    */
   noteVersion(version: string | undefined): void {
     if (version !== undefined && version !== 'null') this.#keepsVersions = true;

@@ -340,7 +340,8 @@ class MinioStore implements S3Store {
       [...expected],
       this.#settings.region,
     );
-    this.#bucketTraits.noteVersion(versionOf(response));
+    if (method === 'GET' || response.headers['x-amz-delete-marker'] === 'true')
+      this.#bucketTraits.noteVersion(versionOf(response));
     const destroyResponse = (): void => void response.destroy();
     abort.addEventListener('abort', destroyResponse, { once: true });
     try {

@@ -4,7 +4,10 @@ import type { WireRequest } from './http-store.ts';
 export interface AwsRulesOptions {
   /** The bucket has an Object Lock default retention, so every put needs a checksum. */
   readonly isLocked?: boolean;
-  readonly keepsVersions?: boolean;
+  /** With `recently`, the existing objects have no version id. */
+  readonly keepsVersions?: boolean | 'recently';
+  /** As Cloudflare R2, which has no versioning. */
+  readonly hasVersionIdOnPut?: boolean;
   /** The lifecycle rules as XML. If omitted, the bucket has no lifecycle configuration. */
   readonly lifecycle?: string;
   /** The bucket does not exist until it is created. */
@@ -57,7 +60,10 @@ export class AwsRules {
     if (this.#options.isLocked === true && method === 'PUT' && checksum === undefined && !headers['content-md5'])
       return refuse(400, 'InvalidRequest', 'Content-MD5 OR x-amz-checksum- HTTP header is required for Put requests');
     if (headers['x-amz-storage-class'] === 'GLACIER' && body.length > 0) this.frozen.add(key);
-    if (this.#options.keepsVersions === true) response.setHeader('x-amz-version-id', 'a-version');
+    const { keepsVersions = false, hasVersionIdOnPut = false } = this.#options;
+    if (keepsVersions === true || (keepsVersions && method !== 'GET') || (hasVersionIdOnPut && method === 'PUT'))
+      response.setHeader('x-amz-version-id', 'a-version');
+    if (keepsVersions && method === 'DELETE') response.setHeader('x-amz-delete-marker', 'true');
     return false;
   };
 }
