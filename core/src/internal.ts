@@ -5,6 +5,7 @@ export { missingRanges } from './archive/missing-ranges.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { Loop } from './async/loop.ts';
+export { renewing } from './async/renewing.ts';
 export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
 export { encodeBatchPaced } from './batch/records.ts';

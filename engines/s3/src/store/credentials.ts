@@ -1,5 +1,5 @@
 import type { Clock } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, renewing } from '@robustmq/core/internal';
 import { StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
 
@@ -12,10 +12,13 @@ export interface Credentials {
 
 export type CredentialSource = () => Promise<Credentials>;
 
-/** How long before they expire credentials are renewed. */
-const RENEW_BEFORE_EXPIRY_MS = 300_000;
-/** Credentials without an expiry are reloaded after this long, because their file may have been updated. */
-const REREAD_MS = 60_000;
+/** Shorter than a request's default timeout, so that the error names the cause. */
+const RENEWAL_TIMEOUT_MS = 10_000;
+/** Closes the connection of an abandoned renewal. The SDK's STS and SSO clients have no timeout by default. */
+const PROVIDER_OPTIONS = {
+  ignoreCache: true,
+  clientConfig: { requestHandler: { connectionTimeout: 30_000, socketTimeout: 30_000 } },
+};
 
 /**
  * Returns the source of signing credentials: those in the settings, or else those of the environment, a profile or the
@@ -33,7 +36,9 @@ export async function credentialsOf(
   const { fromIni, fromNodeProviderChain } = await import('@aws-sdk/credential-providers');
   // create a new provider each time, because the library caches its result
   return autoRenewing(clock, () =>
-    profile === undefined ? fromNodeProviderChain({ ignoreCache: true })() : fromIni({ profile, ignoreCache: true })(),
+    profile === undefined
+      ? fromNodeProviderChain({ ...PROVIDER_OPTIONS })()
+      : fromIni({ ...PROVIDER_OPTIONS, profile })(),
   );
 }
 
@@ -42,33 +47,15 @@ function configuredCredentials({ accessKeyId, secretAccessKey, sessionToken }: S
   return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
 }
 
-/** Caches the result of `find` until it is stale. Concurrent callers share one call. */
 export function autoRenewing(clock: Clock, find: () => Promise<Credentials>): CredentialSource {
-  let current: { readonly credentials: Credentials; readonly until: number } | undefined;
-  let finding: Promise<Credentials> | undefined;
-
-  const renew = async (): Promise<Credentials> => {
-    try {
-      const credentials = await find();
-      const { expiration } = credentials;
-      const left = expiration === undefined ? REREAD_MS : expiration.getTime() - clock.wall() - RENEW_BEFORE_EXPIRY_MS;
-      current = { credentials, until: clock.monotonic() + left };
-      return credentials;
-    } catch (error) {
-      // the cached credentials may still be valid, so let the store decide
-      if (current !== undefined) return current.credentials;
-      throw new StoreError('credentials', `no credentials: ${errorMessage(error)}`, {
-        mayBeApplied: false,
-        cause: error,
-      });
-    } finally {
-      finding = undefined;
-    }
-  };
-
-  return async () => {
-    if (current !== undefined && clock.monotonic() < current.until) return current.credentials;
-    finding ??= renew();
-    return await finding;
-  };
+  const source = renewing({
+    clock,
+    timeoutMs: RENEWAL_TIMEOUT_MS,
+    find,
+    expiryOf: ({ expiration }) => expiration?.getTime(),
+  });
+  return () =>
+    source().catch((cause: unknown) => {
+      throw new StoreError('credentials', `no credentials: ${errorMessage(cause)}`, { mayBeApplied: false, cause });
+    });
 }

@@ -8,7 +8,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Bucket } from '../../../objects/test/support/bucket.ts';
 import { checkSettings, type S3Settings } from '../../src/settings.ts';
-import { autoRenewing, type Credentials } from '../../src/store/credentials.ts';
+import { autoRenewing, type Credentials, credentialsOf } from '../../src/store/credentials.ts';
 import { openStore } from '../../src/store/store.ts';
 import { HttpStore } from '../support/http-store.ts';
 import { settingsOf } from '../support/settings.ts';
@@ -220,6 +220,40 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
         },
       ),
     ));
+
+  test('keeps signing while a renewal through STS hangs, and then gets new credentials', () =>
+    inFolder(async (folder) => {
+      let calls = 0;
+      const sts = createServer((_, response) => {
+        if (++calls === 2) return;
+        const expiration = new Date(systemClock.wall() + calls * 3_600_000).toISOString();
+        const credentials = `<AccessKeyId>sts-${calls}</AccessKeyId><SecretAccessKey>x</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${expiration}</Expiration>`;
+        const name = 'AssumeRoleWithWebIdentity';
+        response.end(
+          `<${name}Response><${name}Result><Credentials>${credentials}</Credentials></${name}Result></${name}Response>`,
+        );
+      });
+      await new Promise<void>((resolve) => sts.listen(0, '127.0.0.1', resolve));
+      await writeFile(join(folder, 'token'), 'dummy');
+      vi.stubEnv('AWS_ENDPOINT_URL_STS', `http://127.0.0.1:${(sts.address() as AddressInfo).port}`);
+      vi.stubEnv('AWS_WEB_IDENTITY_TOKEN_FILE', join(folder, 'token'));
+      vi.stubEnv('AWS_ROLE_ARN', 'arn:aws:iam::111122223333:role/dummy');
+      vi.stubEnv('AWS_REGION', 'eu-west-1');
+      const clock = new VirtualClock(systemClock.wall());
+      const source = await credentialsOf(settingsOf({ client }), clock);
+      try {
+        expect(await source()).toMatchObject({ accessKeyId: 'sts-1' });
+        await advanceNearlyAnHour(clock);
+        const during = source();
+        await expect.poll(() => calls).toBe(2);
+        await clock.advance(15_000);
+        expect(await during).toMatchObject({ accessKeyId: 'sts-1' });
+        expect(await source()).toMatchObject({ accessKeyId: 'sts-3' });
+      } finally {
+        sts.closeAllConnections();
+        await new Promise((resolve) => sts.close(resolve));
+      }
+    }));
 
   test('reports missing credentials', () =>
     inFolder(async () => {
