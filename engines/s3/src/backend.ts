@@ -2,6 +2,7 @@ import type { Clock } from '@robustmq/core';
 import { type Hints, type ObjectBackend, StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from './settings.ts';
 import { deletesOldVersions } from './store/lifecycle.ts';
+import { regionsOf } from './store/region.ts';
 import type { S3Store } from './store/s3-store.ts';
 import { openStore } from './store/store.ts';
 
@@ -38,7 +39,9 @@ async function warningOf(store: S3Store, prefix: string): Promise<string | undef
   return `The bucket keeps old versions, so deleted objects are still billed: add ${wanted}`;
 }
 
-function hintsOf({ bucket, region, endpoint }: S3Settings): Hints {
+function hintsOf(settings: S3Settings): Hints {
+  const { bucket, endpoint } = settings;
+  const [region] = regionsOf(settings);
   const where = `--region ${region}${endpoint === undefined ? '' : ` --endpoint-url ${endpoint}`}`;
   return {
     ...HINTS,

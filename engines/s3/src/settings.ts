@@ -5,6 +5,7 @@ import { OBJECT_PROPERTIES, type ObjectSettings, text } from '@robustmq/engine-o
 export interface S3Settings extends ObjectSettings {
   readonly bucket: string;
   readonly endpoint?: string;
+  /** A configuration may omit it, so the engine reads it with `regionsOf`. */
   readonly region: string;
   readonly pathStyle?: boolean;
   readonly createBucket: boolean;
@@ -38,8 +39,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'string',
       format: 'region',
       minLength: 1,
-      default: 'us-east-1',
-      description: 'Region of the bucket',
+      description: 'Region of the bucket; defaults to AWS_REGION, or to us-east-1 if that is unset or does not work',
     },
     pathStyle: {
       type: 'boolean',

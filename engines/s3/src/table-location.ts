@@ -1,9 +1,11 @@
 import type { TableLocation } from '@robustmq/core';
 import { tablesFolder } from '@robustmq/engine-objects';
 import type { S3Settings } from './settings.ts';
+import { regionsOf } from './store/region.ts';
 
 export function tableLocation(settings: S3Settings): TableLocation {
-  const { bucket, endpoint, region, pathStyle = endpoint !== undefined } = settings;
+  const { bucket, endpoint, pathStyle = endpoint !== undefined } = settings;
+  const [region] = regionsOf(settings);
   return {
     url: `s3://${bucket}/${tablesFolder(settings)}`,
     readerConfig: {

@@ -1,5 +1,6 @@
 import type { Clock } from '@robustmq/core';
 import { checkSettings, type S3Settings } from '../settings.ts';
+import { inEitherRegion, type RegionalStore, regionsOf } from './region.ts';
 import type { S3Store } from './s3-store.ts';
 
 /**
@@ -8,7 +9,15 @@ import type { S3Store } from './s3-store.ts';
  */
 export async function openStore(settings: S3Settings, clock: Clock, current?: () => S3Settings): Promise<S3Store> {
   checkSettings(settings);
-  if (settings.client === 'minio')
-    return await (await import('./minio-store.ts')).openMinioStore(settings, clock, current);
-  return await (await import('./aws-store.ts')).openAwsStore(settings, clock, current);
+  const open =
+    settings.client === 'minio'
+      ? (await import('./minio-store.ts')).openMinioStore
+      : (await import('./aws-store.ts')).openAwsStore;
+  const openIn = async (region: string): Promise<RegionalStore> => ({
+    region,
+    store: await open({ ...settings, region }, clock, current),
+  });
+  const [region, fallback] = regionsOf(settings);
+  const first = await openIn(region);
+  return fallback === undefined ? first.store : inEitherRegion(settings, first, await openIn(fallback));
 }
