@@ -101,3 +101,4 @@ export {
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';
 export { archiveTiers, instancesOf } from './topics/tiers.ts';
 export { unpooledCopy } from './unpooled-copy.ts';
+export { blockBytesOf } from './fs/block-size.ts';

@@ -2,6 +2,7 @@ import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { FileHandle, FileSystem } from '../world.ts';
+import { blockBytesOf } from './block-size.ts';
 
 /**
  * The real file system. Files that it creates are private to the user. It uses plain descriptors and callbacks, which
@@ -30,8 +31,8 @@ export const nodeFileSystem: FileSystem = {
     }
   },
   freeBytes: async (path) => {
-    const { bavail, bsize } = await statfs(path);
-    return bavail * bsize;
+    const disk = await statfs(path);
+    return disk.bavail * blockBytesOf(disk);
   },
   worker: {
     module: new URL(import.meta.url.endsWith('.ts') ? './node-sync.ts' : './node-sync.js', import.meta.url).href,

@@ -2,6 +2,7 @@
 import { statfs } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
+import { blockBytesOf } from '@robustmq/core/internal';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 import { SlowReading } from '../metrics/slow-reading.ts';
 import { isJournal } from './journal.ts';
@@ -54,6 +55,6 @@ async function diskUsageOf(engine: NodeEngine): Promise<SpaceUsage | undefined> 
   const disk = await statfs(typeof config.dir === 'string' ? config.dir : dir).catch(() => undefined);
   if (disk === undefined || disk.blocks === 0) return undefined;
   // as in df, blocks reserved for root do not count as capacity
-  const usedBytes = (disk.blocks - disk.bfree) * disk.bsize;
-  return { of: 'disk', usedBytes, limitBytes: usedBytes + disk.bavail * disk.bsize };
+  const usedBytes = (disk.blocks - disk.bfree) * blockBytesOf(disk);
+  return { of: 'disk', usedBytes, limitBytes: usedBytes + disk.bavail * blockBytesOf(disk) };
 }
