@@ -11,7 +11,7 @@ export interface TestStore {
   objects(): string[];
 }
 
-/** Runs an S3 store on loopback that has one bucket, `archive`, and at first accepts the key `first`. */
+/** Runs an S3 store on loopback with one bucket, `archive`, and no GLACIER_IR. At first it accepts the key `first`. */
 export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promise<T> {
   const bucket = new Bucket({ clock: systemClock, random: systemRandom });
   const keys = new Set(['first']);
@@ -24,6 +24,7 @@ export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promi
         return true;
       };
       if (!keys.has(keyOf(request))) return refuse(403, 'InvalidAccessKeyId');
+      if (request.headers['x-amz-storage-class'] === 'GLACIER_IR') return refuse(400, 'InvalidStorageClass');
       return /^\/archive([/?]|$)/.test(response.req.url ?? '') ? false : refuse(404, 'NoSuchBucket');
     },
   });

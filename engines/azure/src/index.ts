@@ -5,6 +5,7 @@ import {
   MAX_BATCH_BYTES,
   openObjectArchive,
   openObjectBlobs,
+  openObjectProbe,
   openObjects,
   tablePrices,
 } from '@robustmq/engine-objects';
@@ -31,6 +32,7 @@ const engine: EngineDefinition<AzureSettings> = defineEngine<AzureSettings>({
   tableLocation,
   tablePrices: (settings) => tablePrices(settings, billingOf(settings)),
   openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx)),
+  openProbe: async (ctx) => openObjectProbe(ctx, await backendOf(ctx)),
 });
 
 export default engine;

@@ -1,6 +1,6 @@
 /** Stores segments in HDFS over WebHDFS, in a small number of large files. See README.md. */
 import { CORE_VERSION, defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
-import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjects } from '@robustmq/engine-objects';
+import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectProbe, openObjects } from '@robustmq/engine-objects';
 import { backendOf, checkConfig } from './backend.ts';
 import { type HdfsSettings, objectSettings, SETTINGS_SCHEMA } from './settings.ts';
 
@@ -21,6 +21,10 @@ const engine: EngineDefinition<HdfsSettings> = defineEngine<HdfsSettings>({
   openArchive: async (ctx) => {
     const config = objectSettings(ctx.config);
     return await openObjectArchive({ ...ctx, config }, await backendOf(ctx.config, ctx.clock, ctx.logger));
+  },
+  openProbe: async (ctx) => {
+    const config = objectSettings(ctx.config);
+    return openObjectProbe({ ...ctx, config }, await backendOf(ctx.config, ctx.clock, ctx.logger));
   },
 });
 

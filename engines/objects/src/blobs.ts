@@ -6,16 +6,27 @@ import { type ArchiveContext, type BlobStore, isStorageError, type Random } from
 import { operatorStore } from './archive.ts';
 import type { ObjectBackend } from './backend.ts';
 import type { ObjectSettings } from './settings.ts';
+import { isFileStore } from './store/port.ts';
 import type { RetryingOptions, RetryingStore } from './store/retrying-store.ts';
 
 const LIST_PAGE_SIZE = 1000;
 
 export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): BlobStore {
+  return openBlobs(ctx, backend, { lasting: false });
+}
+
+/** Stores objects in the storage class of sealed segments, so that a probe fails if the store rejects that class. */
+export function openObjectProbe(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): Omit<BlobStore, 'list'> {
+  return openBlobs(ctx, backend, { lasting: true });
+}
+
+function openBlobs(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend, options: RetryingOptions): BlobStore {
   const { config, random, signal } = ctx;
   const store = operatorStore(ctx, backend);
   const root = `${config.prefix}snapshots/`;
+  if (isFileStore(backend.store)) backend.store.workIn(`${root}tmp/`);
   return {
-    ...blobsIn(store, root, random, { signal }),
+    ...blobsIn(store, root, random, { ...options, signal }),
     // ignores the signal, so that locks can still be released after an abort
     delete: (name) => store.delete(root + name),
     close: () => store.close(),

@@ -6,7 +6,7 @@
 export { openObjectArchive } from './archive.ts';
 export type { Hints, ObjectBackend } from './backend.ts';
 export { type Billing, type ClassBill, classBill, PLAIN_BILL } from './bill.ts';
-export { openObjectBlobs } from './blobs.ts';
+export { openObjectBlobs, openObjectProbe } from './blobs.ts';
 export { forecast } from './forecast.ts';
 export { openObjects } from './open.ts';
 export {

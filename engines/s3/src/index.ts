@@ -5,6 +5,7 @@ import {
   MAX_BATCH_BYTES,
   openObjectArchive,
   openObjectBlobs,
+  openObjectProbe,
   openObjects,
   tablePrices,
 } from '@robustmq/engine-objects';
@@ -32,6 +33,7 @@ const engine: EngineDefinition<S3Settings> = defineEngine<S3Settings>({
   tableLocation,
   tablePrices: (settings) => tablePrices(settings, billingOf(settings)),
   openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx.config, ctx.clock)),
+  openProbe: async (ctx) => openObjectProbe(ctx, await backendOf(ctx.config, ctx.clock)),
 });
 
 export default engine;

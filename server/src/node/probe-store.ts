@@ -7,12 +7,14 @@ import type { ConfiguredEngine } from '@robustmq/core/config';
 
 export type ProbeContext = Omit<ArchiveContext, 'config'>;
 
+type ProbeStore = Omit<BlobStore, 'list'>;
+
 /** Replace the timeouts of an object store engine, so that a wrong setting is reported within seconds. */
 const SHORT_TIMEOUTS = { patienceMs: 1000, requestTimeoutMs: 5000 };
 
 /**
- * Writes, reads and deletes one object. Does nothing for an engine without `openBlobs`. A missing bucket is accepted
- * if the instance is to create it.
+ * Writes, reads and deletes one object. Does nothing for an engine without `openProbe` or `openBlobs`. A missing bucket
+ * is accepted if the instance is to create it.
  * @throws the store's error, with the instance's name
  */
 export async function probeStore(engine: ConfiguredEngine, context: ProbeContext): Promise<void> {
@@ -26,12 +28,12 @@ export function findProbeObject(engine: ConfiguredEngine, context: ProbeContext,
 
 /**
  * Calls `run` while a new probe object exists. Its content is its name.
- * @returns false if `run` was not called, because the engine has no `openBlobs` or has yet to create its bucket
+ * @returns false if `run` was not called, because the engine has no probe or has yet to create its bucket
  */
 export async function withProbeObject(
   engine: ConfiguredEngine,
   context: ProbeContext,
-  run: (name: string, store: BlobStore) => Promise<void>,
+  run: (name: string, store: ProbeStore) => Promise<void>,
 ): Promise<boolean> {
   const name = `probes/${context.random.uuid()}`;
   const createsBucket = engine.config.createBucket === true || engine.config.createContainer === true;
@@ -62,10 +64,11 @@ function isMissingBucket(error: unknown): boolean {
 async function withStore(
   engine: ConfiguredEngine,
   context: ProbeContext,
-  run: (store: BlobStore) => Promise<void>,
+  run: (store: ProbeStore) => Promise<void>,
 ): Promise<void> {
   const config = 'patienceMs' in engine.config ? { ...engine.config, ...SHORT_TIMEOUTS } : engine.config;
-  const store = await engine.definition.openBlobs?.({ ...context, config });
+  const { definition } = engine;
+  const store = await (definition.openProbe ?? definition.openBlobs)?.call(definition, { ...context, config });
   if (store === undefined) return;
   try {
     await run(store);
@@ -81,7 +84,7 @@ async function withStore(
   }
 }
 
-async function checkProbeObject(store: BlobStore, name: string): Promise<void> {
+async function checkProbeObject(store: ProbeStore, name: string): Promise<void> {
   const bytes = await store.get(name, name.length);
   if (bytes !== undefined && Buffer.from(bytes).toString() === name) return;
   throw new StorageError('STORE_MISCONFIGURED', `${store.where} did not return the object that was just written`, {
