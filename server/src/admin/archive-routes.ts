@@ -1,6 +1,6 @@
 import type { ArchiveStatus } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { allow } from './allow.ts';
+import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
@@ -31,7 +31,9 @@ export function archiveRoutes(app: FastifyInstance, context: AdminContext): void
       // the node that writes an instance's manifests has the latest one
       const manifests = answers.flatMap(({ answer }) => answer.manifests).sort((a, b) => a.number - b.number);
       return {
-        shards: answers.flatMap(({ answer }) => answer.shards),
+        shards: answers
+          .flatMap(({ answer }) => answer.shards)
+          .filter(({ topic: name }) => mayDo(request, 'describe', { type: 'topic', name })),
         shardsNotOpen: answers.reduce((sum, { answer }) => sum + answer.shardsNotOpen, 0),
         manifests: [...new Map(manifests.map((manifest) => [manifest.instance, manifest])).values()],
         ...silent,

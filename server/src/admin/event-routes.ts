@@ -5,7 +5,7 @@ import type { NodeStatus, Problem } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
-import { withoutHiddenTopics } from './hidden-topics.ts';
+import { visibleProblems } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { EVENTS } from './paths.ts';
 import { responseStream } from './response-stream.ts';
@@ -76,9 +76,8 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
 
 function statusOf({ status, readiness, clock }: AdminContext, request: FastifyRequest): Events['status'] {
   const all = status();
-  const visible = (text: string): string => withoutHiddenTopics(request, readiness.storage, text);
   const shown = (list: readonly Problem[]): Problem[] =>
-    list.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, where: visible(one.where), detail: visible(one.detail) }));
+    visibleProblems(request, readiness.storage, list.slice(0, MAX_PROBLEMS));
   const [problems, warnings] = [shown(all.problems), shown(all.warnings)];
   const moreProblems = all.problems.length + all.warnings.length - problems.length - warnings.length;
   const isCluster = readiness.storage?.cluster !== undefined;

@@ -1,7 +1,8 @@
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { visibleProblems } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 
 /**
@@ -9,6 +10,12 @@ import { documented } from './openapi.ts';
  * balancers and supervisors call them.
  */
 export function healthRoutes(app: FastifyInstance, { status, metrics, readiness }: AdminContext): void {
+  const statusFor = (request: FastifyRequest): NodeStatus => {
+    const all = status();
+    const visible = (list: readonly Problem[]): Problem[] => visibleProblems(request, readiness.storage, list);
+    return { ...all, problems: visible(all.problems), warnings: visible(all.warnings) };
+  };
+
   // a node that can respond is alive
   app.get(
     '/livez',
@@ -29,7 +36,7 @@ export function healthRoutes(app: FastifyInstance, { status, metrics, readiness 
       config: { isLoginOptional: true },
     }),
     async (request, reply) => {
-      const shown = mayDo(request, 'describe', { type: 'cluster' }) ? status() : withoutDetails(status());
+      const shown = mayDo(request, 'describe', { type: 'cluster' }) ? statusFor(request) : withoutDetails(status());
       const { ready, phase, problems, warnings, listeners, engines, loops } = shown;
       reply.code(ready ? 200 : 503);
       if (request.query.verbose !== undefined) return { ready, phase, problems, warnings, listeners, engines, loops };
@@ -62,7 +69,7 @@ export function healthRoutes(app: FastifyInstance, { status, metrics, readiness 
     documented({ summary: 'Listeners, engines, loops, problems', responses: { 200: 'the status' } }),
     async (request) => {
       allow(request, 'describe');
-      return status();
+      return statusFor(request);
     },
   );
 
@@ -71,7 +78,8 @@ export function healthRoutes(app: FastifyInstance, { status, metrics, readiness 
     documented({ summary: 'Metrics in Prometheus format', responses: { 200: 'the metrics' } }),
     async (request, reply) => {
       allow(request, 'describe');
-      return reply.type(metrics.contentType).send(await metrics.text());
+      const text = await metrics.text((resource) => mayDo(request, 'describe', resource));
+      return reply.type(metrics.contentType).send(text);
     },
   );
 }

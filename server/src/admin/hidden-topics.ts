@@ -1,5 +1,6 @@
 import type { Storage } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
+import type { Problem } from '../node/readiness.ts';
 import { mayDo } from './allow.ts';
 
 /** Periods at the end are captured apart, because they may end either the name or the sentence. */
@@ -14,4 +15,13 @@ export function withoutHiddenTopics(request: FastifyRequest, storage: Storage | 
   return text.replace(WORD, (whole, word: string, periods: string) =>
     [word, whole, word.replace(TABLE_FOLDER_SUFFIX, '')].some(isHidden) ? `(hidden)${periods}` : whole,
   );
+}
+
+export function visibleProblems(
+  request: FastifyRequest,
+  storage: Storage | undefined,
+  problems: readonly Problem[],
+): Problem[] {
+  const visible = (text: string): string => withoutHiddenTopics(request, storage, text);
+  return problems.map((one) => ({ ...one, where: visible(one.where), detail: visible(one.detail) }));
 }

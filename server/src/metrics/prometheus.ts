@@ -5,6 +5,7 @@ import {
   type Logger,
   type Metrics,
   Pace,
+  type Resource,
   silentLogger,
   systemClock,
 } from '@robustmq/core';
@@ -16,6 +17,8 @@ export interface Sample {
   readonly value: number;
   readonly labels: Labels;
   readonly metricName?: string;
+  /** What the sample describes, if that is not the topic in its label `topic`. */
+  readonly resource?: Resource;
 }
 
 /** How long a scrape runs before yielding to the event loop: some families visit every shard. */
@@ -106,13 +109,17 @@ export class PrometheusMetrics implements Metrics {
     this.#refreshes.push(refresh);
   }
 
-  /** Renders one family at a time, in registration order. */
-  async text(): Promise<string> {
+  /** Renders one family at a time, in registration order, without the series of topics and queues that are hidden. */
+  async text(isVisible: (resource: Resource) => boolean = () => true): Promise<string> {
     await Promise.all(this.#refreshes.map((refresh) => refresh()));
     const pace = new Pace(this.#clock, TIME_SLICE_MS);
     const families: string[] = [];
+    const view = new Registry();
     for (const { name } of this.#registry.getMetricsAsArray()) {
-      families.push(await this.#registry.getSingleMetricAsString(name));
+      const family = this.#families.get(name);
+      // as in #register
+      if (family !== undefined) view.registerMetric({ name, get: () => family.get(isVisible) } as unknown as Metric);
+      families.push(await (family === undefined ? this.#registry : view).getSingleMetricAsString(name));
       await pace.turn();
     }
     return `${families.join('\n\n')}\n`;
@@ -221,10 +228,14 @@ class Family {
     return known !== undefined && known.isOfPlugIn !== isOfPlugIn && known.help !== help;
   }
 
-  async get(): Promise<object> {
-    const values =
+  async get(isVisible: (resource: Resource) => boolean = () => true): Promise<object> {
+    const samples =
       (await this.read?.()) ??
       [...this.series.values()].flatMap(({ labels, series }) => series.samples(this.name, labels));
+    const values = samples.filter(({ resource, labels: { topic } }) => {
+      if (resource !== undefined) return isVisible(resource);
+      return !topic || isVisible({ type: 'topic', name: topic });
+    });
     return { name: this.name, help: this.help, type: this.type, aggregator: this.aggregator, values };
   }
 }

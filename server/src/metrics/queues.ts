@@ -37,7 +37,7 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
       const { shown = [], others = [] } = selection.value ?? {};
       const samples = shown.flatMap((row) => {
         const value = read(row);
-        return value === undefined ? [] : { value, labels: labelsOf(row) };
+        return value === undefined ? [] : { value, labels: labelsOf(row), resource: row.resource };
       });
       if (merge === undefined || others.length === 0) return samples;
       const value = others.reduce((all, row) => merge(all, read(row) ?? 0), 0);
