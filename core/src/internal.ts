@@ -99,6 +99,6 @@ export {
   tableChunkBytes,
 } from './topics/table-sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';
-export { archiveTiers, instancesOf } from './topics/tiers.ts';
+export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';
 export { unpooledCopy } from './unpooled-copy.ts';
 export { blockBytesOf } from './fs/block-size.ts';

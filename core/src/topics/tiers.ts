@@ -1,5 +1,6 @@
 /** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
 import { type ArchiveTier, NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+import { formatUnit } from '../config/units.ts';
 
 /** The maximum length of `archive.tiers`. */
 export const MAX_COLDER_TIERS = 4;
@@ -8,6 +9,18 @@ export const MAX_COLDER_TIERS = 4;
 export function archiveTiers({ archive }: Pick<TopicSettings, 'archive'>): readonly ArchiveTier[] {
   const { to, after, tiers = [] } = archive;
   return to === NO_ARCHIVE ? [] : [{ to, after }, ...tiers];
+}
+
+/** A warning for each tier whose age the topic's records do not reach. */
+export function unreachedTierWarnings(settings: Pick<TopicSettings, 'archive' | 'retention' | 'cleanup'>): string[] {
+  const { retention, cleanup } = settings;
+  if (cleanup === 'compact' || retention.ms < 0) return [];
+  return archiveTiers(settings)
+    .filter(({ after }) => after >= retention.ms)
+    .map(
+      ({ to, after }) =>
+        `records move to ${to} after ${formatUnit('ms', after)}, but the retention deletes them after ${formatUnit('ms', retention.ms)}: raise retention.ms to keep them`,
+    );
 }
 
 export function isArchiveTier(settings: Pick<TopicSettings, 'archive'>, instance: string): boolean {

@@ -1,6 +1,7 @@
 /** Forecasts the cost of a topic on this cluster. */
 import type { Topic, TopicSettings } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
+import { unreachedTierWarnings } from '@robustmq/core/internal';
 import {
   costlyTierWarnings,
   forecasterOf,
@@ -51,11 +52,12 @@ export async function forecastTopic(
   return { bytesPerSecond, current, proposed, savingPerMonth: current.perMonth - proposed.perMonth };
 }
 
-/** Warns of each tier of the topic that costs more than it saves at an assumed write rate. */
+/** Warns of each tier of the topic that gets no records, or costs more than it saves at an assumed write rate. */
 export async function scheduleWarnings(context: AdminContext, { shards, settings }: Topic): Promise<string[]> {
   const load = loadOf(context, shards, settings, ASSUMED_BYTES_PER_SECOND);
   const warnings = await costlyTierWarnings(forecasterOf(context.engines(), context.clock), settings, load);
-  return warnings.map((warning) => `at ${formatUnit('bytes', ASSUMED_BYTES_PER_SECOND)}/s, ${warning}`);
+  const rate = formatUnit('bytes', ASSUMED_BYTES_PER_SECOND);
+  return [...unreachedTierWarnings(settings), ...warnings.map((warning) => `at ${rate}/s, ${warning}`)];
 }
 
 function loadOf(context: AdminContext, shards: number, settings: TopicSettings, bytesPerSecond: number): Load {

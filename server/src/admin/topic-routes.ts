@@ -101,7 +101,9 @@ interface AlterBody {
 type ByName = { Params: { name: string } };
 
 type WithWarnings = { Querystring: { warnings?: string } };
-const WARNINGS_QUERY = { warnings: 'If present, the response warns of archive tiers that cost more than they save' };
+const WARNINGS_QUERY = {
+  warnings: 'If present, the response warns of archive tiers that get no records, or cost more than they save',
+};
 
 export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { internal?: string } }>(

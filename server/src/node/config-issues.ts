@@ -1,7 +1,8 @@
 /** Settings that match their schema but cannot work: `check` fails on them, and `start` warns and continues. */
 import { filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
+import { resolveSettings } from '@robustmq/core';
 import { type Config, type ConfigIssue, describeIssue, dotted, type Path } from '@robustmq/core/config';
-import { findUnusableSettings } from '@robustmq/core/internal';
+import { findUnusableSettings, unreachedTierWarnings } from '@robustmq/core/internal';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { ruleUserWarning } from '../access/rule-user.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';
@@ -25,7 +26,19 @@ export function checkWarnings(config: Config): string[] {
     const warning = ruleUserWarning(user);
     return warning === undefined ? [] : [issueAt(config, ['access', 'rules', index, 'user'], warning, undefined)];
   });
-  return [...config.warnings, ...users.map(describeIssue)];
+  return [...config.warnings, ...[...users, ...tierIssues(config)].map(describeIssue)];
+}
+
+/** A warning about the defaults is not repeated for each rule that inherits them. */
+function tierIssues(config: Config): ConfigIssue[] {
+  const { policy } = config;
+  const ofDefaults = unreachedTierWarnings(policy.defaults);
+  const ofRules = policy.rules.flatMap(({ overrides }, index) =>
+    unreachedTierWarnings(resolveSettings('', overrides, { ...policy, rules: [] }).settings)
+      .filter((warning) => !ofDefaults.includes(warning))
+      .map((warning) => issueAt(config, ['topics', index], warning, undefined)),
+  );
+  return [...ofDefaults.map((warning) => issueAt(config, ['defaults', 'archive'], warning, undefined)), ...ofRules];
 }
 
 function accessRuleIssues(config: Config): ConfigIssue[] {
