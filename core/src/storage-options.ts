@@ -26,6 +26,11 @@ export interface StorageOptions {
   /** True in a cluster without a shared directory for tables. Requests for `table.to: directory` are then refused. */
   readonly lacksTableDirectory?: boolean;
   readonly policy: TopicPolicy;
+  /**
+   * Outside a cluster: if `policy` puts a topic at risk compared with the previous run's, the topic keeps the settings
+   * concerned, and the status has the warning RULES_HELD.
+   */
+  readonly protectData?: boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -107,6 +112,7 @@ export interface StorageProblem {
     | 'LOOP_STUCK'
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'
+    | 'RULES_HELD'
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'

@@ -53,6 +53,7 @@ import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './
 import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
+import { HeldRules } from './topics/held-rules.ts';
 import { policyFor, settingsOfPolicy, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
@@ -90,7 +91,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   });
   storage = new NodeStorage(options, cluster);
   try {
-    await storage.start();
+    await storage.start(options.protectData === true && cluster === undefined);
     return storage;
   } catch (error) {
     // otherwise the rest of the cluster would consider this node to be serving
@@ -109,6 +110,11 @@ export async function waitForEngine(storage: Storage, instance: string): Promise
   if (storage instanceof NodeStorage) await storage.waitForEngine(instance);
 }
 
+/** Applies a single node's rules to the topics that have kept settings of its previous rules. */
+export async function acceptHeldRules(storage: Storage): Promise<void> {
+  if (storage instanceof NodeStorage) await storage.acceptHeldRules();
+}
+
 /** Undefined unless `openStorage` returned the storage. */
 export function tablePositionsOf(storage: StorageAdapter): TablePositions | undefined {
   return storage instanceof NodeStorage ? storage.tablePositions : undefined;
@@ -125,6 +131,7 @@ class NodeStorage implements Storage {
   readonly #changes: TopicChanges;
   readonly #background: Background;
   readonly #cluster: StorageCluster;
+  #heldRules: HeldRules | undefined;
   #isStarted = false;
   #draining = false;
   #scanTimer: Timer | undefined;
@@ -186,8 +193,9 @@ class NodeStorage implements Storage {
     return this.#environment.tablePositions;
   }
 
-  async start(): Promise<void> {
+  async start(holdsRiskyRules: boolean): Promise<void> {
     await this.#table.start();
+    if (holdsRiskyRules) await this.#holdRiskyRules();
     this.#changes.warnIfInternalShardsDiffer();
     await this.#shards.start();
     // join before storing timestamps or deleting anything, since the cluster time also depends on the other nodes'
@@ -198,6 +206,19 @@ class NodeStorage implements Storage {
     for (const instance of this.#environment.engines.values()) this.#watchHealth(instance);
     this.#background.start();
     this.#isStarted = true;
+  }
+
+  /** Must run before any shard opens. */
+  async #holdRiskyRules(): Promise<void> {
+    this.#heldRules = await HeldRules.open(this.#environment, this.#table);
+    this.#table.setPolicy(this.#heldRules.adopt(this.#table.policy));
+    for (const { code, detail } of this.#heldRules.warnings()) this.#environment.logger.warn({ code }, detail);
+  }
+
+  async acceptHeldRules(): Promise<void> {
+    this.#heldRules?.forget();
+    this.#applyPolicy(this.#table.policy);
+    await this.#heldRules?.save();
   }
 
   enginesChanged(added: EngineInstance | undefined): void {
@@ -347,12 +368,13 @@ class NodeStorage implements Storage {
     else await this.#cluster.sharedPolicy.set(policy);
   }
 
-  #refuseRiskyPolicy(rows: Iterable<TopicRow>, to: TopicPolicy): void {
+  #refuseRiskyPolicy(rows: Iterable<TopicRow>, policy: TopicPolicy): void {
+    const to = this.#heldRules?.preview(policy) ?? policy;
     refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
   }
 
   #applyPolicy(policy: TopicPolicy): void {
-    this.#table.setPolicy(policyFor(policy, this.#environment.engines));
+    this.#table.setPolicy(policyFor(this.#heldRules?.adopt(policy) ?? policy, this.#environment.engines));
     // unopened shards may have segments that now belong on another instance
     this.#background.run('scan');
   }
@@ -424,6 +446,7 @@ class NodeStorage implements Storage {
       replaced: this.#cluster.replaced,
       cluster: [
         ...this.#cluster.warnings(),
+        ...(this.#heldRules?.warnings() ?? []),
         ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
       ],
       impaired:
@@ -571,6 +594,7 @@ class NodeStorage implements Storage {
       log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
     // a round may be waiting for an unresponsive engine; it ends when the engine is closed, after this
     await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#background.stop());
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#heldRules?.close());
     // on timeout the other nodes detect the departure later; without a majority they cannot be notified
     await this.#waitAtMost(LEAVE_TIMEOUT_MS, this.#cluster.member?.leave());
     // anything still waiting for Meta fails when Meta is closed, after this

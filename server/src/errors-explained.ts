@@ -583,6 +583,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'No running node has the broker role, or none has the journal role.',
     todo: 'Start or add a node with that role. `robust-server cluster status` shows the roles of all nodes.',
   },
+  RULES_HELD: {
+    means:
+      'A single node started with rules or defaults that would put existing topics on a less durable engine, or delete their records because the rule that kept them no longer applies. These topics keep the settings concerned; the rest of the new rules is in effect.',
+    todo: 'Correct the rules and send SIGHUP, or change the named topics with `robust-server topic alter`. `robust-server cluster rules --apply --accept-data-loss` applies the rules as they are, also on a single node.',
+  },
   RULES_DIFFER: {
     means:
       "The topic rules and defaults in this node's configuration differ from the cluster's. The cluster's rules apply.",

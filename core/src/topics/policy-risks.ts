@@ -2,16 +2,21 @@
  * Rules and defaults also apply to existing topics. This finds policy changes that would make such a topic lose records
  * or durability as a side effect.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import type { TopicPolicy } from './policy.ts';
+import type { HeldSettings, TopicPolicy } from './policy.ts';
+import { valueAt } from './settings.ts';
 import { type TopicRow, topicOf } from './table.ts';
 import { tableSettingsOf } from './table-settings.ts';
+import { instancesOf } from './tiers.ts';
 import { weakerStorage } from './validate.ts';
 
 /** The maximum number of topics listed in a message. */
 const MAX_LISTED_TOPICS = 5;
+/** The settings that say where records are stored. They are valid only in combination. */
+const STORAGE_PATHS = ['engine', 'engineSettings', 'archive.to', 'archive.after', 'archive.tiers'];
 
 /** @throws RULES_RISK_DATA */
 export function refuseRiskyPolicy(
@@ -22,26 +27,55 @@ export function refuseRiskyPolicy(
   const risks: string[] = [];
   for (const row of rows) {
     const [before, after] = [topicOf(row, change.from), topicOf(row, change.to)];
-    const risk = weakerStorage(before.settings, after.settings, engines) ?? lostProtection(before, after);
+    const risk = weakerStorage(before.settings, after.settings, engines) ?? lostProtections(before, after)[0]?.text;
     if (risk !== undefined) risks.push(`${row.name} (${risk})`);
   }
   if (risks.length === 0) return;
-  const more = risks.length > MAX_LISTED_TOPICS ? ` and ${risks.length - MAX_LISTED_TOPICS} more` : '';
-  const named = `${risks.slice(0, MAX_LISTED_TOPICS).join(', ')}${more}`;
-  throw new RobustError('RULES_RISK_DATA', `the new rules put records of existing topics at risk: ${named}`, {
-    hint: 'Correct the rules, or change these topics first with `robust-server topic alter`. In a cluster, `cluster rules --apply --accept-data-loss` applies the rules as they are',
-  });
+  throw new RobustError(
+    'RULES_RISK_DATA',
+    `the new rules put records of existing topics at risk: ${listOfTopics(risks)}`,
+    {
+      hint: 'Correct the rules, or change these topics first with `robust-server topic alter`. In a cluster, `cluster rules --apply --accept-data-loss` applies the rules as they are',
+    },
+  );
+}
+
+/** The settings that the topic must keep from `before` to avoid the risks that {@link refuseRiskyPolicy} reports. */
+export function settingsToHold(
+  before: Topic,
+  after: Topic,
+  engines: ReadonlyMap<string, EngineInstance>,
+): HeldSettings {
+  const paths = lostProtections(before, after).map(({ path }) => path);
+  const canStay = instancesOf(before.settings).every((instance) => engines.has(instance));
+  const isChanged = (path: string): boolean =>
+    !isDeepStrictEqual(valueAt(before.settings, path), valueAt(after.settings, path));
+  if (canStay && weakerStorage(before.settings, after.settings, engines) !== undefined)
+    paths.push(...STORAGE_PATHS.filter(isChanged));
+  return new Map(paths.map((path) => [path, valueAt(before.settings, path)]));
+}
+
+export function listOfTopics(topics: readonly string[]): string {
+  const more = topics.length > MAX_LISTED_TOPICS ? ` and ${topics.length - MAX_LISTED_TOPICS} more` : '';
+  return `${topics.slice(0, MAX_LISTED_TOPICS).join(', ')}${more}`;
+}
+
+interface LostProtection {
+  readonly path: string;
+  readonly text: string;
 }
 
 /**
- * Describes how the topic would lose records by falling back to a default, if it would. A limit that is written in a
+ * Describes each way in which the topic would lose records by falling back to a default. A limit that is written in a
  * rule, or changed in the defaults, counts as intentional. A limit that applies only because a rule was removed, or is
  * no longer the first match, does not.
  */
-function lostProtection(before: Topic, after: Topic): string | undefined {
+function lostProtections(before: Topic, after: Topic): LostProtection[] {
   const fellBack = (path: string): boolean => before.origins[path] !== 'default' && after.origins[path] === 'default';
-  const text = (path: string, from: unknown, to: unknown): string =>
-    `${path} would fall back from ${from} in ${before.origins[path]} to the default ${to}`;
+  const lost: LostProtection[] = [];
+  const add = (path: string, from: unknown, to: unknown): void => {
+    lost.push({ path, text: `${path} would fall back from ${from} in ${before.origins[path]} to the default ${to}` });
+  };
   const [was, now] = [before.settings, after.settings];
   const limits = [
     ['retention.ms', was.retention.ms, now.retention.ms, now.cleanup !== 'compact'],
@@ -50,7 +84,8 @@ function lostProtection(before: Topic, after: Topic): string | undefined {
     ['table.retention', was.table?.retention ?? -1, now.table?.retention ?? -1, tableSettingsOf(now) !== undefined],
   ] as const;
   for (const [path, from, to, applies] of limits)
-    if (applies && fellBack(path) && to >= 0 && (from < 0 || to < from)) return text(path, from, to);
+    if (applies && fellBack(path) && to >= 0 && (from < 0 || to < from)) add(path, from, to);
   const removesMore = now.cleanup.split(',').some((kind) => !was.cleanup.includes(kind));
-  return fellBack('cleanup') && removesMore ? text('cleanup', was.cleanup, now.cleanup) : undefined;
+  if (fellBack('cleanup') && removesMore) add('cleanup', was.cleanup, now.cleanup);
+  return lost;
 }

@@ -14,6 +14,17 @@ export interface TopicPolicy {
   batchBytesOf?(instance: string): number | undefined;
 }
 
+/** Values by setting path, such as `retention.ms`. */
+export type HeldSettings = ReadonlyMap<string, unknown>;
+
+export interface PolicyWithHolds extends TopicPolicy {
+  /** By topic name, the values from previous rules that apply instead of those of these rules and defaults. */
+  readonly held?: ReadonlyMap<string, HeldSettings>;
+}
+
+/** The origin of a held setting. */
+export const HELD_ORIGIN = 'previous rules';
+
 /** The default: a payload of 8 MiB plus overhead. An engine with a lower limit reduces it. */
 export const DEFAULT_MESSAGE_BYTES = 8_454_144;
 

@@ -5,7 +5,7 @@
 
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
-import { DEFAULT_MESSAGE_BYTES, type TopicPolicy } from './policy.ts';
+import { DEFAULT_MESSAGE_BYTES, HELD_ORIGIN, type PolicyWithHolds, type TopicPolicy } from './policy.ts';
 import { TABLE_DIRECTORY } from './table-settings.ts';
 import { instancesOf } from './tiers.ts';
 
@@ -52,6 +52,8 @@ const SETTING_PATHS = [
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
   const rule = policy.rules.find((candidate) => globMatches(candidate.match, name));
+  const withHolds: PolicyWithHolds = policy;
+  const held = withHolds.held?.get(name);
   const origins: Record<string, string> = {};
   const values: Record<string, unknown> = {};
   for (const path of SETTING_PATHS) {
@@ -60,6 +62,9 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     if (own !== undefined && own !== null) {
       values[path] = own;
       origins[path] = 'topic';
+    } else if (held?.has(path)) {
+      values[path] = held.get(path);
+      origins[path] = HELD_ORIGIN;
     } else if (rule !== undefined && fromRule !== undefined && fromRule !== null) {
       values[path] = fromRule;
       origins[path] = `rule ${rule.match}`;
@@ -160,7 +165,7 @@ function overrideAt(overrides: TopicOverrides, path: string): unknown {
   return path === 'table.to' && table && Object.keys(table).length === 0 ? TABLE_DIRECTORY : valueAt(overrides, path);
 }
 
-function valueAt(value: object, path: string): unknown {
+export function valueAt(value: object, path: string): unknown {
   let found: unknown = value;
   for (const key of path.split('.')) {
     if (typeof found !== 'object' || found === null) return undefined;

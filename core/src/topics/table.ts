@@ -11,7 +11,7 @@ import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../met
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { isInternal } from './internal.ts';
-import type { TopicPolicy } from './policy.ts';
+import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
 import { instancesOf } from './tiers.ts';
 
@@ -44,7 +44,7 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
 }
 
 /** Resolves a row into the topic that brokers see, using the given policy. */
-export function topicOf({ id, name, shards, overrides }: TopicRow, policy: TopicPolicy): Topic {
+export function topicOf({ id, name, shards, overrides }: TopicRow, policy: PolicyWithHolds): Topic {
   const { settings, origins } = resolveSettings(name, overrides, policy);
   const { annotations } = overrides;
   return {

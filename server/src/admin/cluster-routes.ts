@@ -1,4 +1,5 @@
 import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError, StorageError } from '@robustmq/core';
+import { acceptHeldRules } from '@robustmq/core/internal';
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { SharedResult } from '../queues/shared-result.ts';
@@ -214,7 +215,13 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     async (request) => {
       allow(request, 'alter');
       const { acceptDataLoss } = checkBody<{ acceptDataLoss?: boolean }>(request.body ?? {}, APPLY_RULES);
-      await context.storage().sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
+      const storage = context.storage();
+      if (storage.cluster === undefined && acceptDataLoss === true) {
+        await acceptHeldRules(storage);
+        const { rules, defaults, autoCreate } = storage.policy ?? {};
+        return { shared: { rules, defaults, autoCreate }, own: { rules, defaults, autoCreate }, areSame: true };
+      }
+      await storage.sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
       return operator().rules();
     },
   );

@@ -117,6 +117,7 @@ export async function startStorage(
       clusterId: node.clusterId,
       meta,
       ...given,
+      protectData: true,
       clock,
       random,
       logger,

@@ -1,0 +1,126 @@
+/**
+ * A cluster keeps its rules in Meta, but a single node takes them from its configuration at each start, where it cannot
+ * refuse them as a reload does. It therefore records the rules that it has run with. A topic that the new rules put at
+ * risk keeps the settings concerned until the rules are corrected, the topic is altered, or an operator accepts them.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { Loop } from '../async/loop.ts';
+import { type RowCodec, rowCodec } from '../meta/row.ts';
+import type { ShardEnvironment } from '../shard/environment.ts';
+import type { StorageProblem } from '../storage-options.ts';
+import { HELD_ORIGIN, type HeldSettings, type PolicyWithHolds, type TopicPolicy } from './policy.ts';
+import { listOfTopics, settingsToHold } from './policy-risks.ts';
+import { type TopicTable, topicOf } from './table.ts';
+
+/** Earlier releases ignore this row, and snapshots leave it out. */
+const KEY = 'cluster/recent-rules';
+const RETRY_MS = 60_000;
+
+const codec: RowCodec<{ readonly policies: readonly TopicPolicy[] }> = rowCodec('Y', 1, ({ policies }) => {
+  if (!Array.isArray(policies)) throw new Error('a field is missing');
+  return { policies: policies as TopicPolicy[] }; // validated before they were written
+});
+
+type Environment = Pick<ShardEnvironment, 'meta' | 'engines' | 'clock' | 'random' | 'logger'>;
+
+export class HeldRules {
+  readonly #environment: Environment;
+  readonly #table: TopicTable;
+  readonly #saving: Loop;
+  /** The earlier policies from which topics keep settings, oldest first. */
+  #earlier: readonly TopicPolicy[];
+  #stored: readonly TopicPolicy[];
+  #held = new Map<string, HeldSettings>();
+  #lastSave: Promise<void> = Promise.resolve();
+
+  static async open(environment: Environment, table: TopicTable): Promise<HeldRules> {
+    const found = await environment.meta.get(KEY);
+    return new HeldRules(environment, table, found === undefined ? [] : codec.decode(found.value, KEY).policies);
+  }
+
+  private constructor(environment: Environment, table: TopicTable, stored: readonly TopicPolicy[]) {
+    this.#environment = environment;
+    this.#table = table;
+    this.#earlier = stored;
+    this.#stored = stored;
+    const { clock, logger } = environment;
+    // in the background, because a node must start even if its disk is full
+    this.#saving = new Loop({ name: 'rules', intervalMs: RETRY_MS, clock, logger, round: () => this.save() });
+    // a new topic with the same name has no records to protect
+    table.listen(({ type, topic }) => {
+      if (type === 'deleted') this.#held.delete(topic.name);
+    });
+  }
+
+  /** Returns the policy with the settings that topics would keep under it, and changes nothing. */
+  preview(policy: TopicPolicy): PolicyWithHolds {
+    return { ...policy, held: this.#holdsUnder(policy).held };
+  }
+
+  /** As {@link preview}. The caller puts the result into effect at once. */
+  adopt(policy: TopicPolicy): PolicyWithHolds {
+    const { held, needed } = this.#holdsUnder(policy);
+    this.#held = held;
+    this.#earlier = needed;
+    queueMicrotask(() => this.#saving.run());
+    return { ...policy, held };
+  }
+
+  /** The next {@link adopt} holds nothing. */
+  forget(): void {
+    this.#earlier = [];
+  }
+
+  /** Records the policies in effect, if they have changed. */
+  save(): Promise<void> {
+    const write = async (): Promise<void> => {
+      const { meta, random } = this.#environment;
+      // round-trip through JSON, like the row from Meta
+      const current: TopicPolicy = JSON.parse(JSON.stringify(plain(this.#table.policy)));
+      const policies = [...this.#earlier, current];
+      if (isDeepStrictEqual(policies, this.#stored)) return;
+      await meta.commit({ id: random.uuid(), puts: [{ key: KEY, value: codec.encode({ policies }) }] });
+      this.#stored = policies;
+    };
+    this.#lastSave = this.#lastSave.then(write, write);
+    return this.#lastSave;
+  }
+
+  warnings(): StorageProblem[] {
+    const topics = [...this.#held].flatMap(([name, settings]) => {
+      // a setting that the topic has got since then is no longer held
+      const paths = [...settings.keys()].filter((path) => this.#table.get(name)?.topic.origins[path] === HELD_ORIGIN);
+      return paths.length === 0 ? [] : `${name} (${paths.join(', ')})`;
+    });
+    if (topics.length === 0) return [];
+    const detail = `the configured rules put records at risk, so these topics keep their previous settings: ${listOfTopics(topics)}. Correct the rules, or accept them: robust-server cluster rules --apply --accept-data-loss`;
+    return [{ code: 'RULES_HELD', where: 'topic rules', detail }];
+  }
+
+  close(): Promise<void> {
+    return this.#saving.stop();
+  }
+
+  #holdsUnder(policy: TopicPolicy): { held: Map<string, HeldSettings>; needed: TopicPolicy[] } {
+    const to = plain(policy);
+    const held = new Map<string, HeldSettings>();
+    const needed = new Set<TopicPolicy>();
+    // newest first: a topic keeps the value that it had last
+    for (const from of this.#earlier.toReversed()) {
+      if (JSON.stringify(from) === JSON.stringify(to)) continue;
+      for (const row of this.#table.rows()) {
+        const before = held.get(row.name) ?? new Map<string, unknown>();
+        const after = topicOf(row, { ...to, held });
+        const settings = settingsToHold(topicOf(row, from), after, this.#environment.engines);
+        if (settings.size === 0) continue;
+        held.set(row.name, new Map([...before, ...settings]));
+        needed.add(from);
+      }
+    }
+    return { held, needed: [...needed].reverse() };
+  }
+}
+
+function plain({ rules, defaults, autoCreate }: TopicPolicy): TopicPolicy {
+  return { rules, defaults, autoCreate };
+}
