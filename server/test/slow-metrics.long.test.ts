@@ -20,9 +20,10 @@ test('sources that all hang delay a scrape by 5 s in total, and a healthy disk i
   const clock = new VirtualClock();
   const metrics = new PrometheusMetrics(clock);
   const definition = { name: 'journal', capabilities: {} };
+  const source = 'first-party';
   const engines = [];
   addDiskUsageMetric(metrics, engines, clock);
-  for (const name of ['hung', 'healthy']) engines.push({ name, dir: name, config: {}, definition });
+  for (const name of ['hung', 'healthy']) engines.push({ name, dir: name, config: {}, definition, source });
   addQueueMetrics(metrics, { sample: never }, clock);
   addMetaMetrics(metrics, { member: () => ({ status: never }), clock });
   addStoredMetrics(metrics, { storage: () => ({ storedOnOwnShards: never }), clock });
