@@ -55,13 +55,14 @@ describe('scheduling', () => {
   }
   const step = (suite: string): Step => ({ suite, minutes: 1 });
 
-  test('installers run one at a time from the start, and occupy one of the lanes', async () => {
-    const activeAfter = await start([FIRST, step('tables'), step('quic'), step('long'), step('quick')]);
+  test('installers run one at a time during the first step, and nothing runs beside a step marked alone', async () => {
+    const alone: Step = { ...step('long'), alone: true };
+    const activeAfter = await start([FIRST, step('tables'), step('quic'), alone, step('quick')]);
     expect(await activeAfter()).toEqual(['check', 'install tables']);
-    expect(await activeAfter('check')).toEqual(['install tables', 'long']);
-    expect(await activeAfter('install tables')).toEqual(['install quic', 'long']);
-    expect(await activeAfter('install quic')).toEqual(['long', 'tables']);
+    expect(await activeAfter('check', 'install tables')).toEqual(['install quic']);
+    expect(await activeAfter('install quic')).toEqual(['long']);
     expect(await activeAfter('long')).toEqual(['quic', 'tables']);
+    expect(await activeAfter('quic')).toEqual(['quick', 'tables']);
   });
 
   test.each([1, 2, 5])('every step runs exactly once in %i lanes', async (jobs) => {

@@ -15,6 +15,8 @@ export interface Step {
    * counts as failed.
    */
   readonly maySkip?: true;
+  /** The step keeps two cores busy. Beside another, it saves no time, and misses time limits on a slow machine. */
+  readonly alone?: true;
 }
 
 /** Runs before the other steps of either plan: other suites use what `tsc -b` builds. */
@@ -32,8 +34,8 @@ const ACCESS_TABLE = 'test/access/';
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
-  { suite: 'long', minutes: 60, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
-  { suite: 'conformance', flags: ['--short'], minutes: 40 },
+  { suite: 'long', alone: true, minutes: 60, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
+  { suite: 'conformance', flags: ['--short'], alone: true, minutes: 40 },
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'quick', maySkip: true, minutes: 16 },
   { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], minutes: 16 },

@@ -8,26 +8,18 @@ export interface StepRunner {
 }
 
 /**
- * Runs the steps in `jobs` lanes, each of which takes the first step that is installed. The last lane begins by
- * installing the prerequisites of all steps, already during the first step. Installers share caches, so they run one at
- * a time. They get no lane of their own: on two cores, that made tests miss their time limits.
+ * Installs the prerequisites of all steps during the first one; installers share caches, so they run one at a time.
+ * Then runs the steps that need the whole machine, and then the others in `jobs` lanes.
  */
 export async function schedule(steps: readonly Step[], jobs: number, runner: StepRunner): Promise<void> {
-  const installing = new Map<Step, Promise<unknown>>();
-  let allInstalled: Promise<unknown> = Promise.resolve();
-  for (const step of steps.filter(({ suite }) => SUITES[suite].needs !== undefined)) {
-    allInstalled = allInstalled.then(() => runner.install(step)).then(() => installing.delete(step));
-    installing.set(step, allInstalled);
-  }
-
-  const pending = new Set(steps);
-  const lane = async (): Promise<void> => {
-    while (pending.size > 0) {
-      const step = [...pending].find((candidate) => !installing.has(candidate));
-      if (step === undefined) await Promise.race(installing.values());
-      else if (pending.delete(step)) await runner.run(step);
-    }
+  const install = async (): Promise<void> => {
+    for (const step of steps) if (SUITES[step.suite].needs !== undefined) await runner.install(step);
   };
-  if (pending.delete(FIRST)) await runner.run(FIRST);
-  await Promise.all([...Array.from({ length: jobs - 1 }, lane), allInstalled.then(lane)]);
+  const lane = async (queue: Step[]): Promise<void> => {
+    for (let step = queue.shift(); step !== undefined; step = queue.shift()) await runner.run(step);
+  };
+  await Promise.all([install(), lane(steps.filter((step) => step === FIRST))]);
+  await lane(steps.filter(({ alone }) => alone));
+  const others = steps.filter((step) => step !== FIRST && !step.alone);
+  await Promise.all(Array.from({ length: jobs }, () => lane(others)));
 }
