@@ -38,7 +38,7 @@ export const CI: readonly Step[] = [
   { suite: 'conformance', flags: ['--short'], alone: true, minutes: 40 },
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'quick', maySkip: true, minutes: 16 },
-  { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], minutes: 16 },
+  { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], alone: true, minutes: 16 },
   { suite: 'differential', flags: ['--modes', 'original,kill', '--scenarios', '30'], minutes: 20 },
   { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables', minutes: 20 },
