@@ -19,6 +19,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     // The member still exists, inherited from `SubjectSettings`.
     '@robustmq/broker-common Head.compatibility members',
   ],
+  // `code` has gained a value, as above.
+  a633bc55: ['@robustmq/core StorageProblem read'],
 };
 
 let work: string;
