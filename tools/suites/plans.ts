@@ -34,7 +34,12 @@ const ACCESS_TABLE = 'test/access/';
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
-  { suite: 'long', alone: true, minutes: 60, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
+  {
+    suite: 'long',
+    alone: true,
+    minutes: 60,
+    env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') },
+  },
   { suite: 'conformance', flags: ['--short'], alone: true, minutes: 40 },
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'quick', maySkip: true, minutes: 16 },
