@@ -45,7 +45,13 @@ export class HeldRules {
     this.#stored = stored;
     const { clock, logger } = environment;
     // in the background, because a node must start even if its disk is full
-    this.#saving = new Loop({ name: 'rules', intervalMs: RETRY_MS, clock, logger, round: () => this.save() });
+    const round = (parts?: readonly string[]): Promise<void> =>
+      this.save().catch((error: unknown) => {
+        // only full rounds repeat, so an idle node holds no timer unless a save has failed
+        if (parts !== undefined) this.#saving.run();
+        throw error;
+      });
+    this.#saving = new Loop({ name: 'rules', intervalMs: RETRY_MS, clock, logger, round });
     // a new topic with the same name has no records to protect
     table.listen(({ type, topic }) => {
       if (type === 'deleted') this.#held.delete(topic.name);
@@ -62,7 +68,7 @@ export class HeldRules {
     const { held, needed } = this.#holdsUnder(policy);
     this.#held = held;
     this.#earlier = needed;
-    queueMicrotask(() => this.#saving.run());
+    queueMicrotask(() => this.#saving.runFor(KEY));
     return { ...policy, held };
   }
 

@@ -55,14 +55,21 @@ export class Rollback {
 
   /** Records the features that are in use now, and those that appear later. */
   async start(): Promise<void> {
-    await this.#scan().catch((err: unknown) =>
-      this.#options.logger.warn({ err }, 'used features are not recorded yet'),
-    );
-    this.#loop.start();
+    await this.#scan().catch((err: unknown) => {
+      this.#options.logger.warn({ err }, 'used features are not recorded yet');
+      this.#loop.start();
+    });
+    if (this.#isCluster) this.#loop.start();
   }
 
+  /** Only full rounds repeat. A single node makes every change itself, so it needs no timer. */
   scanSoon(): void {
-    this.#loop.run();
+    if (this.#isCluster) this.#loop.run();
+    else this.#loop.runFor('once');
+  }
+
+  get #isCluster(): boolean {
+    return this.#options.storage.cluster !== undefined;
   }
 
   /** @throws INVALID_ARGUMENT if the release is unknown */
