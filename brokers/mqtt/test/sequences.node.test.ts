@@ -17,7 +17,7 @@ describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite
     // run on several brokers in parallel, one sequence at a time on each, because sequences share client ids and topics
     await Promise.all(
       Array.from({ length: PARALLEL_BROKERS }, async (_, lane) => {
-        const { broker, port } = await startBroker(BROKER_LIMITS);
+        const { broker, port } = await startBroker(BROKER_LIMITS, { outsideTest: true });
         for (const [at, sequence] of sequences.entries())
           if (at % PARALLEL_BROKERS === lane) problems.set(sequence.id, await play(sequence, port));
         await broker.close();

@@ -36,6 +36,8 @@ export interface StartOptions {
   readonly node?: number;
   readonly nodes?: Nodes;
   readonly meta?: BrokerContext['meta'];
+  /** The broker is started outside a test, so the caller must close it. */
+  readonly outsideTest?: true;
 }
 
 export async function startBroker(
@@ -77,7 +79,7 @@ export async function startOn<Storage extends StorageAdapter>(
     metrics,
     signal: new AbortController().signal,
   });
-  onTestFinished(() => broker.close());
+  if (options.outsideTest !== true) onTestFinished(() => broker.close());
   const port = broker.listeners()[0]?.port ?? 0;
   return {
     broker,
