@@ -1,25 +1,30 @@
 import type { Topic } from './adapter.ts';
 import type { Manifests } from './archive/manifests.ts';
+import { Lanes } from './async/lanes.ts';
 import { Loop, type Round } from './async/loop.ts';
 import { Pace } from './async/pace.ts';
-import { sweepDrops } from './cluster/drops.ts';
+import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
+import { EngineMaintenance } from './engine-maintenance.ts';
 import { isStorageError } from './errors.ts';
+import { rowsOf } from './meta/rows-of.ts';
+import { chainPrefix, segmentCodec } from './shard/chain.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import { needsOperator } from './shard/failure.ts';
 import type { ShardLog } from './shard/log.ts';
+import type { Route } from './shard/moves.ts';
 import { relievePressure } from './shard/pressure.ts';
 import { upkeep } from './shard/upkeep.ts';
-import { absentEngine } from './storage-status.ts';
+import type { StorageProblem } from './storage-options.ts';
+import { absentEngine, MANIFEST_LOOP } from './storage-status.ts';
 import { ScanSchedule } from './topics/scan-schedule.ts';
 import { followSegmentConfigs } from './topics/segment-configs.ts';
 import { sweepDeletedTopics, unopenedShardsWithWork } from './topics/sweep.ts';
 import type { TopicTable } from './topics/table.ts';
 
-/** Requests that an engine may make to its store in one round of housekeeping. */
-const MAINTENANCE_REQUESTS = 200;
 const REOPEN_CONCURRENCY = 8;
-const MANIFEST_LOOP = 'manifests ';
+/** The status has a warning about work that has waited this long. */
+const BEHIND_AFTER_MS: number = 10 * 60 * 1000;
 /** How often the topics that {@link ScanSchedule} finds due are scanned for unopened shards with pending work. */
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 
@@ -34,7 +39,10 @@ export interface BackgroundOptions {
   log(topic: Topic, index: number): ShardLog;
 }
 
-/** A node's periodic background work for its shards and engines. */
+/**
+ * A node's periodic background work for its shards and engines. The loops find the work. Whatever may wait for a store
+ * runs in {@link Lanes}, so that no round waits for it.
+ */
 export class Background {
   readonly loops: Loop[];
   /** Engine instances that hold segments but are missing from the configuration, with the affected topics. */
@@ -46,6 +54,14 @@ export class Background {
   readonly configs: (instance: string) => SegmentConfigs;
   /** Aborted as soon as the node begins to stop. Engine maintenance is cancelled, and resumes after the next start. */
   readonly #stopping = new AbortController();
+  readonly #engines: EngineMaintenance;
+  readonly #upkeeps: Lanes<ShardLog>;
+  readonly #moves: Lanes<ShardLog>;
+  readonly #reopens: Lanes<ShardLog>;
+  /** The subjects are `<topic id>/<shard>`. */
+  readonly #opens: Lanes<string>;
+  /** The subjects are names of instances. */
+  readonly #drops: Lanes<string>;
 
   constructor(options: BackgroundOptions) {
     const { environment, table, manifests } = options;
@@ -55,15 +71,23 @@ export class Background {
     this.configs = followSegmentConfigs(table);
     const { clock, logger, tuning } = environment;
     const { maintenanceIntervalMs } = tuning;
+    this.#engines = new EngineMaintenance(environment, this.configs, this.#stopping.signal);
+    this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
+    this.#moves = new Lanes({ name: 'moves', atOnce: tuning.movesAtOnce, clock, logger });
+    this.#reopens = new Lanes({ name: 'reopen', atOnce: REOPEN_CONCURRENCY, clock, logger });
+    this.#opens = new Lanes({ name: 'scan', atOnce: 1, clock, logger });
+    this.#drops = new Lanes({ name: 'drops', atOnce: 1, clock, logger });
     const loop = (name: string, intervalMs: number, round: Round) =>
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
-      loop('upkeep', maintenanceIntervalMs, (topicIds) => (topicIds ? this.#sweep(topicIds) : this.#upkeep())),
+      loop('upkeep', maintenanceIntervalMs, () => this.#planUpkeep()),
+      loop('sweeps', maintenanceIntervalMs, (topicIds) => this.#sweep(topicIds)),
+      loop('drops', maintenanceIntervalMs, () => this.#planDrops()),
       loop('overdue', 1000, () => this.#timeOutOverdue()),
       loop('scan', SCAN_INTERVAL_MS, (topicIds) => (topicIds ? this.#scan(topicIds) : this.#scanDue())),
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
-      loop('moves', maintenanceIntervalMs, () => this.#runMoves()),
-      loop('engines', maintenanceIntervalMs, () => this.#maintainEngines()),
+      loop('moves', maintenanceIntervalMs, () => this.#forEachLog((log) => this.#planMoves(log))),
+      loop('engines', maintenanceIntervalMs, async () => this.#engines.round()),
       ...manifests.instances.map((instance) => this.#manifestLoop(instance)),
       loop('pressure', 1000, () => relievePressure(environment, options.logs())),
     ];
@@ -106,8 +130,8 @@ export class Background {
     this.#loop(name)?.run();
   }
 
-  /** Runs a round now for one topic: `upkeep` after a deletion, `scan` after a change. */
-  runFor(name: 'upkeep' | 'scan', topicId: string): void {
+  /** Runs a round now for one topic: `sweeps` after a deletion, `scan` after a change. */
+  runFor(name: 'sweeps' | 'scan', topicId: string): void {
     // a full round replaces the requested parts, and a full `scan` covers only the scheduled topics
     if (name === 'scan') this.scans.add(topicId);
     this.#loop(name)?.runFor(topicId);
@@ -116,7 +140,25 @@ export class Background {
   /** Starts no more rounds, and resolves when the running ones have finished. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    await Promise.all(this.loops.map((loop) => loop.stop()));
+    await Promise.all([...this.loops, this.#engines.lanes, ...this.#lanes].map((work) => work.stop()));
+  }
+
+  /** Reports the instances whose background work is far behind or makes no progress. */
+  warnings(): StorageProblem[] {
+    const warnings: StorageProblem[] = [];
+    const check = (where: string, ms: number, what: string): void => {
+      if (ms < BEHIND_AFTER_MS) return;
+      warnings.push({ code: 'MAINTENANCE_BEHIND', where, detail: `${what} for ${Math.round(ms / 1000)} s` });
+    };
+    for (const name of this.#environment.engines.keys())
+      check(name, this.#engines.backlogMs(name), 'deletions or rewrites have been waiting');
+    for (const lanes of this.#lanes)
+      for (const [key, ms] of lanes.sinceProgressMs()) check(key, ms, `no progress in ${lanes.name}`);
+    return warnings;
+  }
+
+  get #lanes(): readonly Pick<Lanes<never>, 'name' | 'stop' | 'sinceProgressMs'>[] {
+    return [this.#upkeeps, this.#moves, this.#reopens, this.#opens, this.#drops];
   }
 
   /**
@@ -133,29 +175,26 @@ export class Background {
    */
   async #reopen(): Promise<void> {
     const retry = async (log: ShardLog): Promise<void> => {
-      if (this.#stopping.signal.aborted || !shouldReopen(log)) return;
-      await log.own().catch(() => {}); // the shard stays unavailable, which the status reports
-      this.#loop('reopen')?.progress();
+      if (shouldReopen(log)) await log.own().catch(() => {}); // the shard stays unavailable, which the status reports
     };
-    await this.#pace().map([...this.#options.logs()].filter(shouldReopen), retry, REOPEN_CONCURRENCY);
+    for (const log of [...this.#options.logs()].filter(shouldReopen)) {
+      if (this.#stopping.signal.aborted) return;
+      this.#reopens.add(await this.#laneOfUnopened(log.topic, log.index), log, () => retry(log));
+      this.#loop('reopen')?.progress();
+    }
   }
 
-  async #upkeep(): Promise<void> {
-    const loop = this.#loop('upkeep');
-    const pace = this.#pace();
-    for (const log of [...this.#options.logs()]) {
-      await pace.step();
-      if (this.#stopping.signal.aborted) return;
-      try {
-        await upkeep(log);
-      } catch (error) {
-        if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
-          this.#environment.logger.warn({ shard: log.where, err: error }, 'upkeep failed');
-      }
-      loop?.progress();
+  #planUpkeep(): Promise<void> {
+    return this.#forEachLog((log) => this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log)));
+  }
+
+  async #upkeep(log: ShardLog): Promise<void> {
+    try {
+      await upkeep(log);
+    } catch (error) {
+      if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
+        this.#environment.logger.warn({ shard: log.where, err: error }, 'upkeep failed');
     }
-    await this.#sweep();
-    await sweepDrops(this.#environment);
   }
 
   async #sweep(topicIds?: readonly string[]): Promise<void> {
@@ -163,45 +202,23 @@ export class Background {
     if (cluster === undefined || cluster.isController) await sweepDeletedTopics(this.#environment, topicIds);
   }
 
-  /**
-   * Moves segments to their target instances, several shards at a time, so that a slow engine does not block them all.
-   * A shard under constant writes always has more to move, so it yields to the others after a while.
-   */
-  async #runMoves(): Promise<void> {
-    const { clock, tuning } = this.#environment;
-    const until = clock.monotonic() + tuning.maintenanceIntervalMs;
-    const move = async (log: ShardLog) => !this.#stopping.signal.aborted && (await this.#move(log, until));
-    const withSealedSegments = [...this.#options.logs()].filter((log) => log.rows.length > 0);
-    const hasMoreMoves = await this.#pace().map(withSealedSegments, move, tuning.movesAtOnce);
-    if (hasMoreMoves.includes(true)) this.run('moves');
+  async #planDrops(): Promise<void> {
+    for (const instance of await instancesWithDrops(this.#environment))
+      this.#drops.add(instance, instance, () => sweepDrops(this.#environment, instance));
   }
 
-  /** Makes at least one move if any is due. @returns whether time ran out before all moves were done */
-  async #move(log: ShardLog, until: number): Promise<boolean> {
-    const progress = (): void => this.#loop('moves')?.progress();
+  #planMoves(log: ShardLog): void {
+    for (const route of log.moves.routes())
+      this.#moves.add(`${route.from} to ${route.to}`, log, (progress) => this.#move(log, route, progress));
+  }
+
+  /** Makes one move. A shard under constant writes always has more to move, so it then queues behind the others. */
+  async #move(log: ShardLog, route: Route, progress: () => void): Promise<void> {
     try {
-      while (!this.#stopping.signal.aborted && (await log.moves.next(progress)))
-        if (this.#environment.clock.monotonic() >= until) return true;
+      if (await log.moves.next(progress, route)) this.#planMoves(log);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
         this.#environment.logger.warn({ shard: log.where, err: error }, 'could not move segments; will retry');
-    } finally {
-      progress();
-    }
-    return false;
-  }
-
-  async #maintainEngines(): Promise<void> {
-    const { engines, logger } = this.#environment;
-    const { signal } = this.#stopping;
-    for (const { name, engine } of engines.values()) {
-      if (this.#stopping.signal.aborted) return;
-      try {
-        await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.configs(name) });
-      } catch (error) {
-        if (!isStorageError(error, 'CLOSED')) logger.warn({ engine: name, err: error }, 'engine maintenance failed');
-      }
-      this.#loop('engines')?.progress();
     }
   }
 
@@ -226,10 +243,8 @@ export class Background {
     for await (const { topicId, shard } of shardsWithWork) {
       const topic = this.#table.byId(topicId)?.topic;
       if (topic === undefined || this.#stopping.signal.aborted) continue;
-      await this.#options
-        .log(topic, shard)
-        .opened()
-        .catch(() => this.scans.add(topicId)); // the shard is unavailable, which the status reports
+      const lane = await this.#laneOfUnopened(topic, shard);
+      this.#opens.add(lane, `${topicId}/${shard}`, () => this.#open(topicId, shard));
     }
     if (topicIds !== undefined) {
       if (absent.size === 0) return;
@@ -244,6 +259,31 @@ export class Background {
     this.absent = absent;
   }
 
+  async #open(topicId: string, shard: number): Promise<void> {
+    const topic = this.#table.byId(topicId)?.topic;
+    if (topic === undefined) return;
+    await this.#options
+      .log(topic, shard)
+      .opened()
+      .catch(() => this.scans.add(topicId)); // the shard is unavailable, which the status reports
+  }
+
+  /** Like {@link laneOf}, from the rows in Meta. The topic may have left the instance that its recovery waits for. */
+  async #laneOfUnopened({ id, settings }: Topic, shard: number): Promise<string> {
+    const instances = new Set([settings.engine]);
+    try {
+      for await (const { key, value } of rowsOf(this.#environment.meta, chainPrefix(id, shard)))
+        instances.add(segmentCodec.decode(value, key).instance);
+    } catch {
+      // opening the shard reads the same rows, and reports the error
+    }
+    return laneName(instances);
+  }
+
+  async #forEachLog(visit: (log: ShardLog) => void): Promise<void> {
+    await this.#pace().map([...this.#options.logs()], visit);
+  }
+
   #loop(name: string): Loop | undefined {
     return this.loops.find((loop) => loop.name === name);
   }
@@ -251,6 +291,19 @@ export class Background {
   #pace(): Pace {
     return new Pace(this.#environment.clock);
   }
+}
+
+/** Shards share a lane if they use the same instances. */
+function laneOf({ topic, open, rows, deleting }: ShardLog): string {
+  const instances = new Set([topic.settings.engine]);
+  if (open !== undefined) instances.add(open.row.instance);
+  for (const { instance } of rows) instances.add(instance);
+  for (const { instance } of deleting) instances.add(instance);
+  return laneName(instances);
+}
+
+function laneName(instances: ReadonlySet<string>): string {
+  return [...instances].sort().join(', ');
 }
 
 function shouldReopen({ phase, unavailable }: ShardLog): boolean {

@@ -67,7 +67,7 @@ export interface StorageTuning {
   readonly recoverTimeoutMs: number;
   /** The maximum bytes of unsettled appends per shard. */
   readonly shardWindowBytes: number;
-  /** The number of shards whose segments are moved between engines concurrently. */
+  /** The number of shards whose segments are moved concurrently, for each pair of source and target instance. */
   readonly movesAtOnce: number;
   /** Interval between archive manifests. */
   readonly manifestIntervalMs: number;
@@ -82,6 +82,8 @@ export interface EngineInstance {
   readonly name: string;
   readonly definition: EngineDefinition;
   readonly capabilities: EngineCapabilities;
+  /** True if the store bills a minimum storage duration, so that data replaced early is paid for twice. */
+  readonly hasMinimumDuration?: boolean;
   /** The engine, wrapped in its guard. */
   readonly engine: StorageEngine;
   /** The engine's latest health report. */
@@ -110,6 +112,7 @@ export interface StorageProblem {
     | StorageError['code']
     | 'ENGINE_UNHEALTHY'
     | 'LOOP_STUCK'
+    | 'MAINTENANCE_BEHIND'
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'
     | 'RULES_HELD'

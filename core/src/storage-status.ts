@@ -23,6 +23,8 @@ export interface StatusParts {
   readonly impaired?: readonly StorageProblem[];
 }
 
+/** The prefix of the names of manifest loops. Each waits for one store, which does not make the node unready. */
+export const MANIFEST_LOOP = 'manifests ';
 /** The maximum number of topics listed in a message. */
 const MAX_NAMED_TOPICS = 5;
 
@@ -58,7 +60,7 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   }));
   for (const loop of loops)
     if (!loop.healthy)
-      problems.push({
+      (loop.name.startsWith(MANIFEST_LOOP) ? warnings : problems).push({
         code: 'LOOP_STUCK',
         where: loop.name,
         detail: `no progress for ${Math.round(loop.lastProgressMs / 1000)} s`,

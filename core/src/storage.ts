@@ -286,7 +286,7 @@ class NodeStorage implements Storage {
   async deleteTopic(name: string): Promise<void> {
     const id = this.topic(name)?.id ?? '';
     await this.#changes.delete(name);
-    this.#background.runFor('upkeep', id);
+    this.#background.runFor('sweeps', id);
   }
 
   topic(name: string): Topic | undefined {
@@ -447,6 +447,7 @@ class NodeStorage implements Storage {
       cluster: [
         ...this.#cluster.warnings(),
         ...(this.#heldRules?.warnings() ?? []),
+        ...this.#background.warnings(),
         ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
       ],
       impaired:

@@ -373,6 +373,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'A background loop has made no progress for too long.',
     todo: 'Check the log for its errors. If the problem persists, restart the node and report it.',
   },
+  MAINTENANCE_BEHIND: {
+    means:
+      'Background work on an engine instance has waited for more than ten minutes. Its store may hold data that should have been deleted.',
+    todo: "Check the log for the instance's errors, then the store's speed and the instance's `requestBudget`.",
+  },
   // command line and Admin API
   USAGE: { means: 'The command line is invalid.', todo: 'Run the command with --help.' },
   ADMIN_UNREACHABLE: {

@@ -7,7 +7,7 @@
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import { pagesOf } from '../meta/rows-of.ts';
+import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import { diskOf, remoteDiskOf, type ShardEnvironment } from '../shard/environment.ts';
 import { emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
@@ -81,20 +81,37 @@ export function delegateTopicDeletion({ cluster }: Pick<ShardEnvironment, 'clust
   );
 }
 
-/** Runs the deletions that were delegated to this node. */
-export async function sweepDrops(environment: ShardEnvironment): Promise<void> {
-  const { cluster } = environment;
-  if (cluster === undefined) return;
-  await sweep(environment, `drop/${cluster.node}/`);
-  if (cluster.isController) await sweep(environment, `drop/${CONTROLLER}/`);
+/** The instances with deletions that were delegated to this node. Those of whole topics count as one more. */
+export async function instancesWithDrops(environment: ShardEnvironment): Promise<Set<string>> {
+  const instances = new Set<string>();
+  for (const prefix of ownPrefixes(environment))
+    for await (const { key, value } of rowsOf(environment.meta, prefix))
+      instances.add(instanceOfDrop(dropCodec.decode(value, key)));
+  return instances;
 }
 
-async function sweep(environment: ShardEnvironment, prefix: string): Promise<void> {
+/** Runs the deletions that were delegated to this node, for one of {@link instancesWithDrops}. */
+export async function sweepDrops(environment: ShardEnvironment, instance: string): Promise<void> {
+  for (const prefix of ownPrefixes(environment)) await sweep(environment, prefix, instance);
+}
+
+function ownPrefixes({ cluster, signal }: ShardEnvironment): string[] {
+  if (cluster === undefined || signal.aborted) return [];
+  return [`drop/${cluster.node}/`, ...(cluster.isController ? [`drop/${CONTROLLER}/`] : [])];
+}
+
+function instanceOfDrop(drop: Drop | DropTopic): string {
+  return 'prefix' in drop ? 'deleted topics' : drop.instance;
+}
+
+async function sweep(environment: ShardEnvironment, prefix: string, instance: string): Promise<void> {
   const { meta, random, signal } = environment;
   if (signal.aborted) return;
   for await (const page of pagesOf(meta, { prefix, limit: PAGE_SIZE })) {
     const done: string[] = [];
-    const drops = page.entries.map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }));
+    const drops = page.entries
+      .map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }))
+      .filter(({ drop }) => instanceOfDrop(drop) === instance);
     const topics = drops.flatMap(({ drop }) => ('prefix' in drop ? drop.prefix : []));
     const isEmpty = await emptyPrefixes(environment, topics);
     for (const { key, drop } of drops)

@@ -216,7 +216,8 @@ export const CORE_SCHEMA: JsonSchema = {
         minimum: 1,
         maximum: 64,
         default: 2,
-        description: 'Number of shards whose segments are archived, restored or moved to another engine concurrently',
+        description:
+          'Number of shards whose segments are archived, restored or moved concurrently, for each pair of source and target instance',
       },
       maxShards: {
         type: 'integer',

@@ -36,19 +36,26 @@ interface WaitingRead {
   readonly resume: () => void;
 }
 
+/** The reads of one engine instance. */
+interface Queue {
+  /** Bytes that may be read now. Negative if earlier reads exceeded the budget. */
+  credit: number;
+  /** Waiting reads, in order of arrival. */
+  readonly waiting: WaitingRead[];
+}
+
 /**
  * Throttles cold reads: reads of segments that are not on the engine that takes their topic's new data. While the event
  * loop is saturated and there are appends or hot reads, the rate drops to as low as 4 MiB/s. It rises again when the
- * load falls. An otherwise idle node does not throttle.
+ * load falls. An otherwise idle node does not throttle. The rate applies to each instance, so that reads which hang on
+ * one store do not use up the credit of the others.
  */
 export class ColdReads {
   readonly #options: ColdReadsOptions;
   /** Bytes per second, or `Infinity` for no throttling. */
   #rate = Number.POSITIVE_INFINITY;
-  /** Bytes that may be read now. Negative if earlier reads exceeded the budget. */
-  #credit = 0;
-  /** Waiting reads, in order of arrival. */
-  readonly #waiting: WaitingRead[] = [];
+  /** By instance. */
+  readonly #queues = new Map<string, Queue>();
   #isPolling = false;
   #sampledAt: number;
   #utilisation = 0;
@@ -78,11 +85,15 @@ export class ColdReads {
     maxBytes: number,
     signal: AbortSignal | undefined,
     read: () => Promise<T>,
+    instance = '',
   ): Promise<T> {
+    const queue = this.#queues.get(instance) ?? { credit: 0, waiting: [] };
+    this.#queues.set(instance, queue);
     this.#sample();
     const expected = Math.min(maxBytes, MIN_RATE);
-    if (!this.#mayReadNow) await this.#waitForCredit(expected, signal);
-    this.#credit -= expected;
+    const mayReadNow = this.#isUnthrottled || (queue.waiting.length === 0 && queue.credit > 0);
+    if (!mayReadNow) await this.#waitForCredit(queue, expected, signal);
+    queue.credit -= expected;
     let bytes = 0;
     try {
       const got = await read();
@@ -90,7 +101,7 @@ export class ColdReads {
       return got;
     } finally {
       this.#bytes += bytes;
-      this.#credit += expected - bytes;
+      queue.credit += expected - bytes;
       this.#release();
     }
   }
@@ -101,20 +112,16 @@ export class ColdReads {
     this.#release();
   }
 
-  get #mayReadNow(): boolean {
-    return this.#isUnthrottled || (this.#waiting.length === 0 && this.#credit > 0);
-  }
-
   get #isUnthrottled(): boolean {
     return this.#isStopped || this.#rate === Number.POSITIVE_INFINITY;
   }
 
-  async #waitForCredit(bytes: number, signal: AbortSignal | undefined): Promise<void> {
+  async #waitForCredit({ waiting }: Queue, bytes: number, signal: AbortSignal | undefined): Promise<void> {
     const since = this.#options.clock.monotonic();
     try {
       await new Promise<void>((resolve, reject) => {
         const giveUp = (): void => {
-          this.#waiting.splice(this.#waiting.indexOf(held), 1);
+          waiting.splice(waiting.indexOf(held), 1);
           reject(new StorageError('ABORTED', 'the read was aborted'));
         };
         const resume = (): void => {
@@ -122,7 +129,7 @@ export class ColdReads {
           resolve();
         };
         const held: WaitingRead = { since, bytes, resume };
-        this.#waiting.push(held);
+        waiting.push(held);
         if (signal?.aborted === true) giveUp();
         else signal?.addEventListener('abort', giveUp, { once: true });
         this.#schedulePoll();
@@ -139,19 +146,21 @@ export class ColdReads {
       this.#isPolling = false;
       this.#sample();
       this.#release();
-      if (this.#waiting.length > 0) this.#schedulePoll();
+      if ([...this.#queues.values()].some(({ waiting }) => waiting.length > 0)) this.#schedulePoll();
     });
   }
 
   #release(): void {
     const now = this.#options.clock.monotonic();
-    // released reads deduct their bytes only after this loop, so track the credit here
-    let left = this.#credit;
-    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
-      if (!this.#isUnthrottled && left <= 0 && now - first.since < MAX_DELAY_MS) return;
-      this.#waiting.shift();
-      left -= first.bytes;
-      first.resume();
+    for (const { credit, waiting } of this.#queues.values()) {
+      // released reads deduct their bytes only after this loop, so track the credit here
+      let left = credit;
+      for (let first = waiting[0]; first !== undefined; first = waiting[0]) {
+        if (!this.#isUnthrottled && left <= 0 && now - first.since < MAX_DELAY_MS) break;
+        waiting.shift();
+        left -= first.bytes;
+        first.resume();
+      }
     }
   }
 
@@ -169,11 +178,11 @@ export class ColdReads {
     this.#bytes = 0;
     this.#sampledAt = now;
     this.#rate = this.#nextRate(observedRate, now - this.#hotAt <= HOT_FOR_MS);
-    if (this.#rate === Number.POSITIVE_INFINITY) this.#credit = 0;
-    else {
+    const granted = (this.#rate * Math.min(elapsed, SAMPLE_INTERVAL_MS * 2)) / 1000;
+    for (const queue of this.#queues.values()) {
       // unused credit does not accumulate, and reads released by the maximum delay leave at most one second of debt
-      const owed = Math.max(Math.min(this.#credit, 0), -this.#rate);
-      this.#credit = owed + (this.#rate * Math.min(elapsed, SAMPLE_INTERVAL_MS * 2)) / 1000;
+      const owed = Math.max(Math.min(queue.credit, 0), -this.#rate);
+      queue.credit = this.#rate === Number.POSITIVE_INFINITY ? 0 : owed + granted;
     }
   }
 

@@ -7,6 +7,8 @@ import type { SegmentRow } from './chain.ts';
 const SMALL_FRACTION = 1 / 4;
 /** The minimum number of adjacent small segments to merge, since every merge rewrites all of them. */
 const MIN_MERGE = 4;
+/** The same in an archive tier, where each merge also costs requests. */
+const MIN_TIER_MERGE = 8;
 const MAX_GROUP = 64;
 /**
  * A group may span at most this fraction of the retention time. Retention deletes whole segments, so a segment's oldest
@@ -26,16 +28,38 @@ export function mergeGroup(
   limits: Limits,
   fit: (row: SegmentRow) => boolean,
 ): SegmentRow[] {
+  for (const run of smallRuns(rows, instance, limits, fit)) {
+    const group = withoutLargeFront(run);
+    if (group.length >= MIN_MERGE) return group;
+  }
+  return [];
+}
+
+/** Like {@link mergeGroup}, for an archive tier. Only the newest run can still grow, so the others are merged whole. */
+export function tierMergeGroup(
+  rows: readonly SegmentRow[],
+  instance: string,
+  limits: Limits,
+  fit: (row: SegmentRow) => boolean,
+): SegmentRow[] {
+  if (rows.length < MIN_MERGE) return [];
+  const runs = smallRuns(rows, instance, limits, fit);
+  const newest = withoutLargeFront(runs.pop() ?? []);
+  return runs.find((run) => run.length >= MIN_MERGE) ?? (newest.length >= MIN_TIER_MERGE ? newest : []);
+}
+
+function smallRuns(
+  rows: readonly SegmentRow[],
+  instance: string,
+  limits: Limits,
+  fit: (row: SegmentRow) => boolean,
+): SegmentRow[][] {
   const isSmall = (row: SegmentRow) =>
     row.state === 'SEALED' &&
     row.instance === instance &&
     row.bytes < limits.segment.bytes * SMALL_FRACTION &&
     fit(row);
-  for (const run of adjacentRuns(rows, isSmall, limits)) {
-    const group = withoutLargeFront(run);
-    if (group.length >= MIN_MERGE) return group;
-  }
-  return [];
+  return adjacentRuns(rows, isSmall, limits);
 }
 
 /**

@@ -1,4 +1,7 @@
-/** Moves sealed segments to where they belong: into an archive tier, back from it, or to their topic's new engine. */
+/**
+ * Moves sealed segments to where they belong: into an archive tier, back from it, or to their topic's new engine. Also
+ * merges the small segments within a tier, which is a move from an instance to itself.
+ */
 
 import type { TopicSettings } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
@@ -6,7 +9,7 @@ import { dropExpired } from '../compaction/drop-expired.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { isArchiveTier } from '../topics/tiers.ts';
+import { archiveTiers, isArchiveTier } from '../topics/tiers.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';
 import { Backoffs } from './backoffs.ts';
@@ -15,7 +18,7 @@ import { asStorageError } from './failure.ts';
 import type { LogView } from './log-view.ts';
 import { heldFrom } from './retention.ts';
 import { type RewriteOptions, rewrite } from './rewrite.ts';
-import { keptUntil, nextMove } from './tiering.ts';
+import { keptUntil, type Move, nextMerge, nextMove, targetInstanceOf } from './tiering.ts';
 
 /** A move in progress, for display. */
 export interface Moving {
@@ -34,6 +37,12 @@ export interface MoveFailure {
   readonly until: number;
 }
 
+/** The instances that a move reads from and writes to. */
+export interface Route {
+  readonly from: string;
+  readonly to: string;
+}
+
 /** Runs the moves of one shard, one at a time. */
 export class Moves {
   moving: Moving | undefined;
@@ -41,31 +50,101 @@ export class Moves {
   readonly #log: LogView;
   /** Backoffs for unreadable segments and unwritable instances. */
   readonly #backoffs = new Backoffs();
+  /** Separate, so that a failed merge never delays archiving. */
+  readonly #mergeBackoffs = new Backoffs();
 
   constructor(log: LogView) {
     this.#log = log;
   }
 
+  /** The routes on which a move is due. */
+  routes(): Route[] {
+    const { rows, topic, environment } = this.#log;
+    if (rows.length === 0 || !this.#isActive) return [];
+    const wall = environment.clock.wall();
+    const routes: Route[] = [];
+    for (const row of rows) {
+      const from = row.instance;
+      const to = row.state === 'SEALED' ? targetInstanceOf(row, topic.settings, wall) : from;
+      if (to === from || routes.some((route) => route.from === from && route.to === to)) continue;
+      if (this.#isAllowed(row, to)) routes.push({ from, to });
+    }
+    for (const { to } of archiveTiers(topic.settings)) if (this.#mergeOn(to).length > 0) routes.push({ from: to, to });
+    return routes;
+  }
+
   /**
    * Runs the next move, if there is one.
+   * @param route by default, any
    * @returns whether it moved anything;
    * @throws the move's error, after which the segment or instance is backed off
    */
-  async next(progress: () => void): Promise<boolean> {
-    const log = this.#log;
-    const { environment, topic } = log;
-    if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined || log.rewriting) return false;
-    if (environment.pause.isRewritingPaused(log)) return false;
-    const now = environment.clock.monotonic();
-    const wall = environment.clock.wall();
+  async next(progress: () => void, route: Route | undefined = this.routes()[0]): Promise<boolean> {
+    const { rows, topic, environment, rewriting } = this.#log;
+    if (route === undefined || !this.#isActive || rewriting) return false;
+    const to = environment.engines.get(route.to);
+    if (to === undefined) return false;
+    if (route.from === route.to) return await this.#merge(to, progress);
     const isAllowed = (row: SegmentRow, target: string) =>
-      log.isDecided(row) &&
+      row.instance === route.from && target === route.to && this.#isAllowed(row, target);
+    const move = nextMove(rows, topic.settings, environment.clock.wall(), isAllowed);
+    return move !== undefined && (await this.#move(move, to, progress));
+  }
+
+  get #isActive(): boolean {
+    const log = this.#log;
+    if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return false;
+    return !log.environment.pause.isRewritingPaused(log);
+  }
+
+  #isAllowed(row: SegmentRow, target: string): boolean {
+    const { environment, topic } = this.#log;
+    const now = environment.clock.monotonic();
+    return (
+      this.#log.isDecided(row) &&
       !this.#backoffs.has(row.id, now) &&
       !this.#backoffs.has(instanceKey(target), now) &&
-      mayMove(environment.engines, topic.settings, row, target);
-    const move = nextMove(log.rows, topic.settings, wall, isAllowed);
-    const to = move === undefined ? undefined : environment.engines.get(move.to);
-    if (move === undefined || to === undefined) return false;
+      mayMove(environment.engines, topic.settings, row, target)
+    );
+  }
+
+  #mergeOn(instance: string): readonly SegmentRow[] {
+    const { rows, topic, environment, logStart } = this.#log;
+    const { engines, clock } = environment;
+    const tier = engines.get(instance);
+    if (tier === undefined || tier.hasMinimumDuration === true || tier.health.status !== 'ok') return [];
+    const now = clock.monotonic();
+    if (this.#mergeBackoffs.has(instanceKey(instance), now)) return [];
+    const isAllowed = (row: SegmentRow) =>
+      row.base >= logStart && this.#log.isDecided(row) && !this.#mergeBackoffs.has(row.id, now);
+    return nextMerge(rows, topic.settings, instance, clock.wall(), isAllowed);
+  }
+
+  /** Like any segment, the replaced ones are kept for as long as the newest manifest lists them. */
+  async #merge(to: EngineInstance, progress: () => void): Promise<boolean> {
+    const log = this.#log;
+    const rows = this.#mergeOn(to.name);
+    if (rows.length === 0) return false;
+    let backoffKey = instanceKey(to.name);
+    const unreadable = (row: SegmentRow): void => {
+      backoffKey = row.id;
+    };
+    log.rewriting = true;
+    try {
+      await rewrite(log, rows, { to, progress, unreadable });
+      this.#mergeBackoffs.keepOnly(new Set(log.rows.map((row) => row.id)));
+      return true;
+    } catch (error) {
+      this.#mergeBackoffs.add(backoffKey, log.environment.clock.monotonic(), error);
+      throw error;
+    } finally {
+      log.rewriting = false;
+    }
+  }
+
+  async #move(move: Move, to: EngineInstance, progress: () => void): Promise<boolean> {
+    const log = this.#log;
+    const { environment } = log;
     const ofBytes = move.rows.reduce((sum, row) => sum + row.bytes, 0);
     const base = move.rows[0]?.base ?? 0;
     const end = move.rows.at(-1)?.end ?? 0;
@@ -88,7 +167,9 @@ export class Moves {
         },
       });
       this.failure = undefined;
-      this.#backoffs.keepOnly(new Set(log.rows.map((row) => row.id)));
+      // a success says nothing about the other instances
+      const others = [...environment.engines.keys()].filter((name) => name !== move.to).map(instanceKey);
+      this.#backoffs.keepOnly(new Set([...log.rows.map((row) => row.id), ...others]));
       const { counters } = environment;
       counters.movedSegments.value += move.rows.length;
       counters.movedBytes.value += ofBytes;

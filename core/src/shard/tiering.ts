@@ -6,7 +6,7 @@
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import { archiveTiers, isArchiveTier } from '../topics/tiers.ts';
 import type { SegmentRow } from './chain.ts';
-import { adjacentRuns } from './grouping.ts';
+import { adjacentRuns, tierMergeGroup } from './grouping.ts';
 
 export interface Move {
   /** Adjacent segments that move together. */
@@ -78,6 +78,33 @@ export function nextMove(
   if (to === undefined) return undefined;
   const group = adjacentRuns(rows, (row) => destinationOf(row) === to, settings)[0];
   return group === undefined ? undefined : { rows: group, to, archives: isArchiveTier(settings, to) };
+}
+
+/**
+ * The next small segments to merge within an archive tier. A merged segment expires, and moves to the next tier, when
+ * its newest record does, so it may cover only a fraction of the retention and of that tier's age.
+ */
+export function nextMerge(
+  rows: readonly SegmentRow[],
+  settings: TopicSettings,
+  instance: string,
+  wall: number,
+  isAllowed: (row: SegmentRow) => boolean,
+): SegmentRow[] {
+  const { cleanup, retention, segment } = settings;
+  const tiers = archiveTiers(settings);
+  const index = tiers.findIndex(({ to }) => to === instance);
+  // compaction merges the segments of compacted topics
+  if (index < 0 || cleanup !== 'delete') return [];
+  const orUnlimited = (limit = -1): number => (limit < 0 ? Number.POSITIVE_INFINITY : limit);
+  const limits = {
+    cleanup,
+    retention: { ...retention, ms: Math.min(orUnlimited(retention.ms), orUnlimited(tiers[index + 1]?.after)) },
+    segment: { ...segment, bytes: Math.min(segment.bytes, orUnlimited(retention.bytes) * MERGE_WINDOW_FRACTION) },
+  };
+  const stays = (row: SegmentRow): boolean =>
+    row.archived === true && targetInstanceOf(row, settings, wall) === instance && !isExpiring(row, settings, wall);
+  return tierMergeGroup(rows, instance, limits, (row) => stays(row) && isAllowed(row));
 }
 
 /** The maximum age of an open segment, capped by the archive delay and the maximum compaction lag. */

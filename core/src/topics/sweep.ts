@@ -104,17 +104,19 @@ async function sweepOrphans(environment: ShardEnvironment, topicId: string, isEm
 
 /** @returns whether nothing is left. */
 async function sweepTopic(environment: ShardEnvironment, topicId: string): Promise<boolean> {
+  let isAllDeleted = true;
   for (const prefix of [`chain/${topicId}/`, `copy/${topicId}/`]) {
-    for (;;) {
-      const { entries } = await environment.meta.list({ prefix, limit: PAGE_SIZE });
-      if (entries.length === 0) break;
+    for await (const { entries } of pagesOf(environment.meta, { prefix, limit: PAGE_SIZE })) {
+      if (environment.signal.aborted) return false;
       const done: string[] = [];
       const left: Puts[number][] = [];
       for (const entry of entries) if (await deleteSegmentOf(environment, entry, left)) done.push(entry.key);
       await remove(environment, done, left);
-      if (done.length < entries.length) return false;
+      // continue, since later pages may have segments on healthy instances
+      if (done.length < entries.length) isAllDeleted = false;
     }
   }
+  if (!isAllDeleted) return false;
   for (const prefix of ['shard/', ...(environment.cluster === undefined ? [] : [OWNERS, MOVES])])
     for (;;) {
       const { entries } = await environment.meta.list({ prefix: `${prefix}${topicId}/`, limit: PAGE_SIZE });

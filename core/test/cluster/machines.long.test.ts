@@ -73,6 +73,9 @@ it('with two machines, segments have two replicas, nodes warn, and the only node
 async function discoverSharedMachine(cluster, load) {
   await cluster.pause(20_000);
   await load.finish();
+  // an open segment would drop its replica on node 3 if a maintenance round fell into the restart
+  for (const { storage } of cluster.machines.values())
+    for (const { log } of storage.shards(storage.topic('orders'))) await log.rollNow();
   await cluster.join({ machine: 'z' });
   cluster.machines.get(4).disk.delayMs = 10;
   await cluster.stop(3);

@@ -144,6 +144,20 @@ describe('Archive reads', () => {
     await Promise.all(small);
   });
 
+  it('are not delayed by reads that hang on another instance', async () => {
+    const world = new World();
+    world.busy = 1;
+    const end = world.readers(4);
+    await world.advance(10_000);
+    const before = world.done;
+    for (let i = 0; i < 50; i++) {
+      void world.cold.run(4 * MiB, undefined, () => new Promise<never>(() => {}), 'hanging');
+      await world.advance(200);
+    }
+    expect(world.done - before).toBeGreaterThanOrEqual(38);
+    await end();
+  });
+
   it('return the credit of a failed read', async () => {
     const world = new World();
     world.busy = 1;

@@ -16,6 +16,15 @@ export const SMALL_SEGMENT_GROUP_BYTES: number = 4 * 1024 * 1024;
 export const SMALL_SEGMENT_MAX_WAIT_MS: number = 10 * 60 * 1000;
 /** Maximum rows per commit. */
 const ROWS_PER_COMMIT = 100;
+/**
+ * How many segments are compacted at once. A large one holds several parts in memory. Small ones that finish together
+ * share an object. With the read-ahead, their reads stay below the default of `hotRequests`.
+ */
+const LARGE_AT_ONCE = 4;
+const SMALL_AT_ONCE = 16;
+const READ_AHEAD_RUNS = 2;
+/** A round starts no compaction after this long, so that a slow store or a tight budget does not delay deletions. */
+const MAX_ROUND_MS = 30_000;
 
 interface Candidate {
   /** When the segment became a candidate, in monotonic ms. */
@@ -23,7 +32,11 @@ interface Candidate {
   readonly bytes: number;
 }
 
+type DueSegment = readonly [id: string, candidate: Candidate];
+
 export class Compaction {
+  /** The number of segments that `run` has finished so far. */
+  compacted = 0;
   readonly #environment: Environment;
   readonly #segments: Segments;
   readonly #images: Images;
@@ -41,10 +54,21 @@ export class Compaction {
     return this.#candidates.size;
   }
 
+  /** When the segment that has waited longest became due, in monotonic ms. Infinite if none is due. */
+  get dueSince(): number {
+    const now = this.#environment.clock.monotonic();
+    const { large, small } = this.#dueSegments();
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const [, { since }] of large) oldest = Math.min(oldest, since);
+    for (const [, { since }] of small) oldest = Math.min(oldest, since + SMALL_SEGMENT_MAX_WAIT_MS, now);
+    return oldest;
+  }
+
   /** Registers a sealed segment that has `bytes` bytes in runs. */
   add(id: string, bytes: number): void {
     // an empty segment has nothing to move
-    if (bytes > 0) this.#candidates.set(id, { since: this.#environment.clock.monotonic(), bytes });
+    if (bytes === 0 || this.#candidates.has(id)) return;
+    this.#candidates.set(id, { since: this.#environment.clock.monotonic(), bytes });
   }
 
   forget(id: string): void {
@@ -56,19 +80,29 @@ export class Compaction {
    * @returns the approximate number of requests made
    */
   async run(requests: number, signal: AbortSignal): Promise<number> {
+    const { clock, partBytes, logger } = this.#environment;
+    const until = clock.monotonic() + MAX_ROUND_MS;
     let used = 0;
-    for (const id of this.#dueSegments()) {
-      // each segment needs at least one read and one put
-      if (used + 2 > requests || signal.aborted) break;
-      const bytes = this.#candidates.get(id)?.bytes ?? 0;
-      used += 2 + 2 * Math.ceil(bytes / this.#environment.partBytes);
-      try {
-        await this.compact(id);
-      } catch (error) {
-        if (isStorageError(error, 'CLOSED')) return used;
-        this.#environment.logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
+    const work = async (queue: Iterable<DueSegment>): Promise<void> => {
+      for (const [id, candidate] of queue) {
+        // each segment needs at least one read and one put
+        if (used + 2 > requests || signal.aborted || clock.monotonic() > until) return;
+        used += 2 + 2 * Math.ceil(candidate.bytes / partBytes);
+        try {
+          await this.compact(id);
+          if (!this.#candidates.has(id)) this.compacted++;
+        } catch (error) {
+          if (isStorageError(error, 'CLOSED')) return;
+          logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
+          // move it to the end, so that segments which always fail do not starve the others
+          if (this.#candidates.delete(id)) this.#candidates.set(id, candidate);
+        }
       }
-    }
+    };
+    const workers = (count: number, queue: Iterable<DueSegment>) => Array.from({ length: count }, () => work(queue));
+    const { large, small } = this.#dueSegments();
+    // the workers of each kind share one iterator
+    await Promise.all([...workers(LARGE_AT_ONCE, large.values()), ...workers(SMALL_AT_ONCE, small.values())]);
     return used;
   }
 
@@ -83,14 +117,14 @@ export class Compaction {
    * Large segments are due immediately. Small ones are due together, once they are large enough in total or have waited
    * long enough.
    */
-  #dueSegments(): string[] {
+  #dueSegments(): { readonly large: DueSegment[]; readonly small: DueSegment[] } {
     const now = this.#environment.clock.monotonic();
     const entries = [...this.#candidates];
     const large = entries.filter(([, { bytes }]) => bytes >= SMALL_IMAGE_BYTES);
     const small = entries.filter(([, { bytes }]) => bytes < SMALL_IMAGE_BYTES);
     const bytes = small.reduce((sum, [, one]) => sum + one.bytes, 0);
     const isLate = small.some(([, { since }]) => now - since >= SMALL_SEGMENT_MAX_WAIT_MS);
-    return [...large, ...(bytes >= SMALL_SEGMENT_GROUP_BYTES || isLate ? small : [])].map(([id]) => id);
+    return { large, small: bytes >= SMALL_SEGMENT_GROUP_BYTES || isLate ? small : [] };
   }
 
   async #compact(id: string): Promise<void> {
@@ -111,7 +145,7 @@ export class Compaction {
       range: { base, end, epoch },
       uid,
       state: await content.state(),
-      batches: log.batches(),
+      batches: log.batches(log.bytes < SMALL_IMAGE_BYTES ? 0 : READ_AHEAD_RUNS),
       bytes: log.bytes,
       priority: 'upkeep',
       revision,

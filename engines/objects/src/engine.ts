@@ -12,6 +12,7 @@ import {
   type CreateOptions,
   type IngestOptions,
   type IngestResult,
+  type MaintainOptions,
   type Recovered,
   type SegmentReader,
   type SegmentWriter,
@@ -191,13 +192,12 @@ export class ObjectEngine implements StorageEngine {
     return ids;
   }
 
-  async maintain(options: { readonly requestBudget: number; readonly signal: AbortSignal }): Promise<void> {
-    const { requestBudget, signal } = options;
-    await untilAborted(this.#maintain(requestBudget, signal), signal);
+  async maintain(options: MaintainOptions): Promise<void> {
+    await untilAborted(this.#maintain(options), options.signal);
   }
 
-  async #maintain(requests: number, signal: AbortSignal): Promise<void> {
-    const { ownership } = this.#parts;
+  async #maintain({ requestBudget, signal, unfinished }: MaintainOptions): Promise<void> {
+    const { ownership, compaction, sweeper } = this.#parts;
     await ownership.confirmed();
     // Poll ownership only if something was written, so that an idle instance makes no requests. Ownership is checked
     // before every deletion anyway.
@@ -206,8 +206,18 @@ export class ObjectEngine implements StorageEngine {
     if (written !== this.#writtenAtLastCheck) await ownership.poll();
     this.#writtenAtLastCheck = written;
     ownership.throwIfLost();
-    const used = await this.#parts.compaction.run(requests, signal);
-    if (!signal.aborted) await this.#parts.sweeper.run(requests - used, signal);
+    if (signal.aborted) return;
+    const doneBefore = sweeper.deleted + compaction.compacted;
+    // deleting comes first: it is cheap, and a steady load always has segments to compact
+    let left = requestBudget - (await sweeper.run(requestBudget, signal));
+    const compactedBefore = compaction.compacted;
+    left -= await compaction.run(left, signal);
+    if (compaction.compacted > compactedBefore) left -= await sweeper.deleteGarbage(left, signal);
+    const dueSince = Math.min(sweeper.dueSince, compaction.dueSince);
+    const now = this.#environment.clock.monotonic();
+    if (dueSince > now && left > 0) return;
+    const canContinue = sweeper.deleted + compaction.compacted > doneBefore;
+    unfinished?.({ waitedMs: Math.max(0, now - dueSince), canContinue });
   }
 
   /** Called when another cluster has taken over the store. Writes in progress fail and are not acknowledged. */

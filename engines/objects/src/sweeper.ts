@@ -40,12 +40,23 @@ interface References {
 /** How often to check for removed nodes, which leave objects behind. */
 const NODE_CHECK_INTERVAL_MS = 60 * 1000;
 /**
- * The interval between full scans, which find this node's objects whose references another node has dropped. A shorter
- * `orphanGraceMs` replaces it.
+ * The longest interval between full scans, which find this node's objects whose references another node has dropped. A
+ * shorter `orphanGraceMs` replaces it.
  */
 const SCAN_INTERVAL_MS = 6 * 60 * 60 * 1000;
+/** While other nodes use the instance, scans are more frequent, but together take at most this share of the time. */
+const SCAN_TIME_SHARE = 1 / 100;
+const MIN_SCAN_INTERVAL_MS = 60 * 1000;
+/** More than the store's limit for housekeeping requests, because each deletion also waits for Meta. */
+const DELETES_AT_ONCE = 8;
+/** Deleting ends for the round after this many refusals, so that they do not use up the requests for compaction. */
+const MAX_FAILED_DELETES = 20;
 
 export class Sweeper {
+  /** The number of objects deleted so far. */
+  deleted = 0;
+  /** Since when no round has deleted all garbage, in monotonic ms. Infinite if the last one did. */
+  dueSince: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
   readonly #compaction: Compaction;
   readonly #orphanGraceMs: number;
@@ -53,6 +64,8 @@ export class Sweeper {
   readonly #swept = new Map<string, Set<string>>();
   #nodesCheckedAt = Number.NEGATIVE_INFINITY;
   #scannedAt = Number.NEGATIVE_INFINITY;
+  #scanTookMs = 0;
+  #liveSessionCount = 1;
 
   constructor(environment: Environment, compaction: Compaction, orphanGraceMs: number) {
     this.#environment = environment;
@@ -66,14 +79,23 @@ export class Sweeper {
     if (now - this.#nodesCheckedAt >= NODE_CHECK_INTERVAL_MS) {
       this.#nodesCheckedAt = now;
       await this.#endLostSessions();
+      this.#liveSessionCount = (await this.#liveSessions()).size;
     }
-    if (now - this.#scannedAt >= Math.min(SCAN_INTERVAL_MS, this.#orphanGraceMs)) {
+    if (now - this.#scannedAt >= this.#scanIntervalMs) {
       await this.#scan();
       this.#scannedAt = now;
+      this.#scanTookMs = this.#environment.clock.monotonic() - now;
     }
-    let used = await this.#deleteGarbage(requests, signal);
+    let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
     return used + (await this.#deleteOrphans(requests - used, signal));
+  }
+
+  get #scanIntervalMs(): number {
+    const longest = Math.min(SCAN_INTERVAL_MS, this.#orphanGraceMs);
+    if (this.#liveSessionCount <= 1) return longest;
+    const affordable = (this.#scanTookMs * this.#liveSessionCount) / SCAN_TIME_SHARE;
+    return Math.min(longest, Math.max(MIN_SCAN_INTERVAL_MS, affordable));
   }
 
   /** @returns whether a request was made to the store */
@@ -89,23 +111,36 @@ export class Sweeper {
     }
   }
 
-  async #deleteGarbage(requests: number, signal: AbortSignal): Promise<number> {
-    const { objects, clock } = this.#environment;
-    let used = 0;
-    for (const object of objects.takeGarbage(clock.monotonic())) {
-      if (used >= requests || signal.aborted) {
-        objects.requeueGarbage(object);
-        continue;
-      }
-      try {
-        used += await this.#delete(object);
-      } catch (error) {
+  /** @returns requests made to the store */
+  async deleteGarbage(requests: number, signal: AbortSignal): Promise<number> {
+    const { objects, clock, logger } = this.#environment;
+    const startedAt = clock.monotonic();
+    const garbage = objects.takeGarbage(startedAt);
+    let [used, failures] = [0, 0];
+    let isAllTaken = false;
+    const work = async (): Promise<void> => {
+      while (used < requests && failures < MAX_FAILED_DELETES && !signal.aborted) {
+        const next = garbage.next();
+        if (next.done === true) {
+          isAllTaken = true;
+          return;
+        }
         used++;
-        objects.requeueGarbage(object);
-        if (stopsSweep(error)) return used;
-        this.#environment.logger.warn({ object, err: error }, 'an object could not be deleted yet');
+        try {
+          const made = await this.#delete(next.value);
+          used += made - 1;
+        } catch (error) {
+          failures++;
+          objects.requeueGarbage(next.value);
+          if (stopsSweep(error)) return;
+          logger.warn({ object: next.value, err: error }, 'an object could not be deleted yet');
+          // the store is unavailable, and each further attempt would wait as long
+          if (isStorageError(error) && error.retryable) return;
+        }
       }
-    }
+    };
+    await Promise.all(Array.from({ length: DELETES_AT_ONCE }, work));
+    this.dueSince = isAllTaken && failures === 0 ? Number.POSITIVE_INFINITY : Math.min(this.dueSince, startedAt);
     return used;
   }
 
@@ -126,6 +161,7 @@ export class Sweeper {
     this.#environment.forget(object);
     this.#environment.session.gone(object);
     if (entry !== undefined) await meta.commit({ id: random.uuid(), deletes: [objectKey(object)] });
+    this.deleted++;
     return requestCount;
   }
 

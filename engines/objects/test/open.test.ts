@@ -249,8 +249,11 @@ test('maintenance stays within its request budget when cleaning up after a previ
   await engine.close();
 });
 
-test('an object whose segment another node deleted is removed after orphanGraceMs', async () => {
-  const { clock, bucket, hurry, open } = world({}, { orphanGraceMs: 60_000 });
+test.each([
+  ['after a short orphanGraceMs', { orphanGraceMs: 20_000 }, 20_000],
+  ['after a minute by default', {}, 60_000],
+])('an object whose segment another node deleted is removed %s', async (_, settings, afterMs) => {
+  const { clock, bucket, hurry, open } = world({}, settings);
   const [writer, controller] = [await open(1), await open(2)];
   const maintain = async (): Promise<void> => await writer.maintain?.({ requestBudget: 100, signal: hurry.signal });
   const segmentObjects = (): string[] => [...bucket.objects.keys()].filter((key) => key.includes('/seg/'));
@@ -261,7 +264,7 @@ test('an object whose segment another node deleted is removed after orphanGraceM
   await advanceUntilSettled(clock, maintain());
   await controller.delete('s');
   expect(segmentObjects()).toHaveLength(1);
-  await clock.advance(60_000);
+  await clock.advance(afterMs);
   await advanceUntilSettled(clock, maintain());
   expect(segmentObjects()).toEqual([]);
   await Promise.all([writer.close(), controller.close()]);

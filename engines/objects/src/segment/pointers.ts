@@ -75,9 +75,15 @@ export class PointerLog {
     return undefined;
   }
 
-  /** Yields all batches in order, in chunks that are never overwritten. */
-  async *batches(): AsyncGenerator<Uint8Array> {
+  /**
+   * Yields all batches in order, in chunks that are never overwritten.
+   * @param readAheadRuns how many later runs to fetch meanwhile, since each is in another object
+   */
+  async *batches(readAheadRuns = 0): AsyncGenerator<Uint8Array> {
     for (let at = this.#base; at < this.end; ) {
+      const index = this.#indexOf(at);
+      // a failure is reported when the run itself is read
+      for (const run of this.#pointers.slice(index + 1, index + 1 + readAheadRuns)) void this.#verifiedIndex(run);
       const { bytes, next } = await this.read(at, CHUNK_BYTES);
       yield bytes;
       at = next;

@@ -169,7 +169,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'sweeper.ts',
-        from: 'if (now - this.#scannedAt >= Math.min(SCAN_INTERVAL_MS, this.#orphanGraceMs)) {',
+        from: 'if (now - this.#scannedAt >= this.#scanIntervalMs) {',
         to: 'if (now >= this.#scannedAt) {',
       },
     ],

@@ -1,0 +1,97 @@
+import type { Clock, Logger } from '../world.ts';
+import { Condition } from './condition.ts';
+import { Pace } from './pace.ts';
+
+/** @param progress to call when a long job is making progress */
+export type Job = (progress: () => void) => Promise<void>;
+
+export interface LanesOptions {
+  readonly name: string;
+  /** The maximum number of running jobs in each lane. */
+  readonly atOnce: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Lane<Subject> {
+  readonly waiting: Map<Subject, Job>;
+  readonly pace: Pace;
+  workers: number;
+  progressAt: number;
+}
+
+/**
+ * Queues of background jobs. A lane is named after the engine instances that its jobs may wait for, so a store that
+ * hangs delays only the lanes that use it. A subject, such as a shard, waits at most once in each lane, and never has
+ * two jobs running.
+ */
+export class Lanes<Subject> {
+  readonly name: string;
+  readonly #options: LanesOptions;
+  /** Only lanes that have work. */
+  readonly #lanes = new Map<string, Lane<Subject>>();
+  /** The subjects of running jobs, each with the jobs that are queued again when it ends, by lane. */
+  readonly #running = new Map<Subject, Map<string, Job> | undefined>();
+  readonly #laneEnded = new Condition();
+  #isStopped = false;
+
+  constructor(options: LanesOptions) {
+    this.name = options.name;
+    this.#options = options;
+  }
+
+  add(key: string, subject: Subject, job: Job): void {
+    if (this.#isStopped) return;
+    const { clock, atOnce } = this.#options;
+    let lane = this.#lanes.get(key);
+    if (lane === undefined) {
+      lane = { waiting: new Map(), pace: new Pace(clock), workers: 0, progressAt: clock.monotonic() };
+      this.#lanes.set(key, lane);
+    }
+    lane.waiting.set(subject, job);
+    if (lane.workers < atOnce) void this.#work(key, lane);
+  }
+
+  /** For each lane that has work, the milliseconds since it last made progress. */
+  sinceProgressMs(): Map<string, number> {
+    const now = this.#options.clock.monotonic();
+    return new Map([...this.#lanes].map(([key, { progressAt }]) => [key, now - progressAt]));
+  }
+
+  /** Drops the waiting jobs, and waits for the running ones. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    for (const { waiting } of this.#lanes.values()) waiting.clear();
+    return this.#laneEnded.until(() => this.#lanes.size === 0);
+  }
+
+  async #work(key: string, lane: Lane<Subject>): Promise<void> {
+    const { clock, logger } = this.#options;
+    const progress = (): void => {
+      lane.progressAt = clock.monotonic();
+    };
+    lane.workers++;
+    // the iterator also yields the jobs that are added later
+    for (const [subject, job] of lane.waiting) {
+      lane.waiting.delete(subject);
+      if (this.#running.has(subject)) {
+        this.#running.set(subject, (this.#running.get(subject) ?? new Map<string, Job>()).set(key, job));
+        continue;
+      }
+      this.#running.set(subject, undefined);
+      try {
+        await job(progress);
+      } catch (error) {
+        if (!this.#isStopped) logger.error({ loop: this.name, lane: key, err: error }, 'a background job failed');
+      }
+      progress();
+      const deferred = this.#running.get(subject);
+      this.#running.delete(subject);
+      for (const [otherKey, next] of deferred ?? []) this.add(otherKey, subject, next);
+      await lane.pace.step();
+    }
+    if (--lane.workers > 0) return;
+    this.#lanes.delete(key);
+    this.#laneEnded.notifyAll();
+  }
+}
