@@ -6,6 +6,7 @@ import { Pace } from './async/pace.ts';
 import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
+import { startErasureChecks } from './erasure-checks.ts';
 import { isStorageError } from './errors.ts';
 import { rowsOf } from './meta/rows-of.ts';
 import { chainPrefix, segmentCodec } from './shard/chain.ts';
@@ -95,6 +96,11 @@ export class Background {
 
   start(): void {
     for (const loop of this.loops) loop.run();
+    const stopChecks = startErasureChecks(this.#environment, () => {
+      this.scans.addAll();
+      this.run('scan');
+    });
+    this.#stopping.signal.addEventListener('abort', stopChecks, { once: true });
   }
 
   /** Starts the manifest loops of added instances, and stops those of removed ones. */

@@ -86,7 +86,7 @@ export { Service } from './rpc/service.ts';
 export { segmentIdPrefix } from './shard/chain.ts';
 export { maxRunLength } from './shard/grouping.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
-export { acceptHeldRules, enginesChanged, tablePositionsOf, waitForEngine } from './storage.ts';
+export { acceptHeldRules, enginesChanged, erasureOf, tablePositionsOf, waitForEngine } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { usersOfInstance } from './topics/instance-users.ts';
 export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';

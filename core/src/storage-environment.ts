@@ -32,6 +32,7 @@ export function shardEnvironment(
     pause: new SnapshotPause(options.clock),
     guards: new AppendGuards(),
     tablePositions: new TablePositions(),
+    neighbors: new Map(),
     appending: new Set(),
   };
 }

@@ -61,6 +61,8 @@ export interface StorageOptions {
 export interface StorageTuning {
   /** How long a replaced or dropped segment stays readable before it is deleted. */
   readonly deleteGraceMs: number;
+  /** Deleted records leave the store within this time; a day by default. */
+  readonly eraseWithinMs?: number;
   /** Interval between rounds of retention, merging, compaction and moving. */
   readonly maintenanceIntervalMs: number;
   /** How long an append waits for a failed writer to be recovered before it fails with outcome unknown. */

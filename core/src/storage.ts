@@ -33,7 +33,7 @@ import type { ClusterOperator } from './cluster/operator.ts';
 import { topicReplication } from './cluster/topic-replication.ts';
 import { findNodeWithout, requireFeature } from './cluster/used-features.ts';
 import { localNodeProblems } from './cluster/warnings.ts';
-import type { SegmentReader } from './engine.ts';
+import type { EngineErasure, SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { layoutOf } from './layout/layout-of.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
@@ -120,6 +120,11 @@ export function tablePositionsOf(storage: StorageAdapter): TablePositions | unde
   return storage instanceof NodeStorage ? storage.tablePositions : undefined;
 }
 
+/** Undefined unless the instance is open and its engine can leave deleted data in the store. */
+export function erasureOf(storage: Storage, instance: string): EngineErasure | undefined {
+  return storage instanceof NodeStorage ? storage.erasureOf(instance) : undefined;
+}
+
 class NodeStorage implements Storage {
   readonly #environment: ShardEnvironment;
   readonly #stopping = new AbortController();
@@ -191,6 +196,10 @@ class NodeStorage implements Storage {
 
   get tablePositions(): TablePositions {
     return this.#environment.tablePositions;
+  }
+
+  erasureOf(instance: string): EngineErasure | undefined {
+    return this.#environment.engines.get(instance)?.engine.erasure;
   }
 
   async start(holdsRiskyRules: boolean): Promise<void> {

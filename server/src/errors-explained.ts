@@ -689,6 +689,10 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'No engine instance with this name is configured.',
     todo: '`robust-server engines ls` lists the configured instances.',
   },
+  ENGINE_NOT_EMPTY: {
+    means: 'The instance was not removed, because deleted records are still in its store. Each attempt deletes more.',
+    todo: 'Repeat `robust-server engines remove`. If the store is gone for good, `--keep-objects` skips the deletion.',
+  },
   RULES_RISK_DATA: {
     means:
       'New rules or defaults would put an existing topic on a less durable engine, or delete its records because the rule that kept them no longer applies. The previous rules remain in effect.',

@@ -205,6 +205,11 @@ export const CORE_SCHEMA: JsonSchema = {
     tables: TABLES_SCHEMA,
     storage: section('Storage layer', {
       deleteGraceMs: duration('How long a replaced or dropped segment stays readable', 60_000, 0),
+      eraseWithinMs: duration(
+        'Deleted records leave the store within this time, also from objects that they share with other topics',
+        86_400_000,
+        1000,
+      ),
       maintenanceIntervalMs: duration(
         'Interval between rounds of retention, merging, compaction, archiving and moves to another engine',
         30_000,

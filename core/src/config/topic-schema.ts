@@ -30,7 +30,7 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   ),
   segment: section('When a shard rolls to a new segment', {
     bytes: size('Roll the segment at this size', 134_217_728, 1024),
-    ms: duration('Roll the segment at this age', 86_400_000),
+    ms: duration('Roll the segment at this age; unless set, at `retention.ms` if that is shorter', 86_400_000),
   }),
   cleanup: {
     type: 'string',

@@ -7,6 +7,7 @@ import type {
   ArchiveShelf,
   CreateOptions,
   EngineDefinition,
+  EngineErasure,
   EngineReplication,
   IngestOptions,
   IngestResult,
@@ -54,6 +55,7 @@ class GuardedEngine implements StorageEngine {
   readonly #takenIds: TakenIds | undefined;
   readonly #writers = new Set<GuardedWriter>();
   readonly #dropWriter = (writer: GuardedWriter): void => void this.#writers.delete(writer);
+  #erasure: EngineErasure | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -98,6 +100,17 @@ class GuardedEngine implements StorageEngine {
       writeQuorum: (config, nodes) => replication.writeQuorum(config, nodes),
       probeDisk: () => this.#call('probe its disk', 'all', () => replication.probeDisk()),
     };
+  }
+
+  get erasure(): EngineErasure | undefined {
+    const { erasure } = this.#inner;
+    if (erasure === undefined) return undefined;
+    this.#erasure ??= {
+      pending: () => this.#call('look for deleted data', 'all', () => erasure.pending()),
+      expedite: () => erasure.expedite(),
+      purge: (signal) => this.#call('delete unused objects', 'all', () => erasure.purge(signal)),
+    };
+    return this.#erasure;
   }
 
   get tableFiles(): StorageEngine['tableFiles'] {

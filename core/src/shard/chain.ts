@@ -22,6 +22,8 @@ export interface HeadRow {
   readonly reserved: number;
   /** The sequence number of the next segment. Ids are never reused. */
   readonly nextSeq: number;
+  /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
+  readonly trimmedAt?: number | undefined;
 }
 
 export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };
@@ -91,6 +93,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   logStart: requireInteger(json, 'logStart'),
   reserved: requireInteger(json, 'reserved'),
   nextSeq: requireInteger(json, 'nextSeq'),
+  ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
 }));
 
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec<SegmentRow>('S', 1, (json) => {

@@ -23,6 +23,8 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly pause: SnapshotPause;
   readonly guards: AppendGuards;
   readonly tablePositions: TablePositions;
+  /** By instance: the ids of segments that share an object with deleted data, as of the last check. */
+  readonly neighbors: Map<string, ReadonlySet<string>>;
   /** The shards that may have unsettled appends. */
   readonly appending: Set<{ timeOutOverdue(): void }>;
   /** `undefined` for a single node, which owns everything. */

@@ -5,7 +5,7 @@ import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import { getTopicHold } from '../topics/hold.ts';
-import type { SegmentRow } from './chain.ts';
+import type { HeadRow, SegmentRow } from './chain.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -98,10 +98,10 @@ export async function applyRetention(log: LogView): Promise<void> {
 
 /**
  * The newest segment, if it is the only source of the producer state. Without it, a batch that is retried after a
- * restart would be stored twice. The log start may move past it. It is deleted once the next segment has data or the
- * producers have expired.
+ * restart would be stored twice. The log start may move past it, and then its records are erased (erasure.ts). It is
+ * deleted once the next segment has data or the producers have expired.
  */
-function neededForProducerState(log: LogView): SegmentRow | undefined {
+export function neededForProducerState(log: LogView): SegmentRow | undefined {
   const newest = log.rows.at(-1);
   if (newest?.state !== 'SEALED' || (log.open?.stats.batches ?? 0) > 0) return undefined;
   if (newest.endState === undefined) return newest;
@@ -208,6 +208,13 @@ async function dropRows(
     const deleting = rows
       .filter((row) => row.state !== 'LOST')
       .map((row) => ({ ...row, state: 'DELETING' as const, deleteAfter }));
-    return { head: { logStart: start }, puts: deleting, deletes: lost.map((row) => row.seq) };
+    return { head: headFrom(log, start, needed), puts: deleting, deletes: lost.map((row) => row.seq) };
   });
+}
+
+/** Records when the log start first moves into or past a segment that stays, for erasure.ts. */
+function headFrom(log: LogView, logStart: number, needed: SegmentRow | undefined): Partial<HeadRow> {
+  const base = (log.rows.find((row) => row.end > logStart || row === needed) ?? log.open?.row)?.base ?? logStart;
+  if (logStart === log.logStart || base >= logStart) return { logStart };
+  return { logStart, trimmedAt: log.store.head.trimmedAt ?? Math.floor(deletionTime(log.environment.clock)) };
 }

@@ -43,6 +43,10 @@ export type Transform = (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uin
 export interface RewriteOptions {
   readonly to: EngineInstance;
   readonly transform?: Transform;
+  /** Skips the batches below this offset. The state must include them. */
+  readonly start?: { readonly offset: number; readonly state: Uint8Array };
+  /** See {@link IngestOptions.isolated}. */
+  readonly isolated?: true;
   /** Called after the transform. Returns false for transactions whose marker the transform dropped. */
   readonly hasMarker?: (aborted: AbortedTransaction) => boolean;
   /** Marks the result as compacted up to its end. */
@@ -75,15 +79,21 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   await log.store.commit({ head, otherPuts: [{ key: intentKey, value: intentCodec.encode(intent) }] });
   const stats = new SegmentStats(log.topic.internal);
   try {
-    const state = await readSegment(log, first, (reader) => reader.state(), options.unreadable);
-    const chunks = readRows(log, rows, { unreadable: options.unreadable });
+    const { start, isolated } = options;
+    const state = start?.state ?? (await readSegment(log, first, (reader) => reader.state(), options.unreadable));
+    const chunks = readRows(log, rows, { from: start?.offset ?? 0, unreadable: options.unreadable });
     const transformed = options.transform === undefined ? chunks : options.transform(chunks);
     const written = withStats(transformed, stats, options.progress);
     const bytes = rows.reduce((sum, row) => sum + row.bytes, 0);
     const range = { base: first.base, end: last.end, epoch: last.epoch, state, uid: intent.uid, bytes };
     const result = await options.to.engine.ingest(
       id,
-      { ...range, config: configOn(options.to.name, log.topic), ...reserveFor(log.topic) },
+      {
+        ...range,
+        config: configOn(options.to.name, log.topic),
+        ...reserveFor(log.topic),
+        ...(isolated && { isolated }),
+      },
       written,
     );
     if (result.bytes !== stats.bytes || result.crc !== stats.crc)

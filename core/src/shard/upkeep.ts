@@ -4,6 +4,7 @@ import { Backoffs } from './backoffs.ts';
 import type { SegmentRow } from './chain.ts';
 import { compactPass, isCompactionDue } from './compaction.ts';
 import { diskOf, remoteDiskOf } from './environment.ts';
+import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
 import type { ShardLog } from './log.ts';
 import { releaseMovedSegments } from './moved-segments.ts';
@@ -22,6 +23,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
     await releaseMovedSegments(log);
     await sweepDeleting(log);
   }
+  await sealTrimmed(log);
   if (log.open?.row.base === 0) {
     // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
     log.copiesSwept = true;
@@ -33,6 +35,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
   try {
     if (!log.copiesSwept) await sweepCopies(log);
     log.copiesSwept = true;
+    await eraseSome(log);
     await rewriteSome(log);
   } finally {
     log.rewriting = false;

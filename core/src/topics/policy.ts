@@ -28,6 +28,8 @@ export const HELD_ORIGIN = 'previous rules';
 /** The default: a payload of 8 MiB plus overhead. An engine with a lower limit reduces it. */
 export const DEFAULT_MESSAGE_BYTES = 8_454_144;
 
+export const DEFAULT_SEGMENT_MS = 86_400_000;
+
 /** Adds the engines' batch size limits to the policy. */
 export function policyFor(
   policy: TopicPolicy,

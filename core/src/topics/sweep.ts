@@ -7,8 +7,9 @@ import { deletionTime } from '../deletion-clock.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf } from '../meta/rows-of.ts';
-import { isUnsealed, type SegmentRow, segmentCodec, segmentIdPrefix } from '../shard/chain.ts';
+import { headCodec, isUnsealed, type SegmentRow, segmentCodec, segmentIdPrefix } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
+import { isNeighbor, trimDueAt } from '../shard/erasure.ts';
 import { mayMove } from '../shard/moves.ts';
 import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
 import { emptyPrefixes, type IsEmpty } from './empty-prefixes.ts';
@@ -189,6 +190,27 @@ export async function* unopenedShardsWithWork(
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   for (const prefix of options.topicIds?.map((id) => `chain/${id}/`) ?? ['chain/'])
     yield* unopenedUnderPrefix(prefix, environment, table, options);
+  for (const prefix of options.topicIds?.map((id) => `shard/${id}/`) ?? ['shard/'])
+    yield* unopenedWithTrimmedRecords(prefix, environment, options);
+}
+
+async function* unopenedWithTrimmedRecords(
+  prefix: string,
+  environment: ShardEnvironment,
+  options: ScanOptions,
+): AsyncGenerator<{ topicId: string; shard: number }> {
+  if (environment.signal.aborted) return;
+  for await (const page of pagesOf(environment.meta, { prefix })) {
+    for (const { key, value } of page.entries) {
+      const [, topicId = '', shardText = ''] = key.split('/');
+      const shard = Number(shardText);
+      if (options.isOpen(topicId, shard) || environment.cluster?.owns(topicId, shard) === false) continue;
+      const dueAt = trimDueAt(environment, headCodec.decode(value, key));
+      if (dueAt <= environment.clock.wall()) yield { topicId, shard };
+      else options.dueAt(topicId, dueAt);
+    }
+    if (environment.signal.aborted) return;
+  }
 }
 
 async function* unopenedUnderPrefix(
@@ -247,7 +269,7 @@ function nextDueAt(row: SegmentRow, settings: TopicSettings, wall: number): numb
 }
 
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
-  if (isUnsealed(row) || row.state === 'DELETING') return true;
+  if (isUnsealed(row) || row.state === 'DELETING' || isNeighbor(environment, row)) return true;
   const wall = environment.clock.wall();
   const targetInstance = targetInstanceOf(row, settings, wall);
   if (

@@ -340,7 +340,8 @@ describe('A node that crashes and restarts on the same engine', () => {
     await shard.append([batch(['a'], { id: 7, sequence: 0 })]);
     clock.shift = 120_000;
     await expect.poll(async () => (await shard.offsets()).logStart).toBe(1);
-    expect(await shard.segments()).toHaveLength(1);
+    // an empty segment keeps the producer state
+    await expect.poll(async () => (await shard.segments()).map(({ bytes }) => bytes)).toEqual([0]);
     clock.shift += 25 * 60 * 60 * 1000;
     await expect.poll(async () => (await shard.segments()).length).toBe(0);
   });

@@ -10,6 +10,7 @@ import {
   type ArchiveShelf,
   type BlobStore,
   type CreateOptions,
+  type EngineErasure,
   type IngestOptions,
   type IngestResult,
   type MaintainOptions,
@@ -28,6 +29,7 @@ import type { GrowingFile } from './log/growing-file.ts';
 import type { LogWriter } from './log/log-writer.ts';
 import type { Window } from './log/window.ts';
 import { checkpointKey, SEGMENT_PREFIX, type SegmentRow, segmentKey } from './meta/rows.ts';
+import { pendingErasure } from './pending-erasure.ts';
 import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
 import type { StoreOwnership } from './store-ownership.ts';
@@ -51,6 +53,14 @@ export interface EngineParts {
 
 export class ObjectEngine implements StorageEngine {
   readonly incarnation: string;
+  readonly erasure: EngineErasure = {
+    pending: () => pendingErasure(this.#environment.meta),
+    expedite: () => {
+      this.#parts.sweeper.scanSoon();
+      this.#endFiles().catch(() => {}); // fails only if the engine is closed
+    },
+    purge: (signal) => untilAborted(this.#purge(signal), signal),
+  };
   readonly #parts: EngineParts;
   readonly #environment: Environment;
   readonly #segments: Segments;
@@ -218,6 +228,16 @@ export class ObjectEngine implements StorageEngine {
     if (dueSince > now && left > 0) return;
     const canContinue = sweeper.deleted + compaction.compacted > doneBefore;
     unfinished?.({ waitedMs: Math.max(0, now - dueSince), canContinue });
+  }
+
+  async #purge(signal: AbortSignal): Promise<void> {
+    await this.#parts.ownership.confirmed();
+    await this.#endFiles();
+    await this.#parts.sweeper.purge(signal);
+  }
+
+  async #endFiles(): Promise<void> {
+    await Promise.all(this.#parts.growing.map((file) => file.end()));
   }
 
   /** Called when another cluster has taken over the store. Writes in progress fail and are not acknowledged. */

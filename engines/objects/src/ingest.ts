@@ -25,6 +25,7 @@ export async function ingest(
     batches: digest.passThrough(batches),
     bytes,
     priority: 'hot',
+    isolated: options.isolated,
     revision: 0,
     row: (place): SegmentRow => ({
       uid,

@@ -112,6 +112,12 @@ export class ObjectTable {
     this.#outcomeUnknown.set(object, until);
   }
 
+  /** Makes the objects that only wait for late puts garbage. */
+  ignoreLatePuts(): void {
+    for (const object of this.#outcomeUnknown.keys()) this.#garbage.add(object);
+    this.#outcomeUnknown.clear();
+  }
+
   isKnown(object: string): boolean {
     return (
       this.#isHeld(object) ||

@@ -98,6 +98,20 @@ export class Sweeper {
     return Math.min(longest, Math.max(MIN_SCAN_INTERVAL_MS, affordable));
   }
 
+  /** Makes the next round scan all rows. */
+  scanSoon(): void {
+    this.#scannedAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Deletes all garbage and orphans now. A request that is still under way may then recreate an orphan. */
+  async purge(signal: AbortSignal): Promise<void> {
+    await this.#endLostSessions();
+    await this.#scan();
+    this.#environment.objects.ignoreLatePuts();
+    await this.deleteGarbage(Number.POSITIVE_INFINITY, signal);
+    await this.#deleteOrphans(Number.POSITIVE_INFINITY, signal, 0);
+  }
+
   /** @returns whether a request was made to the store */
   async #cleanUp(): Promise<boolean> {
     const { files, store, logger } = this.#environment;
@@ -224,14 +238,14 @@ export class Sweeper {
   }
 
   /** Deletes the objects that ended sessions may have put without committing a reference. */
-  async #deleteOrphans(requests: number, signal: AbortSignal): Promise<number> {
+  async #deleteOrphans(requests: number, signal: AbortSignal, graceMs = this.#orphanGraceMs): Promise<number> {
     const { meta, clock } = this.#environment;
     let used = 0;
     const dead = await this.#endedSessions();
     // forget sessions that this or another node has finished sweeping
     for (const name of this.#swept.keys()) if (!dead.has(name)) this.#swept.delete(name);
     for (const [name, row] of dead) {
-      if (deletionTime(clock) - row.fencedAt < this.#orphanGraceMs) continue;
+      if (deletionTime(clock) - row.fencedAt < graceMs) continue;
       try {
         const swept = this.#swept.get(name) ?? new Set();
         this.#swept.set(name, swept);

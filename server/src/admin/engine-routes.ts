@@ -91,12 +91,16 @@ export function engineRoutes(app: FastifyInstance, context: AdminContext): void 
     },
   );
 
-  app.delete<ByName>(
+  app.delete<ByName & { Querystring: { keepObjects?: string } }>(
     `${ADDED_ENGINES}/:name`,
-    documented({ summary: 'Removes an added instance that no topic uses', responses: { 204: 'done', 400: 'error' } }),
+    documented({
+      summary: 'Removes an added instance that no topic uses, once deleted records have left its store',
+      query: { keepObjects: 'If present, leaves those records in the store' },
+      responses: { 204: 'done', 400: 'error', 409: 'error' },
+    }),
     async (request, reply) => {
       allow(request, 'alter');
-      await changes().remove(request.params.name);
+      await changes().remove(request.params.name, { keepObjects: request.query.keepObjects !== undefined });
       return reply.code(204).send();
     },
   );

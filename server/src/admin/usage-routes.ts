@@ -1,6 +1,7 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
+import { erasureOf } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
-import { type StoredCost, storagePrices } from '../cost/prices.ts';
+import { type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import { type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
@@ -20,6 +21,8 @@ export interface UsageJson {
   readonly topics: readonly TopicUsageJson[];
   /** The tables of all deleted topics, by store. Set if it was requested and there are any. */
   readonly keptTables?: readonly StoredCost[];
+  /** Deleted bytes that are still stored, by instance. Set if it was requested and there are any. */
+  readonly deleted?: readonly StoredCost[];
   readonly silent?: readonly number[];
 }
 
@@ -53,6 +56,7 @@ type UsageRequest = {
     search?: string;
     internal?: string;
     keptTables?: string;
+    deleted?: string;
     skip?: string;
     limit?: string;
   };
@@ -71,6 +75,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
         search: 'Substring of the name',
         internal: 'If present, includes internal topics',
         keptTables: 'If present, includes the tables of all deleted topics, summed by store',
+        deleted: 'If present, includes the deleted bytes that are still stored, which requires reading all segments',
         skip: 'Number of topics to skip, in name order',
         limit: '1 to 100; 50 by default',
       },
@@ -97,7 +102,13 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       const tables = request.query.keptTables === undefined ? [] : visibleTables(request, context);
       const kept = tables.filter(({ state, topicId }) => state === 'kept' && storage.topicById(topicId) === undefined);
       const usage = await usageOfTopics(context, page);
-      return { total, ...usage, ...(kept.length > 0 && { keptTables: tableCosts(context, kept) }) };
+      const deleted = request.query.deleted === undefined ? [] : await deletedCosts(context);
+      return {
+        total,
+        ...usage,
+        ...(kept.length > 0 && { keptTables: tableCosts(context, kept) }),
+        ...(deleted.length > 0 && { deleted }),
+      };
     },
   );
 
@@ -138,4 +149,14 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       return { engines: await Promise.all(engines), ...(stored?.silent && { silent: stored.silent }) };
     },
   );
+}
+
+async function deletedCosts(context: AdminContext): Promise<StoredCost[]> {
+  const storage = context.storage();
+  const prices = storagePrices(context.engines(), storage);
+  const costs = context.engines().map(async ({ name }) => {
+    const pending = await erasureOf(storage, name)?.pending();
+    return storedCost(name, pending?.bytes ?? 0, prices);
+  });
+  return (await Promise.all(costs)).filter(({ bytes }) => bytes > 0);
 }

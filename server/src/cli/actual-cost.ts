@@ -18,16 +18,18 @@ export async function printCostOfTopics(call: Call): Promise<number> {
   const topics: TopicUsageJson[] = [];
   const silent = new Set<number>();
   let keptTables: UsageJson['keptTables'];
+  let deleted: UsageJson['deleted'];
   for (let skip = 0, total = 1; skip < total; skip += PAGE_TOPICS) {
-    const query = `internal&skip=${skip}&limit=${PAGE_TOPICS}${skip === 0 ? '&keptTables' : ''}`;
+    const query = `internal&skip=${skip}&limit=${PAGE_TOPICS}${skip === 0 ? '&keptTables&deleted' : ''}`;
     const page = await client.json<UsageJson>('GET', `${USAGE}?${query}`);
     topics.push(...page.topics);
     for (const node of page.silent ?? []) silent.add(node);
     keptTables ??= page.keptTables;
+    deleted ??= page.deleted;
     total = page.total;
   }
   warnIfIncomplete(call, silent.size === 0 ? undefined : [...silent]);
-  return printResult(call, { topics, keptTables }, () => storedText(topics, keptTables));
+  return printResult(call, { topics, keptTables, deleted }, () => storedText(topics, keptTables, deleted));
 }
 
 /** @throws USAGE if there are settings to compare, but no write rate */

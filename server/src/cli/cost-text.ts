@@ -8,13 +8,18 @@ import type { StoredCost } from '../cost/prices.ts';
 import type { TableForecast } from '../cost/table-cost.ts';
 import { table } from './table.ts';
 
-export function storedText(topics: readonly TopicUsageJson[], keptTables: readonly StoredCost[] = []): string {
+export function storedText(
+  topics: readonly TopicUsageJson[],
+  keptTables: readonly StoredCost[] = [],
+  deleted: readonly StoredCost[] = [],
+): string {
   const costs = [
     ...topics.flatMap((topic) => [
       ...topic.stored.map((cost) => ({ ...cost, name: topic.name, tier: roleOf(cost, topic) })),
       ...(topic.tables ?? []).map((cost) => ({ ...cost, name: topic.name, tier: 'table' })),
     ]),
     ...keptTables.map((cost) => ({ ...cost, name: '(deleted topics)', tier: 'table' })),
+    ...deleted.map((cost) => ({ ...cost, name: '(deleted records)', tier: 'not erased yet' })),
   ];
   if (costs.length === 0) return 'No records are stored.\n';
   const rows = costs.map(({ name, instance, tier, bytes, perMonth }) => [

@@ -9,6 +9,7 @@ import {
 } from '@robustmq/core';
 import type { JsonObject } from '@robustmq/core/config';
 import {
+  erasureOf,
   errorMessage,
   JSON_CODEC,
   requireFeature,
@@ -28,12 +29,14 @@ import { findTemplate, findTwinInFile, instantiate, isSameLocation, refused } fr
 const MAX_NAMES = 100;
 const MAX_NAMED_USERS = 10;
 const CALL_TIMEOUT_MS = 30_000;
+/** How long the nodes delete objects in one request to remove an instance. */
+const PURGE_MS = 10_000;
 /** A single node gets its journal when it creates a cluster. */
 const RESERVED_NAMES: readonly string[] = [NO_ARCHIVE, TABLE_DIRECTORY, 'journal'];
 
 type Request =
   | { readonly step: 'probe'; readonly entry: AddedEngine; readonly object: string | undefined }
-  | { readonly step: 'sync' | 'wait'; readonly name: string };
+  | { readonly step: 'sync' | 'wait' | 'purge'; readonly name: string };
 
 interface Response {
   readonly error?: { readonly message: string; readonly hint: string | undefined };
@@ -107,11 +110,13 @@ export class EngineChanges {
     return entry;
   }
 
-  async remove(name: string): Promise<void> {
+  /** @throws ENGINE_NOT_EMPTY while deleted data is in the store; each call deletes more of it */
+  async remove(name: string, { keepObjects = false }: { readonly keepObjects?: boolean } = {}): Promise<void> {
     const { rows } = this.#options;
     const entry = instanceIn(await rows.refresh(), name);
     const nodes = await this.#allNodes();
     await this.#refuseIfUsed(name);
+    if (!keepObjects) await this.#finishDeletions(nodes, name);
     await rows.change((row) => ({
       ...row,
       instances: without(row.instances, name),
@@ -193,6 +198,36 @@ export class EngineChanges {
     );
   }
 
+  /** The instance stays as it is until this succeeds, so the removal can be repeated after a crash. */
+  async #finishDeletions(nodes: readonly number[], name: string): Promise<void> {
+    const erasure = erasureOf(this.#options.storage, name);
+    if (erasure === undefined || (await erasure.pending()).objects === 0) return;
+    await this.#callAll(nodes, { step: 'purge', name });
+    const { objects } = await erasure.pending();
+    if (objects === 0) return;
+    throw new RobustError(
+      'ENGINE_NOT_EMPTY',
+      `${name} still has ${objects} ${objects === 1 ? 'object' : 'objects'} to delete`,
+      {
+        hint: "Repeat the removal to delete more. If the number does not fall, see the nodes' logs. --keep-objects leaves them in the store",
+      },
+    );
+  }
+
+  /** A failure shows as objects that are left. */
+  async #purge(name: string): Promise<void> {
+    const { storage, common } = this.#options;
+    const timeout = new AbortController();
+    const timer = common.clock.timer(PURGE_MS, () => timeout.abort());
+    try {
+      await erasureOf(storage, name)?.purge(timeout.signal);
+    } catch (err) {
+      common.logger.warn({ engine: name, err }, 'could not delete the objects of an instance that is being removed');
+    } finally {
+      timer.cancel();
+    }
+  }
+
   #apply(nodes: readonly number[], name: string): Promise<void> {
     return this.#callAll(nodes, { step: 'sync', name });
   }
@@ -220,6 +255,7 @@ export class EngineChanges {
     try {
       if (request.step === 'probe') await added.probe(request.entry, request.object);
       else if (request.step === 'wait') await waitForEngine(storage, request.name);
+      else if (request.step === 'purge') await this.#purge(request.name);
       else {
         await rows.refresh();
         const errors = await added.sync();

@@ -89,6 +89,15 @@ export class GrowingFile {
     return this.#serialized(async () => ({ ...(await this.#retry(attempt, () => !isRead)), bytes }));
   }
 
+  /** Ends the current file after the appends in progress, so that it can be deleted once nothing in it is needed. */
+  end(): Promise<void> {
+    return this.#serialized(async () => {
+      // the file was never created, but Meta may have a row for it
+      if (this.#file?.bytes === 0) this.#options.doubt(this.#file.object);
+      this.#roll();
+    });
+  }
+
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#last;

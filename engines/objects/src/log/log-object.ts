@@ -30,13 +30,18 @@ export interface PlacedRun {
   readonly crc: number;
 }
 
+/** The bytes of a write-ahead object apart from its runs. */
+export function framingBytes(runs: number): number {
+  return HEADER_BYTES + runs * ENTRY_BYTES + FOOTER_BYTES;
+}
+
 /** Encodes all runs into one buffer, and returns the position of each. */
 export function encodeLogObject(
   object: { readonly uid: string; readonly number: number },
   runs: readonly Run[],
 ): { readonly body: Buffer; readonly placed: readonly PlacedRun[] } {
   const runBytes = runs.reduce((sum, { bytes }) => sum + bytes, 0);
-  const body = Buffer.allocUnsafeSlow(HEADER_BYTES + runBytes + runs.length * ENTRY_BYTES + FOOTER_BYTES);
+  const body = Buffer.allocUnsafeSlow(runBytes + framingBytes(runs.length));
   body.fill(0, 0, HEADER_BYTES);
   body.write('RWAL', 0, 'latin1');
   body.writeUInt16BE(LOG_VERSION, 4);

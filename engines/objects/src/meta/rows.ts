@@ -107,6 +107,8 @@ export interface ObjectRow {
   readonly state: 'planned' | 'stored';
   /** The session (`<node>-<life>`) that puts the object. */
   readonly life: string;
+  /** For an object of images: its size. Earlier releases do not record it. */
+  readonly bytes?: number;
   /** The id of a multipart upload that has begun. */
   readonly upload?: string;
   /**

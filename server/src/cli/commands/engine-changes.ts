@@ -1,4 +1,5 @@
 import type { JsonObject } from '@robustmq/core/config';
+import { RobustError } from '@robustmq/core/internal/cli';
 import { ADDED_ENGINES, DEFAULT_ENGINE } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, type Flag, JSON_FLAG, printResult } from '../command.ts';
@@ -10,6 +11,8 @@ const SET_FLAG: Flag = {
   repeatable: true,
   help: 'A setting, such as bucket=archive; may be repeated',
 };
+/** A removal gives up after this many attempts in a row that delete nothing. */
+const MAX_STALLED_ATTEMPTS = 5;
 const SET_EXAMPLE = 'For example: --set flushIntervalMs=1000';
 
 const enginesAdd: Command = {
@@ -51,9 +54,10 @@ const enginesRemove: Command = {
   name: 'engines remove',
   summary: 'Remove an added engine instance that no topic uses',
   ...ONE_NAME,
-  flags: ADMIN_FLAG,
+  flags: { ...ADMIN_FLAG, 'keep-objects': { help: 'Leave deleted records in the store, for example if it is gone' } },
+  notes: ['It first finishes deleting the records of former topics. After an interruption, run it again.'],
   async run(call) {
-    await new AdminClient(call).json('DELETE', pathOf(call));
+    await removeWithProgress(call);
     call.io.out(`Removed ${call.operands[0]}.\n`);
     return EXIT.ok;
   },
@@ -111,4 +115,19 @@ async function settingsOf(command: Command, { flags }: Call): Promise<JsonObject
   const draft = new Draft();
   for (const assignment of flags.all('set')) applySet(draft, assignment);
   return draft.root;
+}
+
+async function removeWithProgress(call: Call): Promise<void> {
+  const path = `${pathOf(call)}${call.flags.has('keep-objects') ? '?keepObjects' : ''}`;
+  for (let stalled = 0, progress = ''; ; ) {
+    try {
+      return await new AdminClient(call).json('DELETE', path);
+    } catch (error) {
+      if (!(error instanceof RobustError) || error.code !== 'ENGINE_NOT_EMPTY') throw error;
+      stalled = error.message === progress ? stalled + 1 : 0;
+      if (stalled === MAX_STALLED_ATTEMPTS) throw error;
+      if (stalled === 0) call.io.out(`${error.message}.\n`);
+      progress = error.message;
+    }
+  }
 }

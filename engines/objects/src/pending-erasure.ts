@@ -1,0 +1,74 @@
+/** Finds, from Meta alone, the bytes in the store that no segment needs any more. */
+import type { PendingErasure } from '@robustmq/core';
+import type { Environment } from './environment.ts';
+import { framingBytes } from './log/log-object.ts';
+import {
+  DEAD_PREFIX,
+  OBJECT_PREFIX,
+  objectCodec,
+  type Place,
+  POINTER_PREFIX,
+  pointerCodec,
+  SEGMENT_PREFIX,
+  segmentCodec,
+} from './meta/rows.ts';
+
+type Meta = Environment['meta'];
+
+interface Image {
+  readonly id: string;
+  readonly place: Place;
+}
+
+/** Objects are read first, so that data which is added during the scan is never taken for deleted data. */
+export async function pendingErasure(meta: Meta): Promise<PendingErasure> {
+  const sizes = new Map<string, number | undefined>();
+  for await (const { key, value } of meta.rows(OBJECT_PREFIX))
+    sizes.set(key.slice(OBJECT_PREFIX.length), objectCodec.decode(value, key).bytes);
+  const unused = new Set(sizes.keys());
+  let bytes = await unusedLogBytes(meta, unused);
+  const images = new Map<string, Image[]>();
+  for await (const { key, value } of meta.rows(SEGMENT_PREFIX)) {
+    const { place, stateObject } = segmentCodec.decode(value, key);
+    if (stateObject !== undefined) unused.delete(stateObject.object);
+    if (place === undefined || !sizes.has(place.object)) continue;
+    unused.delete(place.object);
+    if (place.from === undefined && place.bytes === place.objectBytes) continue;
+    const known = images.get(place.object) ?? [];
+    images.set(place.object, known);
+    known.push({ id: key.slice(SEGMENT_PREFIX.length), place });
+  }
+  const neighbors: string[] = [];
+  for (const [object, inObject] of images) {
+    const deleted = deletedBytes(inObject, sizes.get(object));
+    if (deleted <= 0) continue;
+    bytes += deleted;
+    for (const { id } of inObject) neighbors.push(id);
+  }
+  for (const object of unused) bytes += sizes.get(object) ?? 0;
+  let objects = unused.size;
+  // an ended session may have left objects that have no row
+  for await (const _ of meta.rows(DEAD_PREFIX)) objects++;
+  return { bytes, objects, neighbors };
+}
+
+/** The bytes of runs that are gone from write-ahead objects still in use. Removes these objects from `unused`. */
+async function unusedLogBytes(meta: Meta, unused: Set<string>): Promise<number> {
+  const flushes = new Set<string>();
+  let bytes = 0;
+  for await (const { key, value } of meta.rows(POINTER_PREFIX)) {
+    const run = pointerCodec.decode(value, key);
+    unused.delete(run.object);
+    const flush = `${run.object} ${run.from}`;
+    if (!flushes.has(flush)) bytes += run.objectBytes - framingBytes(0);
+    flushes.add(flush);
+    bytes -= run.bytes + framingBytes(1) - framingBytes(0);
+  }
+  return Math.max(0, bytes);
+}
+
+/** @param size unknown if an earlier release or a restore wrote the object's row */
+function deletedBytes(images: readonly Image[], size: number | undefined): number {
+  const end = size ?? images.reduce((max, { place }) => Math.max(max, (place.from ?? 0) + place.objectBytes), 0);
+  return images.reduce((left, { place }) => ((place.from ?? 0) < end ? left - place.bytes : left), end);
+}

@@ -1,0 +1,73 @@
+import { MemoryMeta } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
+import { connectionTo, withStore } from './engine-stores.ts';
+import { command } from './node-fixture.ts';
+import { append } from './snapshot/site.ts';
+
+const POLL = { timeout: 120_000 };
+const template = (store) => `engineTemplates.s3=${JSON.stringify({ ...connectionTo(store), patienceMs: 0 })}`;
+const dataIn = (store) => store.objects().filter((key) => /\/(seg|log)\//.test(key));
+const hasSegments = async (meta) => (await meta.list({ prefix: 'chain/', limit: 1 })).entries.length > 0;
+
+/** Leaves objects of a deleted topic in the store: only the node that wrote an object deletes it, hours later. */
+function withDeletedTopic(body) {
+  const meta = new MemoryMeta();
+  return withStore((store) =>
+    withNodes(meta, async ({ start }) => {
+      // MQTT would create its internal topics on the instance
+      const startNode = (id) => start(id, template(store), 'brokers.mqtt.enabled=false');
+      const nodes = [await startNode(1), await startNode(2)];
+      await expect.poll(() => errorOf(nodes[0], 'engines add cold --use s3 --set bucket=archive'), POLL).toBe('');
+      await run(nodes[0], 'topic create orders --engine cold --shards 4');
+      for (let shard = 0; shard < 4; shard++) await run(nodes[0], `pub orders one --shard ${shard}`);
+      await run(nodes[0], 'topic delete orders');
+      await expect.poll(() => hasSegments(meta), POLL).toBe(false);
+      expect(dataIn(store)).not.toEqual([]);
+      await body({ store, nodes, start: startNode });
+    }),
+  );
+}
+
+test('removing an instance first deletes the objects that other nodes have written', () =>
+  withDeletedTopic(async ({ store, nodes }) => {
+    await run(nodes[0], 'engines remove cold');
+    expect(dataIn(store)).toEqual([]);
+  }));
+
+test('a removal that cannot delete says what is left, keeps the instance, and can be repeated after a restart', () =>
+  withDeletedTopic(async ({ store, nodes, start }) => {
+    store.keys.clear();
+    const { code, out, error } = await command(['engines', 'remove', 'cold'], { node: nodes[0] });
+    expect(code).not.toBe(0);
+    expect(out).toMatch(/^cold still has \d+ objects? to delete\.\n$/);
+    expect(error).toMatch(/ENGINE_NOT_EMPTY.*--keep-objects/s);
+    expect(instancesOf(nodes[1])).toContain('cold');
+    store.keys.add('first');
+    await nodes[1].stop();
+    await start(2);
+    await expect.poll(() => errorOf(nodes[0], 'engines remove cold'), POLL).toBe('');
+    expect(dataIn(store)).toEqual([]);
+  }));
+
+test('--keep-objects removes an instance whose store is gone', () =>
+  withDeletedTopic(async ({ store, nodes }) => {
+    store.keys.clear();
+    await run(nodes[0], 'engines remove cold --keep-objects');
+    expect(instancesOf(nodes[1])).not.toContain('cold');
+  }));
+
+test('cost counts deleted records while they share an object', () =>
+  withStore((store) =>
+    withNodes(undefined, async ({ start }) => {
+      const cold = { ...connectionTo(store), bucket: 'archive', idleFlushMs: 100, flushIntervalMs: 100 };
+      const node = await start(1, `engines.cold=${JSON.stringify(cold)}`);
+      const topics = ['audit', 'visits'];
+      for (const topic of topics) await run(node, `topic create ${topic} --engine cold`);
+      // once the segments are open, simultaneous appends share a write-ahead object
+      for (const value of ['one', 'two']) await Promise.all(topics.map((topic) => append(node, topic, [value])));
+      expect(await run(node, 'cost')).not.toMatch(/deleted/);
+      await run(node, 'topic delete visits');
+      await expect.poll(() => run(node, 'cost'), POLL).toMatch(/^\(deleted records\) +cold +not erased yet +\d+ /m);
+    }),
+  ));
