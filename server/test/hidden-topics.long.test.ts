@@ -1,11 +1,19 @@
+import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { urlOf, withNode } from './node-fixture.ts';
+import { withNodes } from './engine-nodes.ts';
+import { urlOf } from './node-fixture.ts';
 
 const PASSWORD = 'a long password';
 const SETS = ['access.anonymous=refused', `access.adminPassword=${PASSWORD}`, 'engines.cold.use=local-file'];
+const RULES = 'topics=[{ match: salaries, engine: local }, { match: orders, engine: local }]';
+const PATHS = [
+  ...['/metrics', '/status.json', '/readyz', '/readyz?verbose'],
+  ...['archive', 'engines', 'usage', 'cluster', 'cluster/summary', 'cluster/rules'].map((path) => `/api/v1/${path}`),
+];
 
-test('archive status, metrics and the status hide a topic from a user who may not describe it', () =>
-  withNode({ sets: SETS }, async (node) => {
+test('the routes that describe the cluster hide a topic from a user who may not describe it', () =>
+  withNodes(new MemoryMeta(), async ({ start }) => {
+    const node = await start(1, ...SETS, RULES);
     const send = async (user, method, path, body) => {
       const authorization = `Basic ${btoa(`${user}:${PASSWORD}`)}`;
       const headers = { authorization, ...(body && { 'content-type': 'application/json' }) };
@@ -21,10 +29,12 @@ test('archive status, metrics and the status hide a topic from a user who may no
     const rule = { effect: 'deny', user: 'analyst', operations: ['all'], resource: 'topic', name: 'salaries' };
     await send('admin', 'POST', '/api/v1/rules', rule);
     const status = node.storage.status();
-    const warnings = [{ code: 'IO_ERROR', where: 'salaries/0', detail: 'salaries and orders are affected' }];
-    node.storage.status = () => ({ ...status, warnings });
+    const detail = 'salaries and orders are affected';
+    const warnings = [{ code: 'IO_ERROR', where: 'salaries/0', detail }];
+    const engines = status.engines.map((engine) => ({ ...engine, health: { status: 'ok', detail } }));
+    node.storage.status = () => ({ ...status, warnings, engines });
 
-    for (const path of ['/api/v1/archive', '/metrics', '/status.json', '/readyz', '/readyz?verbose']) {
+    for (const path of PATHS) {
       expect(await send('admin', 'GET', path), path).toContain('salaries');
       const shown = await send('analyst', 'GET', path);
       expect(shown, path).toContain('orders');

@@ -2,6 +2,7 @@ import type { ArchiveStatus } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { visibleReport } from './hidden-topics.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { ARCHIVE } from './paths.ts';
@@ -30,14 +31,14 @@ export function archiveRoutes(app: FastifyInstance, context: AdminContext): void
       const { answers, ...silent } = withAbsentOwners(gathered, storage, topics);
       // the node that writes an instance's manifests has the latest one
       const manifests = answers.flatMap(({ answer }) => answer.manifests).sort((a, b) => a.number - b.number);
-      return {
+      return visibleReport(request, storage, {
         shards: answers
           .flatMap(({ answer }) => answer.shards)
           .filter(({ topic: name }) => mayDo(request, 'describe', { type: 'topic', name })),
         shardsNotOpen: answers.reduce((sum, { answer }) => sum + answer.shardsNotOpen, 0),
         manifests: [...new Map(manifests.map((manifest) => [manifest.instance, manifest])).values()],
         ...silent,
-      };
+      });
     },
   );
 }

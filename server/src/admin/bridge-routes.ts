@@ -2,6 +2,7 @@ import type { BridgeInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { visibleReport } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { BRIDGES } from './paths.ts';
 
@@ -26,7 +27,7 @@ type Report = BridgeInfo & { readonly node?: number };
 const STATES: readonly BridgeInfo['state'][] = ['connected', 'disconnected', 'standby', 'removed'];
 
 /** Lists the bridges to other MQTT brokers across all nodes of the cluster. */
-export function bridgeRoutes(app: FastifyInstance, { reports }: AdminContext): void {
+export function bridgeRoutes(app: FastifyInstance, { reports, readiness }: AdminContext): void {
   app.get(
     BRIDGES,
     documented({
@@ -39,7 +40,8 @@ export function bridgeRoutes(app: FastifyInstance, { reports }: AdminContext): v
       const all = answers.flatMap(({ answer, ...node }) => answer.map((bridge) => ({ ...bridge, ...node })));
       all.sort((a, b) => a.name.localeCompare(b.name) || STATES.indexOf(a.state) - STATES.indexOf(b.state));
       const best = all.filter(({ name }, at) => name !== all[at - 1]?.name);
-      return { bridges: best.map((report) => describe(report, all)), ...silent };
+      const bridges = best.map((report) => describe(report, all));
+      return visibleReport(request, readiness.storage, { bridges, ...silent });
     },
   );
 }

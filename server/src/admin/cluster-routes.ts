@@ -7,7 +7,7 @@ import { allow, mayDo } from './allow.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
-import { withoutHiddenTopics } from './hidden-topics.ts';
+import { visibleReport, withoutHiddenTopics } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { CLUSTER } from './paths.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
@@ -95,7 +95,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     }),
     async (request): Promise<ClusterJson> => {
       allow(request, 'describe');
-      return await readStatus();
+      return visibleReport(request, context.storage(), await readStatus());
     },
   );
 
@@ -200,7 +200,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     }),
     async (request) => {
       allow(request, 'describe');
-      return operator().rules();
+      return visibleReport(request, context.storage(), operator().rules());
     },
   );
 

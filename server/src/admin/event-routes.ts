@@ -1,11 +1,11 @@
 import { type Appended, StorageError, sleep } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { Point } from '../metrics/history.ts';
-import type { NodeStatus, Problem } from '../node/readiness.ts';
+import type { NodeStatus } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
-import { visibleProblems } from './hidden-topics.ts';
+import { visibleReport } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { EVENTS } from './paths.ts';
 import { responseStream } from './response-stream.ts';
@@ -76,12 +76,11 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
 
 function statusOf({ status, readiness, clock }: AdminContext, request: FastifyRequest): Events['status'] {
   const all = status();
-  const shown = (list: readonly Problem[]): Problem[] =>
-    visibleProblems(request, readiness.storage, list.slice(0, MAX_PROBLEMS));
-  const [problems, warnings] = [shown(all.problems), shown(all.warnings)];
+  const [problems, warnings] = [all.problems.slice(0, MAX_PROBLEMS), all.warnings.slice(0, MAX_PROBLEMS)];
   const moreProblems = all.problems.length + all.warnings.length - problems.length - warnings.length;
   const isCluster = readiness.storage?.cluster !== undefined;
-  return { ...all, problems, warnings, moreProblems, isCluster, time: clock.wall() };
+  const shown = visibleReport(request, readiness.storage, { ...all, problems, warnings });
+  return { ...shown, moreProblems, isCluster, time: clock.wall() };
 }
 
 /** Each call returns the rates since the previous call. */

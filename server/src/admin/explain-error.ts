@@ -3,6 +3,7 @@ import { hasRole, RobustError, type Storage } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import type { Readiness } from '../node/readiness.ts';
 import { mayDo } from './allow.ts';
+import { visibleReport } from './hidden-topics.ts';
 
 /** Routes that the owner of a shard serves, and the codes with which they fail if it has none. */
 const SERVED_BY_BROKERS = /^\/api\/v1\/(topics|groups|queues|later|dead-letters)\b/;
@@ -14,7 +15,7 @@ export function explainError(error: unknown, request: FastifyRequest, readiness:
   const { code } = error as RobustError;
   // the reasons name addresses, so they need the same permission as in /readyz
   if (code === 'NODE_STARTING' && readiness.phase === 'starting' && mayDo(request, 'describe', { type: 'cluster' })) {
-    const reasons = readiness.get().problems.map(({ detail }) => detail);
+    const reasons = visibleReport(request, readiness.storage, readiness.get().problems).map(({ detail }) => detail);
     return new RobustError(code, reasons.join('; '), { hint: 'Try again when it has started', cause: error });
   }
   const { storage } = readiness;

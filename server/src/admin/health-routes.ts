@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
-import { visibleProblems } from './hidden-topics.ts';
+import { visibleReport } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 
 /**
@@ -10,11 +10,7 @@ import { documented } from './openapi.ts';
  * balancers and supervisors call them.
  */
 export function healthRoutes(app: FastifyInstance, { status, metrics, readiness }: AdminContext): void {
-  const statusFor = (request: FastifyRequest): NodeStatus => {
-    const all = status();
-    const visible = (list: readonly Problem[]): Problem[] => visibleProblems(request, readiness.storage, list);
-    return { ...all, problems: visible(all.problems), warnings: visible(all.warnings) };
-  };
+  const statusFor = (request: FastifyRequest): NodeStatus => visibleReport(request, readiness.storage, status());
 
   // a node that can respond is alive
   app.get(

@@ -5,6 +5,7 @@ import { type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
 import { type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { visibleReport } from './hidden-topics.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { ENGINES, USAGE } from './paths.ts';
@@ -146,7 +147,8 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
           requestCost: metric('robust_objects_cost_total'),
         };
       });
-      return { engines: await Promise.all(engines), ...(stored?.silent && { silent: stored.silent }) };
+      const shown = visibleReport(request, storage, await Promise.all(engines));
+      return { engines: shown, ...(stored?.silent && { silent: stored.silent }) };
     },
   );
 }

@@ -1,4 +1,5 @@
 import type { StoredOnInstance, Topic } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -46,8 +47,13 @@ function requestedPartitions(
   { topics }: Request,
   context: RequestContext,
 ): Map<Topic, ReadonlySet<number> | undefined> {
-  const { storage } = context.services;
-  if (topics === null) return new Map([...storage.topics()].map((topic) => [topic, undefined]));
+  const { principal, services } = context;
+  const isVisible = (topic: Topic): boolean => {
+    const name = clientName(principal, topic);
+    return name !== undefined && wouldAllow(services.authorizer, principal, 'describe', { type: 'topic', name });
+  };
+  if (topics === null)
+    return new Map([...services.storage.topics()].filter(isVisible).map((topic) => [topic, undefined]));
   const found = topics.map(({ topic: name, partitions }) => {
     const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
     return isFailure(topic) ? [] : [[topic, new Set(partitions)] as const];

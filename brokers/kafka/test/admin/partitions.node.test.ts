@@ -117,6 +117,12 @@ describe('DescribeLogDirs', () => {
     });
   });
 
+  it('omits the topics that the client may not describe', async () => {
+    await client.storage.createTopic('salaries');
+    client.services.authorizer.authorize = (_, __, resource) => resource.name !== 'salaries';
+    expect((await describeLogDirs(null)).results[0].topics.map(({ name }) => name)).toEqual(['t']);
+  });
+
   it('describes all partitions without opening any', async () => {
     await client.storage.createTopic('many', { overrides: { shards: 3000 } });
     const shard = vi.spyOn(client.storage, 'shard');
