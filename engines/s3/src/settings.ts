@@ -5,8 +5,8 @@ import { OBJECT_PROPERTIES, type ObjectSettings, text } from '@robustmq/engine-o
 export interface S3Settings extends ObjectSettings {
   readonly bucket: string;
   readonly endpoint?: string;
-  /** A configuration may omit it, so the engine reads it with `regionsOf`. */
   readonly region: string;
+  readonly regionFromEnvironment?: boolean;
   readonly pathStyle?: boolean;
   readonly createBucket: boolean;
   readonly client: 'aws' | 'minio';
@@ -24,6 +24,9 @@ export const SETTINGS_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['bucket'],
+  // evaluated before the defaults below are filled in, after which an omitted region looks like an explicit one
+  if: { required: ['region'] },
+  else: { properties: { regionFromEnvironment: { default: true } } },
   properties: {
     bucket: {
       type: 'string',
@@ -39,7 +42,12 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'string',
       format: 'region',
       minLength: 1,
-      description: 'Region of the bucket; defaults to AWS_REGION, or to us-east-1 if that is unset or does not work',
+      default: 'us-east-1',
+      description: 'Region of the bucket',
+    },
+    regionFromEnvironment: {
+      type: 'boolean',
+      description: 'Try AWS_REGION before us-east-1; defaults to true if region is not set',
     },
     pathStyle: {
       type: 'boolean',

@@ -7,7 +7,7 @@ import type { S3Settings } from '../settings.ts';
 import { DEFAULT_REGION } from './classify.ts';
 import type { S3Store } from './s3-store.ts';
 
-type Location = Pick<S3Settings, 'endpoint' | 'bucket'> & Partial<Pick<S3Settings, 'region'>>;
+type Location = Pick<S3Settings, 'endpoint' | 'bucket' | 'region' | 'regionFromEnvironment'>;
 
 /** The region in which each bucket has answered this process. The readers of its tables need it too. */
 const answered = new Map<string, string>();
@@ -19,7 +19,7 @@ const SYMPTOMS: readonly StoreErrorKind[] = ['wrong-region', 'unreachable', 'ref
 
 /** The regions to try, in order. */
 export function regionsOf(location: Location): readonly [string] | readonly [string, string] {
-  if (location.region !== undefined) return [location.region];
+  if (location.regionFromEnvironment !== true || location.region !== DEFAULT_REGION) return [location.region];
   const { AWS_REGION: fromEnvironment = '' } = process.env;
   if (!/^[a-z0-9-]+$/i.test(fromEnvironment) || fromEnvironment === DEFAULT_REGION) return [DEFAULT_REGION];
   return answered.get(keyOf(location)) === DEFAULT_REGION

@@ -1,15 +1,28 @@
 import { systemClock, systemRandom } from '@robustmq/core';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { checkedEngine } from '../../../../core/src/config/load.ts';
 import { Bucket } from '../../../objects/test/support/bucket.ts';
+import s3 from '../../src/index.ts';
 import { openStore } from '../../src/store/store.ts';
 import { tableLocation } from '../../src/table-location.ts';
 import { HttpStore } from '../support/http-store.ts';
-import { settingsOf } from '../support/settings.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
 const WRONG_REGION = [400, 'AuthorizationHeaderMalformed'];
 let buckets = 0;
+
+const parsed = (config) => checkedEngine({ name: 'cold', definition: s3, config }).config;
+
+test('a parsed configuration always has a region, which a program may replace', () => {
+  vi.stubEnv('AWS_REGION', 'eu-west-1');
+  const regionInUse = (settings) => tableLocation(settings).readerConfig['s3.region'];
+  const settings = parsed({ bucket: 'bucket' });
+  expect([settings.region, s3.configSchema.properties.region.default]).toEqual(['us-east-1', 'us-east-1']);
+  expect([regionInUse(settings), regionInUse(parsed(settings))]).toEqual(['eu-west-1', 'eu-west-1']);
+  expect(regionInUse({ ...settings, region: 'ap-south-1' })).toBe('ap-south-1');
+  expect(regionInUse(parsed({ bucket: 'bucket', regionFromEnvironment: false }))).toBe('us-east-1');
+});
 
 describe.each(['aws', 'minio'])('with AWS_REGION=eu-west-1, the %s client', (client) => {
   /** @param refusals the store's answer to requests that are signed for each region */
@@ -25,7 +38,7 @@ describe.each(['aws', 'minio'])('with AWS_REGION=eu-west-1, the %s client', (cli
       },
     });
     const keys = { accessKeyId: 'dummy', secretAccessKey: 'dummy' };
-    const settings = settingsOf({ ...keys, endpoint: http.endpoint, bucket: `bucket-${++buckets}`, client, region });
+    const settings = parsed({ ...keys, endpoint: http.endpoint, bucket: `bucket-${++buckets}`, client, region });
     const store = await openStore(settings, systemClock);
     onTestFinished(async () => {
       store.close();

@@ -4,5 +4,5 @@ import { type S3Settings, SETTINGS_SCHEMA } from '../../src/settings.ts';
 /** The schema's defaults with the given overrides. */
 export function settingsOf(overrides: Partial<S3Settings> = {}): S3Settings {
   const { properties = {} } = SETTINGS_SCHEMA as { readonly properties?: Readonly<Record<string, unknown>> };
-  return { ...defaultsOf(properties), bucket: 'bucket', region: 'us-east-1', ...overrides } as S3Settings; // the schema guarantees the type
+  return { ...defaultsOf(properties), bucket: 'bucket', ...overrides } as S3Settings; // the schema guarantees the type
 }
