@@ -13,6 +13,7 @@ import type { StorageError } from './errors.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { Shards } from './shard/shards.ts';
 import type { StorageOptions, StorageProblem } from './storage-options.ts';
+import { HeldRules } from './topics/held-rules.ts';
 import type { TopicPolicy } from './topics/policy.ts';
 import type { TopicTable } from './topics/table.ts';
 
@@ -67,9 +68,11 @@ export class StorageCluster {
         for (const log of this.#parts.shards.logs()) log.stop(error);
       },
     });
-    const policy = await SharedPolicy.open(this.#environment, this.#parts.table.policy, (now) =>
-      this.#parts.applyPolicy(now),
-    );
+    const { table, applyPolicy } = this.#parts;
+    const own = table.policy;
+    const first = async (): Promise<TopicPolicy> =>
+      this.#options.protectData === true ? (await HeldRules.open(this.#environment, table)).asRules(own) : own;
+    const policy = await SharedPolicy.open(this.#environment, own, applyPolicy, first);
     this.sharedPolicy = policy;
     const { voters = async () => [] } = this.#options;
     const parts = { ...this.#environment, cluster, topics, topicById, voters, configs: this.#parts.background.configs };

@@ -28,7 +28,7 @@ export interface StorageOptions {
   readonly policy: TopicPolicy;
   /**
    * Outside a cluster: if `policy` puts a topic at risk compared with the previous run's, the topic keeps the settings
-   * concerned, and the status has the warning RULES_HELD.
+   * concerned, and the status has the warning RULES_HELD. A new cluster keeps them in its rules.
    */
   readonly protectData?: boolean;
   readonly clock: Clock;

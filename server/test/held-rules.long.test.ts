@@ -1,6 +1,8 @@
 /** A single node that starts with rules that a reload would refuse. */
-import type { RunningNode } from '@robustmq/server';
+import { silentLogger } from '@robustmq/core';
+import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
+import { freePort } from '../../test/support/free-port.ts';
 import { errorOf, run, withNodes } from './engine-nodes.ts';
 
 const DAY_MS = 86_400_000;
@@ -95,4 +97,24 @@ test('a topic keeps its latest retention while older rules are still held for an
     await restart(KEEP);
     node = await restart();
     expect([daysOf(node, 'orders'), daysOf(node, 'audit')]).toEqual([365, 30]);
+  }));
+
+test('a cluster that is created from the node keeps the settings until the operator accepts the rules', () =>
+  withNodes(undefined, async ({ start, config }) => {
+    const single = await start(1, KEEP);
+    await run(single, 'topic create orders');
+    await single.stop();
+    const rules = 'topics=[{ match: "*", engine: memory, maxDeliveries: 3 }]';
+    const sets = [rules, `meta.port=${await freePort()}`];
+    const node = await startNode(await config(1, ...sets), { logger: silentLogger, begin: { kind: 'init' } });
+    try {
+      expect(node.storage.topic('orders').settings).toMatchObject({ engine: 'local', maxDeliveries: 3 });
+      expect(node.status().warnings.map(({ code }) => code)).toContain('RULES_DIFFER');
+      expect(await errorOf(node, 'cluster rules --apply')).toMatch(/^RULES_RISK_DATA.*orders/);
+      expect(daysOf(node, 'orders')).toBe(365);
+      await run(node, ACCEPT);
+      expect(daysOf(node, 'orders')).toBe(7);
+    } finally {
+      await node.stop();
+    }
   }));

@@ -33,11 +33,15 @@ export class SharedPolicy {
     this.#logger = logger;
   }
 
-  /** `changed` is called with the cluster's policy, immediately and after every change. */
+  /**
+   * `changed` is called with the cluster's policy, immediately and after every change. `first` supplies that policy if
+   * the cluster has none yet.
+   */
   static async open(
     options: { readonly meta: Meta; readonly clock: Clock; readonly random: Random; readonly logger: Logger },
     own: TopicPolicy,
     changed: (policy: TopicPolicy) => void,
+    first: () => Promise<TopicPolicy>,
   ): Promise<SharedPolicy> {
     const rows = await FollowedRows.open({
       ...options,
@@ -48,7 +52,13 @@ export class SharedPolicy {
       },
     });
     const shared = new SharedPolicy(rows, options.logger, own);
-    if (rows.get(KEY) === undefined) await rows.change(KEY, (row) => row ?? toStoredPolicy(own));
+    try {
+      const policy = rows.get(KEY) === undefined ? await first() : undefined;
+      if (policy !== undefined) await rows.change(KEY, (row) => row ?? toStoredPolicy(policy));
+    } catch (error) {
+      void rows.close();
+      throw error;
+    }
     shared.warnIfDifferent(own);
     return shared;
   }

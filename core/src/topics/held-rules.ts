@@ -2,14 +2,18 @@
  * A cluster keeps its rules in Meta, but a single node takes them from its configuration at each start, where it cannot
  * refuse them as a reload does. It therefore records the rules that it has run with. A topic that the new rules put at
  * risk keeps the settings concerned until the rules are corrected, the topic is altered, or an operator accepts them.
+ * A cluster that is created from the node takes the holds over as rules.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Loop } from '../async/loop.ts';
+import { RobustError } from '../errors.ts';
+import { META_LIMITS } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import { HELD_ORIGIN, type HeldSettings, type PolicyWithHolds, type TopicPolicy } from './policy.ts';
 import { listOfTopics, settingsToHold } from './policy-risks.ts';
+import { globMatches, mergeOverrides, overridesOf } from './settings.ts';
 import { type TopicTable, topicOf } from './table.ts';
 
 /** Earlier releases ignore this row, and snapshots leave it out. */
@@ -70,6 +74,28 @@ export class HeldRules {
     this.#earlier = needed;
     queueMicrotask(() => this.#saving.runFor(KEY));
     return { ...policy, held };
+  }
+
+  /**
+   * The first policy of a cluster: `policy`, preceded by a rule for each topic that keeps settings. Every release obeys
+   * these rules, and replacing them with `policy` is refused as risky.
+   * @throws RULES_RISK_DATA if they are too many to store
+   */
+  asRules(policy: TopicPolicy): TopicPolicy {
+    const { held } = this.#holdsUnder(policy);
+    if (held.size === 0) return policy;
+    const kept = [...held].map(([name, settings]) => {
+      const { overrides = {} } = policy.rules.find(({ match }) => globMatches(match, name)) ?? {};
+      return { match: name, overrides: mergeOverrides(overrides, overridesOf(settings)) };
+    });
+    const first = { ...policy, rules: [...kept, ...policy.rules] };
+    const risk = `the configured rules put records of these topics at risk: ${listOfTopics([...held.keys()])}`;
+    if (Buffer.byteLength(JSON.stringify(first)) > META_LIMITS.bytes / 2)
+      throw new RobustError('RULES_RISK_DATA', risk, {
+        hint: 'Start with the previous rules. Then correct the new ones, or apply them with `cluster rules --apply --accept-data-loss`',
+      });
+    this.#environment.logger.warn({ code: 'RULES_HELD' }, `${risk}. The cluster has rules that keep their settings`);
+    return first;
   }
 
   /** The next {@link adopt} holds nothing. */

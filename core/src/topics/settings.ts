@@ -5,7 +5,13 @@
 
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
-import { DEFAULT_MESSAGE_BYTES, HELD_ORIGIN, type PolicyWithHolds, type TopicPolicy } from './policy.ts';
+import {
+  DEFAULT_MESSAGE_BYTES,
+  HELD_ORIGIN,
+  type HeldSettings,
+  type PolicyWithHolds,
+  type TopicPolicy,
+} from './policy.ts';
 import { TABLE_DIRECTORY } from './table-settings.ts';
 import { instancesOf } from './tiers.ts';
 
@@ -121,15 +127,24 @@ export function mergeOverrides(before: TopicOverrides, changes: TopicOverrides):
   for (const path of SETTING_PATHS) {
     const changed = overrideAt(changes, path);
     const value = changed === undefined ? valueAt(before, path) : changed;
-    if (value === undefined || value === null) continue;
-    const [section, key] = path.split('.') as [string, string | undefined]; // a path has one or two parts
-    if (key === undefined) merged[section] = value;
-    else merged[section] = { ...(merged[section] as object | undefined), [key]: value };
+    if (value !== undefined && value !== null) setAt(merged, path, value);
   }
   const annotations = { ...before.annotations, ...changes.annotations };
   const kept = Object.entries(annotations).filter(([, value]) => value !== null);
   if (kept.length > 0) merged.annotations = Object.fromEntries(kept);
   return merged as TopicOverrides; // built path by path
+}
+
+/** Overrides that set these paths. Having no tiers takes an empty list, since the defaults may have some. */
+export function overridesOf(values: HeldSettings): TopicOverrides {
+  const overrides: Record<string, unknown> = {};
+  for (const [path, value] of values) setAt(overrides, path, value ?? (path === 'archive.tiers' ? [] : null));
+  return overrides;
+}
+
+function setAt(overrides: Record<string, unknown>, path: string, value: unknown): void {
+  const [section, key] = path.split('.') as [string, string | undefined]; // a path has one or two parts
+  overrides[section] = key === undefined ? value : { ...(overrides[section] as object | undefined), [key]: value };
 }
 
 /** `*` matches any number of characters, `?` matches one, and everything else matches itself. */
