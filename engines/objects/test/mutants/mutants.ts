@@ -138,18 +138,13 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'images.ts',
-        from: '    const results = await meta.commitEach([',
-        to: '    const results = await committing(objects, object, () => meta.commitEach([',
-      },
-      {
-        file: 'images.ts',
-        from: '    ]);\n    const committed = results.slice(1)',
-        to: '    ]));\n    const committed = results.slice(1)',
+        from: '    const results = await committing;',
+        to: '    const results = await orGiveUp(objects, object, () => committing);',
       },
       {
         file: 'images.ts',
         from: 'async function* concatChunks(',
-        to: 'async function committing<T>(objects: Environment["objects"], object: string, run: () => Promise<T>): Promise<T> {\n  try {\n    return await run();\n  } catch (error) {\n    objects.stored(object, []);\n    throw error;\n  }\n}\n\nasync function* concatChunks(',
+        to: 'async function orGiveUp<T>(objects: Environment["objects"], object: string, run: () => Promise<T>): Promise<T> {\n  try {\n    return await run();\n  } catch (error) {\n    objects.stored(object, []);\n    throw error;\n  }\n}\n\nasync function* concatChunks(',
       },
     ],
   },
@@ -209,9 +204,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
   {
     name: "deletes a session's orphans as soon as the session ends",
     incident: "a dead process's puts arrive after the deletion, and their objects are leaked",
-    changes: [
-      { file: 'sweeper.ts', from: 'if (deletionTime(clock) - row.fencedAt < this.#orphanGraceMs) continue;', to: '' },
-    ],
+    changes: [{ file: 'sweeper.ts', from: 'if (deletionTime(clock) - row.fencedAt < graceMs) continue;', to: '' }],
   },
   {
     name: 'forgets that a retried put may still arrive late',
