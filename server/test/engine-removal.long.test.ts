@@ -24,7 +24,7 @@ function withDeletedTopic(body) {
       await run(nodes[0], 'topic delete orders');
       await expect.poll(() => hasSegments(meta), POLL).toBe(false);
       expect(dataIn(store)).not.toEqual([]);
-      await body({ store, nodes, start: startNode });
+      await body({ store, nodes, start: startNode, startBare: (id) => start(id, 'brokers.mqtt.enabled=false') });
     }),
   );
 }
@@ -55,6 +55,17 @@ test('--keep-objects removes an instance whose store is gone', () =>
     store.keys.clear();
     await run(nodes[0], 'engines remove cold --keep-objects');
     expect(instancesOf(nodes[1])).not.toContain('cold');
+  }));
+
+test('a node that could not open the instance does not remove it while objects are left', () =>
+  withDeletedTopic(async ({ store, nodes, startBare }) => {
+    // so that the objects stay
+    store.keys.clear();
+    await nodes[1].stop();
+    const bare = await startBare(2);
+    await expect.poll(() => errorOf(bare, 'engines remove cold'), POLL).toMatch(/objects to delete.*could not open it/);
+    await run(bare, 'engines remove cold --keep-objects');
+    expect(instancesOf(nodes[0])).not.toContain('cold');
   }));
 
 test('cost counts deleted records while they share an object', () =>

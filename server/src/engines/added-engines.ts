@@ -49,6 +49,10 @@ export class AddedEngines {
       this.#loop.run();
   }
 
+  isOpen(name: string): boolean {
+    return this.#open.has(name);
+  }
+
   policyOf({ policy }: Config): TopicPolicy {
     const engine = this.#appliedDefault;
     return engine === undefined ? policy : { ...policy, defaults: { ...policy.defaults, engine } };

@@ -201,7 +201,8 @@ export class EngineChanges {
   /** The instance stays as it is until this succeeds, so the removal can be repeated after a crash. */
   async #finishDeletions(nodes: readonly number[], name: string): Promise<void> {
     const erasure = erasureOf(this.#options.storage, name);
-    if (erasure === undefined || (await erasure.pending()).objects === 0) return;
+    if (erasure === undefined) return await this.#refuseUnopenedWithObjects(name);
+    if ((await erasure.pending()).objects === 0) return;
     await this.#callAll(nodes, { step: 'purge', name });
     const { objects } = await erasure.pending();
     if (objects === 0) return;
@@ -211,6 +212,17 @@ export class EngineChanges {
       {
         hint: "Repeat the removal to delete more. If the number does not fall, see the nodes' logs. --keep-objects leaves them in the store",
       },
+    );
+  }
+
+  /** Engines on `@robustmq/engine-objects` have a row for each object, which tells even while they do not open. */
+  async #refuseUnopenedWithObjects(name: string): Promise<void> {
+    const { added, common, nodeId } = this.#options;
+    if (added.isOpen(name)) return;
+    if ((await common.meta.list({ prefix: `engines/${name}/o/`, limit: 1 })).entries.length === 0) return;
+    throw refused(
+      `${name} still has objects to delete, but node ${nodeId} could not open it`,
+      "The node's log says why. --keep-objects leaves them in the store",
     );
   }
 
