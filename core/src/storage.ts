@@ -524,9 +524,9 @@ class NodeStorage implements Storage {
     return cluster && (await findNodeWithout(meta, feature));
   }
 
-  async requireFeature(feature: string): Promise<void> {
+  async requireFeature(feature: string, options?: { readonly validateOnly?: boolean }): Promise<void> {
     if (!isFeature(feature)) throw new StorageError('INVALID_ARGUMENT', `this release has no feature ${feature}`);
-    await requireFeature(this.#environment, feature);
+    await requireFeature(this.#environment, feature, options);
   }
 
   announce(listeners: readonly Listener[]): Promise<void> {

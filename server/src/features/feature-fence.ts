@@ -1,4 +1,12 @@
-import { type Clock, type FollowedRow, FollowedRows, type Logger, type Meta, type Random } from '@robustmq/core';
+import {
+  type Clock,
+  type FollowedRow,
+  FollowedRows,
+  type Logger,
+  type Meta,
+  type Random,
+  type Timer,
+} from '@robustmq/core';
 import {
   evictNode,
   type FormatBarrier,
@@ -11,6 +19,8 @@ import {
   usedFeaturesCodec,
 } from '@robustmq/core/internal';
 import type { Problem } from '../node/readiness.ts';
+
+const RETRY_MS = 1000;
 
 export interface FeatureFenceOptions {
   readonly meta: Meta;
@@ -36,6 +46,8 @@ export class FeatureFence implements FormatBarrier {
   #used: UsedFeatures = {};
   /** Commits of the list that are in flight. */
   #recording = 0;
+  #retry: Timer | undefined;
+  #isClosed = false;
 
   private constructor(options: FeatureFenceOptions) {
     const { meta } = options;
@@ -93,6 +105,8 @@ export class FeatureFence implements FormatBarrier {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#retry?.cancel();
     await Promise.all([this.#list?.close(), this.#nodeRows?.close()]);
   }
 
@@ -117,7 +131,7 @@ export class FeatureFence implements FormatBarrier {
     const isCleared = Object.keys(this.#used).some((feature) => !(feature in used));
     this.#used = used;
     if (this.isRaised) void this.#raise();
-    for (const [id, known] of this.#nodes) this.#evictIfOlder(id, known);
+    this.#evictOlder();
     if (isCleared) this.changed();
   }
 
@@ -132,13 +146,20 @@ export class FeatureFence implements FormatBarrier {
     if (before?.features?.join() !== now?.row.features?.join() || before?.machine !== now?.row.machine) this.changed();
   }
 
+  #evictOlder(): void {
+    for (const [id, known] of this.#nodes) this.#evictIfOlder(id, known);
+  }
+
   #evictIfOlder(node: string, known: FollowedRow<NodeRow>): void {
     const missing = missingFeatures(this.#used, known.row);
     if (missing.length === 0 || known.row.state !== 'up') return;
-    const { logger } = this.#options;
+    const { clock, logger } = this.#options;
     logger.error({ node: Number(node), missing }, 'stopping a node whose release lacks features that are in use');
-    evictNode(this.#options, node, known).catch((err: unknown) =>
-      logger.error({ node, err }, 'the node was not stopped'),
-    );
+    evictNode(this.#options, node, known).catch((err: unknown) => {
+      if (this.#isClosed) return;
+      logger.error({ node, err }, 'could not stop the node; will retry');
+      this.#retry?.cancel();
+      this.#retry = clock.timer(RETRY_MS, () => this.#evictOlder());
+    });
   }
 }

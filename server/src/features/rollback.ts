@@ -50,7 +50,12 @@ export class Rollback {
 
   constructor(options: RollbackOptions) {
     this.#options = options;
-    this.#loop = new Loop({ ...options, name: 'features', intervalMs: SCAN_INTERVAL_MS, round: () => this.#scan() });
+    const round = (once?: readonly string[]): Promise<void> =>
+      this.#scan().catch((error: unknown) => {
+        if (once === undefined) throw error;
+        this.#loop.run();
+      });
+    this.#loop = new Loop({ ...options, name: 'features', intervalMs: SCAN_INTERVAL_MS, round });
   }
 
   /** Records the features that are in use now, and those that appear later. */
@@ -62,7 +67,7 @@ export class Rollback {
     if (this.#isCluster) this.#loop.start();
   }
 
-  /** Only full rounds repeat. A single node makes every change itself, so it needs no timer. */
+  /** Only full rounds repeat. A single node makes every change itself, so it needs no timer until a scan fails. */
   scanSoon(): void {
     if (this.#isCluster) this.#loop.run();
     else this.#loop.runFor('once');

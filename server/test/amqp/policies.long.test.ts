@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster, rowsOf } from '@robustmq/core/internal';
+import { initCluster, readUsedFeatures, rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
@@ -231,6 +231,8 @@ test('both are refused while the cluster has an older node, and are stored in ro
       expect((await http(node, 'POST definitions/%2F', file)).json.reason).toContain('nothing was imported: node 9');
       expect((await http(node, 'GET queues/%2F/q')).status).toBe(404);
       await meta.commit({ id: 'gone', guards: [], deletes: ['node/9'] });
+      await http(node, 'POST definitions/%2F', { policies: [{ name: 'bad', pattern: '(', definition: TO_DEAD }] });
+      expect(await readUsedFeatures(meta)).toEqual({});
       await put(node, 'p', '', { 'max-length': 99 });
       await declareHashed(await channelOn(node));
       const rows = (await Array.fromAsync(rowsOf(meta, ''))).map((row) => `${Buffer.from(row.value.subarray(4))}`);

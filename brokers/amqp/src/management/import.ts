@@ -115,7 +115,7 @@ export class Import {
   /** Otherwise every policy would be skipped, and the queues created without them. */
   async #checkAllNodesApplyPolicies(): Promise<void> {
     if (this.#items('policies').length === 0 && !this.#items('parameters').some(isOperatorPolicy)) return;
-    await this.#call.topology.requireFeature('amqp-policies').catch((error: unknown) => {
+    await this.#call.topology.requireFeature('amqp-policies', { validateOnly: true }).catch((error: unknown) => {
       throw error instanceof AmqpError ? badRequest(`nothing was imported: ${error.message}`) : error;
     });
   }

@@ -182,8 +182,8 @@ export class Topology {
   }
 
   /** @throws PRECONDITION_FAILED if a node's release lacks the feature */
-  async requireFeature(feature: string): Promise<void> {
-    await this.#ctx.storage.requireFeature?.(feature).catch((error: unknown) => {
+  async requireFeature(feature: string, options?: { readonly validateOnly: true }): Promise<void> {
+    await this.#ctx.storage.requireFeature?.(feature, options).catch((error: unknown) => {
       if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
       throw new AmqpError('PRECONDITION_FAILED', `${error.message}. ${error.hint}`);
     });
@@ -192,13 +192,16 @@ export class Topology {
   /** Creates or replaces a policy. @throws PRECONDITION_FAILED */
   async putPolicy(entry: PolicyEntry): Promise<void> {
     const { vhost } = entry;
-    await this.requireFeature('amqp-policies');
-    do {
+    const check = (): void => {
       const host = this.catalog.host(vhost);
       if (host === undefined) throw vhostDeletedError(vhost);
       checkLimits(this.catalog, entry.definition);
       policiesOf(host, entry).checkLimits(entry);
-    } while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
+    };
+    check(); // a refused policy must not record the feature
+    await this.requireFeature('amqp-policies');
+    do check();
+    while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
     await this.#policiesApplied();
   }
 
