@@ -18,9 +18,10 @@ import { relievePressure } from './shard/pressure.ts';
 import { upkeep } from './shard/upkeep.ts';
 import type { StorageProblem } from './storage-options.ts';
 import { absentEngine, MANIFEST_LOOP } from './storage-status.ts';
+import { DeletedTopics } from './topics/deleted-topics.ts';
 import { ScanSchedule } from './topics/scan-schedule.ts';
 import { followSegmentConfigs } from './topics/segment-configs.ts';
-import { sweepDeletedTopics, unopenedShardsWithWork } from './topics/sweep.ts';
+import { unopenedShardsWithWork } from './topics/sweep.ts';
 import type { TopicTable } from './topics/table.ts';
 
 const REOPEN_CONCURRENCY = 8;
@@ -56,6 +57,7 @@ export class Background {
   /** Aborted as soon as the node begins to stop. Engine maintenance is cancelled, and resumes after the next start. */
   readonly #stopping = new AbortController();
   readonly #engines: EngineMaintenance;
+  readonly #deletedTopics: DeletedTopics;
   readonly #upkeeps: Lanes<ShardLog>;
   readonly #moves: Lanes<ShardLog>;
   readonly #reopens: Lanes<ShardLog>;
@@ -63,6 +65,7 @@ export class Background {
   readonly #opens: Lanes<string>;
   /** The subjects are names of instances. */
   readonly #drops: Lanes<string>;
+  readonly #reliefs: Lanes<string>;
 
   constructor(options: BackgroundOptions) {
     const { environment, table, manifests } = options;
@@ -73,16 +76,18 @@ export class Background {
     const { clock, logger, tuning } = environment;
     const { maintenanceIntervalMs } = tuning;
     this.#engines = new EngineMaintenance(environment, this.configs, this.#stopping.signal);
+    this.#deletedTopics = new DeletedTopics(environment, (topicId) => this.runFor('sweeps', topicId));
     this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
     this.#moves = new Lanes({ name: 'moves', atOnce: tuning.movesAtOnce, clock, logger });
     this.#reopens = new Lanes({ name: 'reopen', atOnce: REOPEN_CONCURRENCY, clock, logger });
     this.#opens = new Lanes({ name: 'scan', atOnce: 1, clock, logger });
     this.#drops = new Lanes({ name: 'drops', atOnce: 1, clock, logger });
+    this.#reliefs = new Lanes({ name: 'pressure', atOnce: 1, clock, logger });
     const loop = (name: string, intervalMs: number, round: Round) =>
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
       loop('upkeep', maintenanceIntervalMs, () => this.#planUpkeep()),
-      loop('sweeps', maintenanceIntervalMs, (topicIds) => this.#sweep(topicIds)),
+      loop('sweeps', maintenanceIntervalMs, (topicIds) => this.#deletedTopics.sweep(topicIds)),
       loop('drops', maintenanceIntervalMs, () => this.#planDrops()),
       loop('overdue', 1000, () => this.#timeOutOverdue()),
       loop('scan', SCAN_INTERVAL_MS, (topicIds) => (topicIds ? this.#scan(topicIds) : this.#scanDue())),
@@ -90,7 +95,7 @@ export class Background {
       loop('moves', maintenanceIntervalMs, () => this.#forEachLog((log) => this.#planMoves(log))),
       loop('engines', maintenanceIntervalMs, async () => this.#engines.round()),
       ...manifests.instances.map((instance) => this.#manifestLoop(instance)),
-      loop('pressure', 1000, () => relievePressure(environment, options.logs())),
+      loop('pressure', 1000, async () => this.#planReliefs()),
     ];
   }
 
@@ -164,7 +169,15 @@ export class Background {
   }
 
   get #lanes(): readonly Pick<Lanes<never>, 'name' | 'stop' | 'sinceProgressMs'>[] {
-    return [this.#upkeeps, this.#moves, this.#reopens, this.#opens, this.#drops];
+    return [
+      this.#upkeeps,
+      this.#moves,
+      this.#reopens,
+      this.#opens,
+      this.#drops,
+      this.#reliefs,
+      this.#deletedTopics.lanes,
+    ];
   }
 
   /**
@@ -203,9 +216,10 @@ export class Background {
     }
   }
 
-  async #sweep(topicIds?: readonly string[]): Promise<void> {
-    const { cluster } = this.#environment;
-    if (cluster === undefined || cluster.isController) await sweepDeletedTopics(this.#environment, topicIds);
+  #planReliefs(): void {
+    for (const instance of this.#environment.engines.values())
+      if (instance.health.status === 'full' || instance.health.status === 'pressure')
+        this.#reliefs.add(instance.name, instance.name, () => relievePressure(instance, this.#options.logs()));
   }
 
   async #planDrops(): Promise<void> {

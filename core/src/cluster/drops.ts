@@ -10,7 +10,7 @@ import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import { diskOf, remoteDiskOf, type ShardEnvironment } from '../shard/environment.ts';
-import { emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
+import { deleteWithPrefix, emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
 
 interface Drop {
   readonly instance: string;
@@ -113,7 +113,7 @@ async function sweep(environment: ShardEnvironment, prefix: string, instance: st
       .map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }))
       .filter(({ drop }) => instanceOfDrop(drop) === instance);
     const topics = drops.flatMap(({ drop }) => ('prefix' in drop ? drop.prefix : []));
-    const isEmpty = await emptyPrefixes(environment, topics);
+    const isEmpty = await emptyPrefixes(environment.engines.values(), topics);
     for (const { key, drop } of drops)
       if (await ('prefix' in drop ? dropTopic(environment, drop, isEmpty) : dropSegment(environment, drop)))
         done.push(key);
@@ -140,24 +140,11 @@ async function dropSegment(environment: ShardEnvironment, drop: Drop): Promise<b
   }
 }
 
-async function dropTopic(
-  { engines, counters, logger }: ShardEnvironment,
-  { prefix }: DropTopic,
-  isEmpty: IsEmpty,
-): Promise<boolean> {
-  for (const { name, engine, capabilities } of engines.values()) {
-    if (capabilities.placement === 'cluster' || isEmpty(name, prefix)) continue;
-    try {
-      for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
-        for (const id of ids) await engine.delete(id);
-        counters.deletedSegments.value += ids.length;
-        ids = await engine.list({ prefix, limit: PAGE_SIZE, after: ids.at(-1) ?? '' });
-      }
-    } catch (error) {
-      if (!isStorageError(error, 'CLOSED'))
-        logger.warn({ prefix, engine: name, err: error }, 'the segments of a deleted topic could not be deleted yet');
-      return false;
-    }
+async function dropTopic(environment: ShardEnvironment, { prefix }: DropTopic, isEmpty: IsEmpty): Promise<boolean> {
+  let isAllDeleted = true;
+  for (const instance of environment.engines.values()) {
+    if (instance.capabilities.placement === 'cluster' || isEmpty(instance.name, prefix)) continue;
+    if (!(await deleteWithPrefix(environment, instance, prefix))) isAllDeleted = false;
   }
-  return true;
+  return isAllDeleted;
 }

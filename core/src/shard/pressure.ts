@@ -1,6 +1,6 @@
 import { isStorageError } from '../errors.ts';
+import type { EngineInstance } from '../storage-options.ts';
 import type { SegmentRow } from './chain.ts';
-import type { ShardEnvironment } from './environment.ts';
 import type { ShardLog } from './log.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { dropLocalCopy, dropOldest } from './retention.ts';
@@ -9,26 +9,22 @@ import { dropLocalCopy, dropOldest } from './retention.ts';
 const MAX_DROPS = 1000;
 
 /**
- * Frees space on every instance that reports pressure by dropping its oldest sealed segments. If it has none, the
+ * Frees space on an instance that reports pressure by dropping its oldest sealed segments. If it has none, the
  * largest open segment is sealed first. A full instance loses only local copies of archived segments.
  */
-export async function relievePressure(environment: ShardEnvironment, all: Iterable<ShardLog>): Promise<void> {
-  const instances = [...environment.engines.values()];
-  if (!instances.some(({ health }) => health.status === 'full' || health.status === 'pressure')) return;
+export async function relievePressure(instance: EngineInstance, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
-  for (const instance of instances) {
-    if (instance.health.status === 'full') await dropCopies(logs, instance.name);
-    for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
-      const log = logWithOldestSegment(logs, instance.name);
-      const largest = log === undefined ? logWithLargestOpenSegment(logs, instance.name) : undefined;
-      if (log === undefined && largest === undefined) break;
-      try {
-        if (log !== undefined) await dropOldest(log, instance.name);
-        else await largest?.rollNow();
-      } catch (error) {
-        if (isStorageError(error, 'CLOSED', 'NOT_OWNER')) break;
-        throw error;
-      }
+  if (instance.health.status === 'full') await dropCopies(logs, instance.name);
+  for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
+    const log = logWithOldestSegment(logs, instance.name);
+    const largest = log === undefined ? logWithLargestOpenSegment(logs, instance.name) : undefined;
+    if (log === undefined && largest === undefined) return;
+    try {
+      if (log !== undefined) await dropOldest(log, instance.name);
+      else await largest?.rollNow();
+    } catch (error) {
+      if (isStorageError(error, 'CLOSED', 'NOT_OWNER')) return;
+      throw error;
     }
   }
 }

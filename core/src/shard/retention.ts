@@ -125,7 +125,7 @@ export async function dropOldest(log: LogView, instance: string): Promise<boolea
     // freeing space has priority: the producer state survives in this process, which is all that such an engine
     // promises
     await dropRows(log, [row], Math.max(log.logStart, row.end), 0, () => undefined);
-    await sweepDeleting(log);
+    await sweepDeleting(log, { instance });
     return true;
   }
   if (!(await leaveOffsetGap(log, row))) return true;
@@ -138,12 +138,18 @@ export async function dropLocalCopy(log: LogView, instance: string): Promise<boo
   const copies = log.deleting.filter((row) => isSpareCopy(row) && row.instance === instance);
   const copy = copies.find((row) => row.movedTo === undefined) ?? copies[0];
   if (copy === undefined) return false;
-  await sweepDeleting(log, copy);
+  await sweepDeleting(log, { instance, unwanted: copy });
   return true;
 }
 
-/** Deletes `unwanted` and the segments that have been DELETING for long enough, first in the engine, then in Meta. */
-export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promise<void> {
+/**
+ * Deletes `unwanted` and the segments that have been DELETING for long enough, first in the engine, then in Meta.
+ * With `instance`, it waits for no other store.
+ */
+export async function sweepDeleting(
+  log: LogView,
+  { instance, unwanted }: { readonly instance?: string; readonly unwanted?: SegmentRow } = {},
+): Promise<void> {
   const { environment } = log;
   const wall = deletionTime(environment.clock);
   // a local copy is not needed once the archived segment has expired
@@ -156,6 +162,7 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
     if (put !== undefined) delegated.set(row, put);
   }
   const due = log.deleting
+    .filter((row) => instance === undefined || row.instance === instance)
     .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];

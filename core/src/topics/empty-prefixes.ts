@@ -1,5 +1,7 @@
 import type { SegmentId, StorageEngine } from '../engine.ts';
+import { isStorageError } from '../errors.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
+import type { EngineInstance } from '../storage-options.ts';
 
 const PAGE_SIZE = 1000;
 
@@ -11,9 +13,12 @@ export type IsEmpty = (instance: string, prefix: string) => boolean;
  * directory for each `list`, regardless of its prefix.
  * @param prefixes as returned by `segmentIdPrefix`
  */
-export async function emptyPrefixes({ engines }: ShardEnvironment, prefixes: readonly string[]): Promise<IsEmpty> {
+export async function emptyPrefixes(
+  instances: Iterable<EngineInstance>,
+  prefixes: readonly string[],
+): Promise<IsEmpty> {
   const empty = new Map<string, ReadonlySet<string>>();
-  for (const { name, engine, capabilities } of engines.values()) {
+  for (const { name, engine, capabilities } of instances) {
     if (capabilities.placement === 'cluster' || prefixes.length < 2) continue;
     // on failure each prefix is listed separately, which reports the error
     empty.set(name, new Set(await emptyPrefixesOn(engine, prefixes).catch(() => [])));
@@ -30,4 +35,24 @@ async function emptyPrefixesOn(engine: Pick<StorageEngine, 'list'>, prefixes: re
     if (reaches(prefix) && ids?.some((id) => id.startsWith(prefix)) === false) empty.push(prefix);
   }
   return empty;
+}
+
+/** Deletes the segments that a deleted topic has left on an instance. @returns whether none is left */
+export async function deleteWithPrefix(
+  { counters, logger }: ShardEnvironment,
+  { name, engine }: EngineInstance,
+  prefix: string,
+): Promise<boolean> {
+  try {
+    for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
+      for (const id of ids) await engine.delete(id);
+      counters.deletedSegments.value += ids.length;
+      ids = await engine.list({ prefix, limit: PAGE_SIZE, after: ids.at(-1) ?? '' });
+    }
+    return true;
+  } catch (error) {
+    if (!isStorageError(error, 'CLOSED'))
+      logger.warn({ prefix, engine: name, err: error }, 'could not clean up a deleted topic; will retry');
+    return false;
+  }
 }

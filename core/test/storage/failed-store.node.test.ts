@@ -1,6 +1,7 @@
 import { type EngineInstance, type MaintainOptions, noopMetrics, StorageError } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
+import { segmentIdPrefix } from '../../src/shard/chain.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openNode } from './harness.ts';
@@ -123,6 +124,23 @@ describe.each(FAULTS)('While one store %s', (fault) => {
     expect(await world.engines.get('hot')?.engine.list({ prefix: '', limit: 10 })).toEqual([]);
   });
 
+  it('deleted topics leave the other instances at once, and their orphans after the grace period', async () => {
+    world = await new World().start();
+    const { storage } = world.node;
+    const { engine } = world.engines.get('hot');
+    await world.topic('other', { shards: 12, engine: 'bad' });
+    await world.topic('orders', {});
+    const { id } = storage.topic('orders');
+    world.fault = fault;
+    for (const name of ['other', 'orders']) void storage.deleteTopic(name);
+    await world.clock.advance(1000);
+    expect(await engine.list({ prefix: '', limit: 10 })).toEqual([]);
+    const options = { base: 0, epoch: 1, config: {}, state: new Uint8Array() };
+    await (await engine.create(`${segmentIdPrefix(id)}orphan`, options)).seal();
+    await world.clock.advance(MINUTE + ROUND_MS);
+    expect(await engine.list({ prefix: '', limit: 10 })).toEqual([]);
+  });
+
   it('other instances are maintained in every round', async () => {
     world = await new World().start();
     await world.clock.advance(1);
@@ -155,6 +173,20 @@ it('a deleted topic leaves the healthy instances while its archive refuses delet
   await world.node.storage.deleteTopic('t');
   await world.clock.advance(1000);
   expect(await world.engines.get('hot')?.engine.list({ prefix: '', limit: 100 })).toEqual([]);
+});
+
+it('a deleted topic is forgotten once its store is back', async () => {
+  world = await new World().start();
+  await world.topic('other', { shards: 3, engine: 'bad' });
+  world.fault = 'refuses';
+  void world.node.storage.deleteTopic('other');
+  await world.clock.advance(10 * MINUTE);
+  const deleting = async () => (await world.meta.list({ prefix: 'deleting/', limit: 10 })).entries;
+  expect(await deleting()).toHaveLength(1);
+  world.fault = undefined;
+  await world.clock.advance(4 * MINUTE);
+  expect(await deleting()).toEqual([]);
+  expect(await world.engines.get('bad').engine.list({ prefix: '', limit: 10 })).toEqual([]);
 });
 
 describe('Engine maintenance', () => {

@@ -30,8 +30,7 @@ test('a full engine drops only its local copies of archived segments', async () 
   await world.fill(1, 1);
   expect(await world.chain()).toEqual(['0-1 cold', '1-2 hot', '~0-1 hot']);
   const { log } = await world.shard();
-  const engines = new Map([['hot', { name: 'hot', health: { status: 'full' } }]]);
-  for (const _round of [1, 2]) await relievePressure({ ...log.environment, engines }, [log]);
+  for (const _round of [1, 2]) await relievePressure({ name: 'hot', health: { status: 'full' } }, [log]);
   expect(await world.chain()).toEqual(['0-1 cold', '1-2 hot']);
   expect(await world.read()).toEqual(['0:v0', '1:v1']);
 });

@@ -1,0 +1,206 @@
+/** Deletes the segments and rows of deleted topics. */
+
+import type { TopicOverrides } from '../adapter.ts';
+import { Lanes } from '../async/lanes.ts';
+import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
+import { MOVES, OWNERS } from '../cluster/rows.ts';
+import { deletionTime } from '../deletion-clock.ts';
+import type { MetaEntry, MetaMutation } from '../meta/port.ts';
+import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { pagesOf, rowsOf } from '../meta/rows-of.ts';
+import { type SegmentRow, segmentIdPrefix } from '../shard/chain.ts';
+import type { ShardEnvironment } from '../shard/environment.ts';
+import type { EngineInstance } from '../storage-options.ts';
+import { deleteWithPrefix, emptyPrefixes } from './empty-prefixes.ts';
+import { deletingKey, type TopicRow } from './table.ts';
+
+/** Kept small, because the commit that deletes a page of rows may also write one new row for each. */
+const PAGE_SIZE = 50;
+
+type Puts = NonNullable<MetaMutation['puts']>;
+
+/** A deleted topic, as {@link topicCodec} writes it, plus the time when its last row was deleted. */
+interface DeletedTopic extends TopicRow {
+  readonly emptiedAt?: number;
+}
+
+const deletedCodec: RowCodec<DeletedTopic> = rowCodec('T', 1, (json) => {
+  const { id, name, shards, overrides, emptiedAt } = json;
+  if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
+    throw new Error('a field is missing');
+  const row = { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // validated before it was written
+  return typeof emptiedAt === 'number' ? { ...row, emptiedAt } : row;
+});
+
+/**
+ * Segments that have a row are deleted immediately. A segment that was being created or copied when the topic was
+ * deleted has no row, so the engines are listed for orphans after the grace period. Each instance does both in its own
+ * lane, and what it fails to delete is retried in the next round.
+ */
+export class DeletedTopics {
+  /** The subjects are `<instance>` for its orphans, and `<instance> <topic id>`. */
+  readonly lanes: Lanes<string>;
+  readonly #environment: ShardEnvironment;
+  readonly #sweepAgain: (topicId: string) => void;
+  /** By topic id: the instances that have yet to be listed for orphans. */
+  readonly #unlisted = new Map<string, Set<string>>();
+
+  /** @param sweepAgain called when an instance has finished a step for the topic */
+  constructor(environment: ShardEnvironment, sweepAgain: (topicId: string) => void) {
+    const { clock, logger } = environment;
+    this.lanes = new Lanes({ name: 'sweeps', atOnce: 1, clock, logger });
+    this.#environment = environment;
+    this.#sweepAgain = sweepAgain;
+  }
+
+  /** Starts the next step for these topics, or for all. Waits only for Meta. */
+  async sweep(topicIds?: readonly string[]): Promise<void> {
+    const { meta, cluster, engines, signal } = this.#environment;
+    if (cluster !== undefined && !cluster.isController) return this.#unlisted.clear();
+    for await (const entry of topicIds ? this.#entriesOf(topicIds) : rowsOf(meta, 'deleting/')) {
+      if (signal.aborted) return;
+      await this.#sweepTopic(entry);
+    }
+    for (const instance of engines.values())
+      if (this.#unlistedOn(instance.name).length > 0)
+        this.lanes.add(instance.name, instance.name, (progress) => this.#deleteOrphans(instance, progress));
+  }
+
+  async *#entriesOf(topicIds: readonly string[]): AsyncGenerator<MetaEntry> {
+    for (const id of topicIds) {
+      const entry = await this.#environment.meta.get(deletingKey(id));
+      if (entry === undefined) this.#unlisted.delete(id);
+      else yield entry;
+    }
+  }
+
+  async #sweepTopic(entry: MetaEntry): Promise<void> {
+    const environment = this.#environment;
+    const { meta, engines, random, clock, tuning } = environment;
+    const topic = deletedCodec.decode(entry.value, entry.key);
+    const { id, emptiedAt } = topic;
+    if (emptiedAt !== undefined && deletionTime(clock) < emptiedAt + tuning.deleteGraceMs) return;
+    const instances = await instancesOf(environment, id);
+    for (const name of instances)
+      this.lanes.add(name, `${name} ${id}`, async (progress) => {
+        if (await deleteSegments(environment, id, name, progress)) this.#sweepAgain(id);
+      });
+    if (instances.size > 0) return;
+    await removeShardRows(environment, id);
+    if (emptiedAt === undefined && tuning.deleteGraceMs > 0) {
+      await meta.commit({
+        id: random.uuid(),
+        guards: [{ key: entry.key, revision: entry.revision }],
+        puts: [{ key: entry.key, value: deletedCodec.encode({ ...topic, emptiedAt: deletionTime(clock) }) }],
+      });
+      return;
+    }
+    const unlisted = this.#unlisted.get(id) ?? new Set(engines.keys());
+    this.#unlisted.set(id, unlisted);
+    if ([...unlisted].some((name) => engines.has(name))) return;
+    await remove(environment, [entry.key], delegateTopicDeletion(environment, segmentIdPrefix(id)));
+    this.#unlisted.delete(id);
+  }
+
+  #unlistedOn(instance: string): string[] {
+    return [...this.#unlisted].flatMap(([id, instances]) => (instances.has(instance) ? id : []));
+  }
+
+  async #deleteOrphans(instance: EngineInstance, progress: () => void): Promise<void> {
+    const environment = this.#environment;
+    const topicIds = this.#unlistedOn(instance.name);
+    const isEmpty = await emptyPrefixes([instance], topicIds.map(segmentIdPrefix));
+    for (const id of topicIds) {
+      const prefix = segmentIdPrefix(id);
+      if (environment.signal.aborted) return;
+      if (!isEmpty(instance.name, prefix) && !(await deleteWithPrefix(environment, instance, prefix))) return;
+      progress();
+      const unlisted = this.#unlisted.get(id);
+      if (unlisted?.delete(instance.name) === true && unlisted.size === 0) this.#sweepAgain(id);
+    }
+  }
+}
+
+function segmentPrefixes(topicId: string): string[] {
+  return [`chain/${topicId}/`, `copy/${topicId}/`];
+}
+
+/** The fields that chain rows and copy rows have in common. */
+function segmentIn({ value }: MetaEntry): Partial<SegmentRow> {
+  return JSON.parse(Buffer.from(value.subarray(4)).toString()) as Partial<SegmentRow>;
+}
+
+async function instancesOf({ meta }: ShardEnvironment, topicId: string): Promise<Set<string>> {
+  const instances = new Set<string>();
+  for (const prefix of segmentPrefixes(topicId))
+    for await (const entry of rowsOf(meta, prefix)) instances.add(segmentIn(entry).instance ?? '');
+  return instances;
+}
+
+/** @returns whether the topic has no segment left on the instance */
+async function deleteSegments(
+  environment: ShardEnvironment,
+  topicId: string,
+  instance: string,
+  progress: () => void,
+): Promise<boolean> {
+  let isAllDeleted = true;
+  for (const prefix of segmentPrefixes(topicId))
+    for await (const { entries } of pagesOf(environment.meta, { prefix, limit: PAGE_SIZE })) {
+      if (environment.signal.aborted) return false;
+      const done: string[] = [];
+      const left: Puts[number][] = [];
+      for (const entry of entries) {
+        const segment = segmentIn(entry);
+        if ((segment.instance ?? '') !== instance) continue;
+        if (await deleteSegment(environment, segment, left)) done.push(entry.key);
+        else isAllDeleted = false;
+        progress();
+      }
+      await remove(environment, done, left);
+    }
+  return isAllDeleted;
+}
+
+/**
+ * @returns whether the segment's row can be removed: the segment is deleted, or a request for another node to delete it
+ * was added to `left`
+ */
+async function deleteSegment(
+  environment: ShardEnvironment,
+  { id, instance: name, incarnation, node }: Partial<SegmentRow>,
+  left: Puts[number][],
+): Promise<boolean> {
+  if (id === undefined || name === undefined) return true;
+  environment.readers.drop(id);
+  const elsewhere = delegateDeletion(environment, { instance: name, id, node });
+  if (elsewhere !== undefined) {
+    left.push(elsewhere);
+    return true;
+  }
+  const instance = environment.engines.get(name);
+  if (instance === undefined) return false; // the instance is not currently configured
+  if (incarnation !== undefined && incarnation !== instance.engine.incarnation) return true;
+  if (!environment.mayDelete({ instance: name, id })) return false;
+  try {
+    await instance.engine.delete(id);
+    environment.counters.deletedSegments.value++;
+    return true;
+  } catch (error) {
+    environment.logger.warn({ segment: id, err: error }, 'could not delete a segment of a deleted topic; will retry');
+    return false;
+  }
+}
+
+async function removeShardRows(environment: ShardEnvironment, topicId: string): Promise<void> {
+  for (const prefix of ['shard/', ...(environment.cluster === undefined ? [] : [OWNERS, MOVES])])
+    for await (const { entries } of pagesOf(environment.meta, { prefix: `${prefix}${topicId}/`, limit: PAGE_SIZE }))
+      await remove(
+        environment,
+        entries.map(({ key }) => key),
+      );
+}
+
+async function remove(environment: ShardEnvironment, keys: readonly string[], puts: Puts = []): Promise<void> {
+  if (keys.length > 0) await environment.meta.commit({ id: environment.random.uuid(), deletes: keys, puts });
+}
