@@ -15,13 +15,25 @@ const FIRST_CHECK_MS = 10 * 60 * 1000;
  * @returns a function that stops the checks; one in progress ends when its engine is closed
  */
 export function startErasureChecks(environment: ShardEnvironment, found: () => void): () => void {
-  const { engines, neighbors, clock, logger, tuning } = environment;
+  const { engines, neighbors, clock, logger, metrics, tuning } = environment;
+  const deletedBytes = new Map<string, number>();
+  const measure = (instance: string, bytes: number): void => {
+    if (!deletedBytes.has(instance))
+      metrics.gauge(
+        'robust_unerased_bytes',
+        'Deleted bytes that were still in the store of an engine instance at the last check, for the whole cluster',
+        () => (engines.has(instance) ? (deletedBytes.get(instance) ?? 0) : 0),
+        { instance },
+      );
+    deletedBytes.set(instance, bytes);
+  };
   const round = async (): Promise<void> => {
     for (const { name, engine } of [...engines.values()]) {
       if (engine.erasure === undefined) continue;
       try {
         engine.erasure.expedite();
-        const ids = (await engine.erasure.pending()).neighbors;
+        const { bytes, neighbors: ids } = await engine.erasure.pending();
+        measure(name, bytes);
         if (ids.length === 0) neighbors.delete(name);
         else neighbors.set(name, new Set(ids));
       } catch (error) {

@@ -18,7 +18,7 @@ export function Engines(): View {
 }
 
 function engineCard(engine: EngineJson): View {
-  const { health, fill, storedBytes = 0, perGbMonth, putsLeft, getsLeft, requestCost } = engine;
+  const { health, fill, storedBytes = 0, deletedBytes = 0, perGbMonth, putsLeft, getsLeft, requestCost } = engine;
   const left = (requests = -1): string => (requests < 0 ? 'unlimited' : count(requests));
   const cost = perGbMonth === undefined ? '' : `, at a cost of ${money((storedBytes / 1e9) * perGbMonth)} per month`;
   return card(
@@ -26,6 +26,7 @@ function engineCard(engine: EngineJson): View {
     note(`${engine.use} · durability ${engine.durability}${engine.isDefault ? ' · default' : ''}`),
     health && note(`Health: ${[health.status, health.detail].filter(Boolean).join(', ')}`, HEALTH[health.status]),
     h('p', null, `Topics store ${size(storedBytes)} here${cost}.`),
+    deletedBytes > 0 && h('p', null, `${size(deletedBytes)} of deleted records are not erased yet.`),
     fill &&
       h(
         'label',

@@ -2,7 +2,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
 import { connectionTo, withStore } from './engine-stores.ts';
-import { command } from './node-fixture.ts';
+import { command, urlOf } from './node-fixture.ts';
 import { append } from './snapshot/site.ts';
 
 const POLL = { timeout: 120_000 };
@@ -80,5 +80,7 @@ test('cost counts deleted records while they share an object', () =>
       expect(await run(node, 'cost')).not.toMatch(/deleted/);
       await run(node, 'topic delete visits');
       await expect.poll(() => run(node, 'cost'), POLL).toMatch(/^\(deleted records\) +cold +not erased yet +\d+ /m);
+      const { engines } = await (await fetch(`${urlOf(node)}/api/v1/engines?stored`)).json();
+      expect(engines.find(({ instance }) => instance === 'cold').deletedBytes).toBeGreaterThan(0);
     }),
   ));

@@ -189,6 +189,19 @@ it('a deleted topic is forgotten once its store is back', async () => {
   expect(await world.engines.get('bad').engine.list({ prefix: '', limit: 10 })).toEqual([]);
 });
 
+it('deleted bytes that are still stored have a metric', async () => {
+  world = await new World().start();
+  const pending = { bytes: 1234, objects: 0, neighbors: [] };
+  const value = { pending: async () => pending, expedite: () => {} };
+  Object.defineProperty(world.engines.get('good').engine, 'erasure', { value });
+  const unerased = () => world.gauges.get('robust_unerased_bytes good')?.();
+  await world.clock.advance(11 * MINUTE);
+  expect(unerased()).toBe(1234);
+  pending.bytes = 0;
+  await world.clock.advance(180 * MINUTE);
+  expect(unerased()).toBe(0);
+});
+
 describe('Engine maintenance', () => {
   it('is repeated at once while it makes progress, and otherwise in the next round', async () => {
     world = await new World().start();

@@ -42,6 +42,8 @@ export interface EngineJson {
   readonly perGbMonth: number | undefined;
   /** For the whole cluster, not counting extra copies. Only set with `?stored`, because it reads all chains. */
   readonly storedBytes: number | undefined;
+  /** Deleted bytes that are still in the store. Only set with `?stored`, for engines that report them. */
+  readonly deletedBytes?: number | undefined;
   /** This and the following fields describe only the responding node. */
   readonly health: EngineHealth | undefined;
   readonly fill: SpaceUsage | undefined;
@@ -140,6 +142,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
           canStoreTables: definition.tableLocation !== undefined,
           perGbMonth: perGb.get(name),
           storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
+          deletedBytes: stored && (await erasureOf(storage, name)?.pending())?.bytes,
           health: status.engines.find(({ instance }) => instance === name)?.health,
           fill: await spaceUsageOf(engine, metrics),
           putsLeft: metric('robust_objects_budget_puts_left'),
