@@ -9,6 +9,7 @@ import { append, recordsOf, Site } from './snapshot/site.ts';
 
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 const FAST = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20', 'storage.deleteGraceMs=0'];
+const HOURLY = ['storage.maintenanceIntervalMs=1h', 'storage.manifestIntervalMs=1h'];
 const POLL_OPTIONS = { timeout: 20_000 };
 const RESTORE = 'restore --data new --old-cluster-is-gone';
 const QUICKLY = { after: 1, keepLocal: 0 };
@@ -125,4 +126,49 @@ test('offsets that no manifest lists are reported, and stop a restore until thei
     const accepted = await archive(`${RESTORE} --engine cold --accept-loss`);
     expect(accepted).toMatchObject({ code: 0, out: expect.stringContaining('These records are missing') });
     expect(await recordsOf(await start(), 'audit')).toEqual(['0 a', '2 c']);
+  }));
+
+/** A running node whose topic `orders` has one sealed record in the bucket `hot`. */
+async function openBucketSite(store, sets) {
+  const site = await Site.open([...FAST, ...sets]);
+  const engine = `engines.hot=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
+  const archive = (line) => command(['archive', ...line.split(' '), '--set', engine], { cwd: site.cwd });
+  const start = (data) => site.start(data, [engine]);
+  const first = await start('old');
+  await first.storage.createTopic('orders', { overrides: { engine: 'hot' } });
+  await append(first, 'orders', ['sealed']);
+  await first.stop();
+  return { archive, start, node: await start('old') };
+}
+
+test('the records of an open segment in a bucket stop a restore until they are sealed', () =>
+  withStore(async (store) => {
+    const { archive, start, node } = await openBucketSite(store, []);
+    await append(node, 'orders', ['open']);
+    await node.storage.createTopic('young', { overrides: { engine: 'hot' } });
+    await append(node, 'young', ['open']);
+    await expect.poll(async () => (await archive('ls')).error, POLL_OPTIONS).toMatch(/^young +0 +0 +unknown /m);
+    expect(await archive('verify')).toMatchObject({ code: 0, error: expect.stringContaining('--accept-loss') });
+    const { code, out } = await archive(`${RESTORE} --skip-tier other`);
+    expect([code, out]).toEqual([
+      1,
+      expect.stringMatching(/^orders +0 +1 +unknown +an open segment in hot$.*stop it/ms),
+    ]);
+    await node.stop();
+    expect(await archive(RESTORE)).toMatchObject({ code: 0, out: expect.not.stringContaining('missing') });
+    expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed', '1 open']);
+  }));
+
+test('appends after the newest manifest stop a restore until their loss is accepted', () =>
+  withStore(async (store) => {
+    const { archive, start, node } = await openBucketSite(store, HOURLY);
+    // the store's times may have a resolution of a second
+    const written = Date.now();
+    await expect.poll(() => Date.now(), POLL_OPTIONS).toBeGreaterThan(written + 1000);
+    await append(node, 'orders', ['open']);
+    const { code, out } = await archive(`${RESTORE} --json`);
+    expect([code, JSON.parse(out).appendedLater]).toEqual([1, [{ instance: 'hot', bytes: expect.any(Number) }]]);
+    const accepted = await archive(`${RESTORE} --accept-loss`);
+    expect(accepted).toMatchObject({ code: 0, out: expect.stringContaining('appended to hot after its manifest') });
+    expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
   }));

@@ -14,6 +14,11 @@ import type { ArchivedSegment } from './manifest.ts';
  */
 const MAX_ATTEMPTS = 5;
 
+export interface OpenRow {
+  readonly key: string;
+  readonly base: number;
+}
+
 /** `<topic id>/<shard>` of a key such as `chain/<topic id>/<shard>/<seq>`. */
 export function shardNameOf(key: string): string {
   const [, topicId = '', shard = ''] = key.split('/');
@@ -32,7 +37,7 @@ export async function shardsOn(meta: Meta, instance: string): Promise<{ names: S
     revision ??= page.revision;
     for (const { key, value } of page.entries) {
       const row = segmentCodec.decode(value, key);
-      if (isListed(row, instance)) names.add(shardNameOf(key));
+      if (isListed(row, instance) || isOpenOn(row, instance)) names.add(shardNameOf(key));
       if (row.movedTo === instance) movesUpTo = revision;
     }
   }
@@ -41,6 +46,11 @@ export async function shardsOn(meta: Meta, instance: string): Promise<{ names: S
 
 export function isListed(row: SegmentRow, instance: string): boolean {
   return row.instance === instance && (row.state === 'SEALED' || row.movedTo !== undefined);
+}
+
+/** A segment is opened only for an append, so it is presumed to have records. */
+function isOpenOn(row: SegmentRow, instance: string): boolean {
+  return row.instance === instance && (row.state === 'OPEN' || row.state === 'RECOVERING');
 }
 
 /** The heads of all shards. */
@@ -53,7 +63,7 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
 /**
  * The sealed segments of a shard on an instance, in order, with their locations. This includes those that have moved to
  * an archive whose manifest does not list them yet. Locations in `known` are reused. A segment that has been deleted in
- * the meantime is left out.
+ * the meantime is left out. `open` is the shard's open segment, if that is on the instance.
  */
 export async function segmentsOn(
   meta: Meta,
@@ -61,9 +71,9 @@ export async function segmentsOn(
   name: string,
   instance: string,
   known: ReadonlyMap<string, ArchivePlace>,
-): Promise<ArchivedSegment[]> {
+): Promise<{ segments: ArchivedSegment[]; open: OpenRow | undefined }> {
   const segments: ArchivedSegment[] = [];
-  const { rows, gaps } = await sealedRows(meta, name, instance);
+  const { rows, gaps, open } = await sealedRows(meta, name, instance);
   for (const row of rows) {
     const place = known.get(row.id) ?? (await placeOf(shelf, row.id));
     if (place === undefined) continue;
@@ -71,7 +81,7 @@ export async function segmentsOn(
     for (let base = gaps.get(gapFrom); base !== undefined; base = gaps.get(gapFrom)) gapFrom = base;
     segments.push({ ...toArchivedSegment(row, place), ...(gapFrom < row.base && { gapFrom }) });
   }
-  return segments;
+  return { segments, open };
 }
 
 async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | undefined> {
@@ -92,21 +102,23 @@ async function sealedRows(
   meta: Meta,
   name: string,
   instance: string,
-): Promise<{ rows: SegmentRow[]; gaps: Map<number, number> }> {
+): Promise<{ rows: SegmentRow[]; gaps: Map<number, number>; open: OpenRow | undefined }> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
     const rows: SegmentRow[] = [];
     const gaps = new Map<number, number>();
+    let open: OpenRow | undefined;
     for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, Number(shard)))) {
       const row = segmentCodec.decode(value, key);
       if (isListed(row, instance)) rows.push(row);
+      else if (isOpenOn(row, instance)) open ??= { key, base: row.base };
       else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row.base);
     }
     rows.sort((a, b) => a.base - b.base);
     // the source of a move overlaps its own copy if that has moved back here
-    if (rows.some((row) => row.movedTo !== undefined)) return { rows: withoutReplaced(rows), gaps };
+    if (rows.some((row) => row.movedTo !== undefined)) return { rows: withoutReplaced(rows), gaps, open };
     const hasNoOverlap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
-    if (hasNoOverlap || attempt === MAX_ATTEMPTS) return { rows, gaps };
+    if (hasNoOverlap || attempt === MAX_ATTEMPTS) return { rows, gaps, open };
   }
 }
 

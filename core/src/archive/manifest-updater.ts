@@ -15,7 +15,7 @@ import { NEW_HEAD } from '../shard/chain.ts';
 import { asStorageError } from '../shard/failure.ts';
 import { instancesOf, isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
-import { headsOf, segmentsOn, shardsOn } from './chains.ts';
+import { headsOf, type OpenRow, segmentsOn, shardNameOf, shardsOn } from './chains.ts';
 import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
 import {
   type DurableManifest,
@@ -71,6 +71,8 @@ export class ManifestUpdater {
   readonly #others: OtherInstances;
   /** The segments of each shard, as last read from Meta. */
   readonly #shards = new Map<string, readonly ArchivedSegment[]>();
+  /** The open segment of each shard, as last read from Meta. */
+  readonly #open = new Map<string, OpenRow>();
   /** The log start offsets of the shards in the last manifest. */
   readonly #starts = new Map<string, number>();
   /** Shards changed since they were last read; `all` before the first read, or when changes were missed. */
@@ -82,6 +84,8 @@ export class ManifestUpdater {
   /** The Meta revision up to which all moves from other instances have been reported or read. */
   #movesUpTo = 0;
   #writing = false;
+  /** The shard whose chain is being read. */
+  #reading: string | undefined;
   #newest: DurableManifest | undefined;
   #error: StorageError | undefined;
   /** The earliest time for the next manifest, in monotonic ms. */
@@ -95,6 +99,13 @@ export class ManifestUpdater {
   /** Call when a shard has gained or lost a segment on the instance. */
   touch(shard: string): void {
     if (this.#touched !== 'all') this.#touched.add(shard);
+  }
+
+  /** Call when a segment's row has been deleted, as that of an open segment is if it turns out to be empty. */
+  rowDeleted(key: string): void {
+    const shard = shardNameOf(key);
+    // a round in progress may have read the row already
+    if (this.#open.get(shard)?.key === key || this.#reading === shard) this.touch(shard);
   }
 
   /** Call when a segment of a topic has been sealed on any instance, or is leaving it. */
@@ -133,7 +144,7 @@ export class ManifestUpdater {
   /** Call when a topic has been deleted. */
   forget(topicId: string): void {
     this.#others.forget(topicId);
-    for (const name of this.#shards.keys()) if (name.startsWith(`${topicId}/`)) this.#shards.delete(name);
+    this.#drop((name) => name.startsWith(`${topicId}/`));
     this.#topicsChanged = true;
   }
 
@@ -183,11 +194,17 @@ export class ManifestUpdater {
       throw error;
     } finally {
       this.#writing = false;
+      this.#reading = undefined;
     }
   }
 
   get #isOutOfDate(): boolean {
     return this.#topicsChanged || this.#touched === 'all' || this.#touched.size > 0;
+  }
+
+  #drop(isGone: (shard: string) => boolean): void {
+    for (const byShard of [this.#shards, this.#open])
+      for (const name of byShard.keys()) if (isGone(name)) byShard.delete(name);
   }
 
   #restorePending(touched: ReadonlySet<string> | 'all', topicsChanged: boolean): void {
@@ -251,10 +268,14 @@ export class ManifestUpdater {
     const reported = this.#movesUpTo;
     const { names, movesUpTo } = touched === 'all' ? await shardsOn(meta, instance) : { names: touched, movesUpTo: 0 };
     this.#movesUpTo = Math.max(this.#movesUpTo, movesUpTo);
-    if (touched === 'all') for (const name of this.#shards.keys()) if (!names.has(name)) this.#shards.delete(name);
+    if (touched === 'all') this.#drop((name) => !names.has(name));
     for (const name of names) {
       const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
-      const segments = await segmentsOn(meta, shelf, name, instance, known);
+      this.#reading = name;
+      const { segments, open } = await segmentsOn(meta, shelf, name, instance, known);
+      this.#reading = undefined;
+      if (open !== undefined) this.#open.set(name, open);
+      else this.#open.delete(name);
       if (segments.length > 0) this.#shards.set(name, segments);
       else this.#shards.delete(name);
     }
@@ -275,9 +296,11 @@ export class ManifestUpdater {
         const { epoch, logStart, reserved, nextSeq } = heads.get(shardName) ?? NEW_HEAD;
         this.#starts.set(shardName, logStart);
         const segments = (this.#shards.get(shardName) ?? []).filter(({ end }) => end > logStart);
-        return { shard, epoch, logStart, reserved, nextSeq, segments };
+        const open = this.#open.get(shardName);
+        return { shard, epoch, logStart, reserved, nextSeq, segments, ...(open && { unsealedFrom: open.base }) };
       });
-      if (!isArchiveTier(settings, instance) && shards.every(({ segments }) => segments.length === 0)) continue;
+      const isEmpty = shards.every(({ segments, unsealedFrom }) => segments.length === 0 && unsealedFrom === undefined);
+      if (isEmpty && !isArchiveTier(settings, instance)) continue;
       const otherInstances = await this.#others.of(topic, archives);
       gathered.push({
         name,
@@ -351,8 +374,8 @@ function digestOf(topics: readonly ArchivedTopic[], otherArchives: readonly stri
   if (topics.length > 0) hash.update(otherArchives.join());
   for (const { name, id, shardCount, settings, otherInstances = [], shards } of topics) {
     hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));
-    for (const { shard, logStart, segments } of shards) {
-      hash.update(JSON.stringify([shard, logStart]));
+    for (const { shard, logStart, segments, unsealedFrom } of shards) {
+      hash.update(JSON.stringify([shard, logStart, ...(unsealedFrom === undefined ? [] : [unsealedFrom])]));
       for (const segment of segments) hash.update(JSON.stringify(segment));
     }
   }

@@ -47,6 +47,8 @@ export interface ArchivedShard {
   readonly nextSeq: number;
   /** The segments on this instance, in offset order. */
   readonly segments: readonly ArchivedSegment[];
+  /** The first offset of a segment on this instance that was still open. Its records can be read only with Meta. */
+  readonly unsealedFrom?: number;
 }
 
 export interface ArchivedSegment

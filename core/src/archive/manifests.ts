@@ -12,8 +12,6 @@ import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { shardNameOf } from './chains.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 
-type MetaPut = Extract<MetaEvent, { readonly type: 'put' }>;
-
 export interface ManifestsOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly table: Pick<TopicTable, 'all' | 'listen'>;
@@ -150,14 +148,14 @@ export class Manifests {
     }
   }
 
-  async #follow(prefix: string, from: number, signal: AbortSignal, take: (event: MetaPut) => void): Promise<void> {
+  async #follow(prefix: string, from: number, signal: AbortSignal, take: (event: MetaEvent) => void): Promise<void> {
     const { meta, logger, pause } = this.#options;
     for (let at = from; !signal.aborted; ) {
       try {
         for await (const events of meta.watch({ prefix, from: at, signal }))
           for (const event of events) {
             at = Math.max(at, event.revision);
-            if (event.type === 'put') take(event);
+            take(event);
           }
         return;
       } catch (error) {
@@ -181,9 +179,15 @@ export class Manifests {
     }
   }
 
-  #segmentChanged({ key, value, revision }: MetaPut): void {
+  #segmentChanged(event: MetaEvent): void {
+    if (event.type !== 'put') {
+      for (const updater of this.#updaters.values()) updater.rowDeleted(event.key);
+      return;
+    }
+    const { key, value, revision } = event;
     const { state, instance, movedTo } = segmentCodec.decode(value, key);
     if (movedTo !== undefined) this.#updaters.get(movedTo)?.movedIn(shardNameOf(key), revision);
+    if (state === 'OPEN') this.#updaters.get(instance)?.touch(shardNameOf(key));
     if (state !== 'SEALED' && state !== 'DELETING' && state !== 'LOST') return;
     const [, topicId = ''] = key.split('/');
     for (const [name, updater] of this.#updaters) {
@@ -193,7 +197,9 @@ export class Manifests {
     }
   }
 
-  #headChanged({ key, value }: MetaPut): void {
+  #headChanged(event: MetaEvent): void {
+    if (event.type !== 'put') return;
+    const { key, value } = event;
     const { logStart } = headCodec.decode(value, key);
     for (const updater of this.#updaters.values()) updater.trimmed(shardNameOf(key), logStart);
   }

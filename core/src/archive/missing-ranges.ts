@@ -10,6 +10,8 @@ export interface MissingRange {
   readonly end: number;
   /** The store that lists these offsets, but no longer has their object. Absent if no manifest lists them. */
   readonly lostFrom?: { readonly instance: string; readonly object: string };
+  /** The store in which the offsets from `base` on were in an open segment. `end` is then only an estimate. */
+  readonly unsealedIn?: string;
 }
 
 interface Tier {
@@ -18,12 +20,13 @@ interface Tier {
   readonly reader: { objectOf(place: ArchivedSegment['place']): string };
 }
 
-/** Offsets after the last listed segment of a shard are not reported, because nothing says whether they were used. */
+/** Offsets after the last listed segment of a shard are reported only if a store has an open segment there. */
 export function missingRanges(tiers: readonly Tier[], lost: ReadonlySet<string> = new Set()): MissingRange[] {
   const tierOf = tierLookup(tiers);
+  const unsealed = unsealedSegments(tiers);
   const missing: MissingRange[] = [];
   for (const { topic } of joinTiers(tiers))
-    for (const { shard, logStart, segments, replaced } of topic.shards) {
+    for (const { shard, logStart, reserved, segments, replaced } of topic.shards) {
       const add = (range: Omit<MissingRange, 'topic' | 'shard'>): void => {
         const base = Math.max(range.base, logStart);
         if (base < range.end) missing.push({ topic: topic.name, shard, ...range, base });
@@ -45,6 +48,21 @@ export function missingRanges(tiers: readonly Tier[], lost: ReadonlySet<string> 
         }
         add({ base, end: segment.end, lostFrom });
       }
+      const open = unsealed.get(`${topic.id}/${shard}`);
+      // a newer manifest of another store may list the segment, which has been sealed and moved since
+      if (open !== undefined && open.base >= (segments.at(-1)?.end ?? 0))
+        add({ ...open, end: Math.max(reserved, open.base + 1) });
     }
   return missing;
+}
+
+/** The last open segment of each shard, by `<topic id>/<shard>`. */
+function unsealedSegments(tiers: readonly Tier[]): Map<string, { base: number; unsealedIn: string }> {
+  const found = new Map<string, { base: number; unsealedIn: string }>();
+  for (const { instance, manifest } of tiers)
+    for (const { id, shards } of manifest.topics)
+      for (const { shard, unsealedFrom: base = -1 } of shards)
+        if (base > (found.get(`${id}/${shard}`)?.base ?? -1))
+          found.set(`${id}/${shard}`, { base, unsealedIn: instance });
+  return found;
 }

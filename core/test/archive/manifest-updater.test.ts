@@ -71,6 +71,26 @@ function createUpdater(meta: MemoryMeta, store: Store): ManifestUpdater {
 }
 
 describe('ManifestUpdater', () => {
+  it('names an open segment once, and withdraws it if its row is deleted', async () => {
+    const meta = await metaWith([2]);
+    const key = segmentKey(topic.id, 0, 2);
+    const open = { ...segmentCodec.decode((await meta.get(key)).value, key), state: 'OPEN', end: -1 } as const;
+    await meta.commit({ id: random.uuid(), puts: [{ key, value: segmentCodec.encode(open) }] });
+    const store = new Store();
+    const updater = createUpdater(meta, store);
+    const afterRound = async () => {
+      await updater.round();
+      const { number, topics } = await readManifest(store.reader);
+      return [number, topics[0].shards[0].unsealedFrom];
+    };
+    expect(await afterRound()).toEqual([1, 10]);
+    updater.touchAll();
+    expect(await afterRound()).toEqual([1, 10]);
+    await meta.commit({ id: random.uuid(), deletes: [key] });
+    updater.rowDeleted(key);
+    expect(await afterRound()).toEqual([2, undefined]);
+  });
+
   it('allows no deletion after another node has written manifests, until it has caught up', async () => {
     const meta = await metaWith([1]);
     const store = new Store();

@@ -33,3 +33,13 @@ it('a lost object is missing, except for the offsets that the sources of its mov
   expect(missing(stores, { lost: ['s4'] })).toEqual(['0-2 store1 object4', '5-9 store1 object4']);
   expect(missing(stores, { lost: ['s2', 's3'] })).toEqual([]);
 });
+
+it('an open segment is missing, unless another store lists it by now', () => {
+  const tier = (instance, shard) => ({
+    instance,
+    manifest: { writtenAt: 0, topics: [{ name: 't', id: 't', shards: [{ shard: 0, logStart: 0, ...shard }] }] },
+  });
+  const hot = tier('hot', { reserved: 100, segments: [segment(1, 0, 5)], unsealedFrom: 5 });
+  expect(missingRanges([hot])).toEqual([{ topic: 't', shard: 0, base: 5, end: 100, unsealedIn: 'hot' }]);
+  expect(missingRanges([hot, tier('cold', { reserved: 100, segments: [segment(3, 5, 9)] })])).toEqual([]);
+});

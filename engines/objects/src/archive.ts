@@ -47,6 +47,7 @@ const MAX_CLUSTER_SEARCH_PAGES = 50;
 const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 /** Matches objects that hold segment data: images, and appended data that has no image yet. */
 const SEGMENT_OBJECT_PATTERN = /^[0-9a-f]{4}\/(seg|log)\//;
+const LOG_OBJECT_PATTERN = /^[0-9a-f]{4}\/log\//;
 /** The writer session recorded for adopted segments. Sessions are numbered from 1, so session 0 counts as ended. */
 const ADOPTED_SESSION_NAME = '0-0';
 /**
@@ -233,6 +234,16 @@ class ObjectArchive implements ArchiveReader {
 
   objectOf(place: ArchivePlace): string {
     return parseArchivePlace(place).object;
+  }
+
+  async appendedAfter(manifest: number): Promise<number> {
+    // both times are the store's, so the clocks of the nodes do not matter
+    let since = manifest === 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+    for await (const { putAt } of this.#list(this.#names.keyOf(manifestObject(manifest)))) since = putAt;
+    let total = 0;
+    for await (const { name, bytes, putAt } of this.objects())
+      if (putAt > since && LOG_OBJECT_PATTERN.test(name)) total += bytes;
+    return total;
   }
 
   async adopt(meta: Meta, segments: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {

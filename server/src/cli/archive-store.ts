@@ -16,7 +16,7 @@ import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from './c
 import { configure } from './configure.ts';
 import { keepAlive } from './keep-alive.ts';
 import { usage } from './parse.ts';
-import { missingText } from './restore-text.ts';
+import { type LateAppends, missingText } from './restore-text.ts';
 
 /** Flags of the commands that read an archive's store directly, without a running node. */
 export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
@@ -60,7 +60,7 @@ export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manif
 export async function withStores<T>(
   call: Call,
   command: Command,
-  run: (stores: Stores) => Promise<T>,
+  run: (stores: Stores, withoutManifest: readonly string[]) => Promise<T>,
   scope: 'topics' | 'cluster' = 'topics',
 ): Promise<T> {
   const [topic] = call.operands;
@@ -69,6 +69,7 @@ export async function withStores<T>(
   return withReader(call, async (opened) => {
     const stores: [Store, ...Store[]] = [{ ...opened, manifest: await readManifest(opened.reader, number) }];
     const seen = new Set([stores[0].manifest.instance, opened.instance, ...call.flags.all('skip-tier')]);
+    const withoutManifest: string[] = [];
     const follow = async (namedBy: (store: Store) => readonly string[]): Promise<void> => {
       // the loop also visits the stores that it adds, whose topics may have further tiers
       for (const store of stores) {
@@ -78,9 +79,10 @@ export async function withStores<T>(
           try {
             stores.push(await openTier(call, store, instance, clusters.get(instance)));
           } catch (error) {
-            // an engine has no manifest until a segment has been sealed on it
+            // an engine has no manifest until shortly after its first append
             if (tiers.includes(instance) || !(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY'))
               throw error;
+            withoutManifest.push(instance);
           }
           seen.add(instance);
         }
@@ -91,17 +93,36 @@ export async function withStores<T>(
       const hasTopic = stores.some(({ manifest }) => manifest.topics.some(({ name }) => name === topic));
       if (scope === 'cluster' || (topic !== undefined && !hasTopic))
         await follow((store) => [...storesInSettings(store, topic), ...(store.manifest.otherArchives ?? [])]);
-      return await run(stores);
+      return await run(stores, withoutManifest);
     } finally {
       await Promise.all(stores.slice(1).map(({ reader }) => reader.close()));
     }
   });
 }
 
-/** Lists the gaps between the segments of all topics, or of the one in the operand, on standard error. */
+export async function lateAppends(
+  call: Call,
+  stores: Stores,
+  withoutManifest: readonly string[],
+): Promise<LateAppends[]> {
+  const found: LateAppends[] = [];
+  const count = async (instance: string, reader: ArchiveReader, manifest: number): Promise<void> => {
+    const bytes = (await reader.appendedAfter?.(manifest)) ?? 0;
+    if (bytes > 0) found.push({ instance, bytes });
+  };
+  for (const { instance, reader, manifest } of stores) await count(instance, reader, manifest.number);
+  for (const instance of withoutManifest) {
+    const cluster = call.flags.all('tier-cluster').find((text) => text.startsWith(`${instance}=`));
+    const reader = await openReader(call, archiveIn(stores[0].config, instance), cluster?.slice(instance.length + 1));
+    await count(instance, reader, 0).finally(() => reader.close());
+  }
+  return found;
+}
+
+/** Lists what a restore would lack of all topics, or of the one in the operand, on standard error. */
 export function warnOfMissing({ io, operands: [name] }: Call, stores: Stores): void {
   const ranges = missingRanges(stores).filter(({ topic }) => name === undefined || topic === name);
-  if (ranges.length > 0) io.error(missingText(ranges));
+  if (ranges.length > 0) io.error(`${missingText(ranges)}A restore from these manifests would need --accept-loss.\n`);
 }
 
 export function headline({ manifest, reader }: Store): string {

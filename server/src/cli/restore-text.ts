@@ -2,26 +2,40 @@
 import type { ChangedSetting, MissingRange } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { SavedEngines } from '../engines/rows.ts';
+import { roughSize } from './progress.ts';
 import { table } from './table.ts';
+
+/** Records that were appended to a store after its manifest, and that a restore therefore cannot place. */
+export interface LateAppends {
+  readonly instance: string;
+  readonly bytes: number;
+}
 
 const MAX_RANGES = 100;
 const MAX_NAMED_TOPICS = 5;
+const UNSEALED_ADVICE =
+  "Only the old cluster's metadata locates the records of an open segment. If that cluster can still run, stop it cleanly, which seals them. Otherwise a snapshot may have them.\n";
 
-export function missingText(ranges: readonly MissingRange[]): string {
-  if (ranges.length === 0) return '';
+export function missingText(ranges: readonly MissingRange[], late: readonly LateAppends[] = []): string {
   const rows = ranges
     .slice(0, MAX_RANGES)
-    .map(({ topic, shard, base, end, lostFrom }) => [
-      topic,
-      shard,
-      base,
-      end,
-      lostFrom === undefined
-        ? 'a disk of the old cluster, a skipped store or a snapshot'
-        : `an earlier version or a backup of ${lostFrom.object} in ${lostFrom.instance}`,
-    ]);
-  const more = ranges.length > MAX_RANGES ? `and ${ranges.length - MAX_RANGES} more ranges\n` : '';
-  return `These records are missing:\n${table(['TOPIC', 'SHARD', 'BASE', 'END', 'WHERE TO LOOK'], rows)}${more}`;
+    .map((one) => [one.topic, one.shard, one.base, one.unsealedIn === undefined ? one.end : 'unknown', sourceOf(one)]);
+  const header = ['TOPIC', 'SHARD', 'BASE', 'END', 'WHERE TO LOOK'];
+  return [
+    ranges.length > 0 ? `These records are missing:\n${table(header, rows)}` : '',
+    ranges.length > MAX_RANGES ? `and ${ranges.length - MAX_RANGES} more ranges\n` : '',
+    ...late.map(
+      ({ instance, bytes }) =>
+        `Records that were appended to ${instance} after its manifest are missing (${roughSize(bytes)}). They may belong to any topic with that engine.\n`,
+    ),
+    late.length > 0 || ranges.some(({ unsealedIn }) => unsealedIn !== undefined) ? UNSEALED_ADVICE : '',
+  ].join('');
+}
+
+function sourceOf({ lostFrom, unsealedIn }: MissingRange): string {
+  if (unsealedIn !== undefined) return `an open segment in ${unsealedIn}`;
+  if (lostFrom === undefined) return 'a disk of the old cluster, a skipped store or a snapshot';
+  return `an earlier version or a backup of ${lostFrom.object} in ${lostFrom.instance}`;
 }
 
 /** Has one row for all topics with the same change. */

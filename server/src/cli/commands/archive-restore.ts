@@ -13,12 +13,20 @@ import { formatUnit } from '@robustmq/core/config';
 import { openDataDirectory } from '../../node/data-directory.ts';
 import { openMeta } from '../../node/open-meta.ts';
 import { recordRestoredEngine } from '../../plugins/owners.ts';
-import { archiveIn, hasManifests, headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
+import {
+  archiveIn,
+  hasManifests,
+  headline,
+  lateAppends,
+  STORE_FLAGS,
+  type Stores,
+  withStores,
+} from '../archive-store.ts';
 import { type Call, type Command, printResult } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { usage } from '../parse.ts';
 import { withProgress } from '../progress.ts';
-import { changedText, missingText } from '../restore-text.ts';
+import { changedText, type LateAppends, missingText } from '../restore-text.ts';
 import { table } from '../table.ts';
 
 export const archiveRestore: Command = {
@@ -41,29 +49,32 @@ export const archiveRestore: Command = {
         'archive restore takes the archive over from the cluster that wrote it',
         'If that cluster will never run again, confirm with --old-cluster-is-gone.',
       );
-    return withStores(call, archiveRestore, (stores) => restoreAndPrint(call, stores), 'cluster');
+    const run = async (stores: Stores, withoutManifest: readonly string[]): Promise<number> =>
+      restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest));
+    return withStores(call, archiveRestore, run, 'cluster');
   },
 };
 
-async function restoreAndPrint(call: Call, stores: Stores): Promise<number> {
+async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAppends[]): Promise<number> {
   const { flags, io } = call;
   const [{ config, manifest }] = stores;
   const skipped = flags.all('skip-tier');
   const orphans = new Orphans();
   let missing: readonly MissingRange[] = [];
-  // skipping a store accepts the gaps that this leaves, but not objects that are lost from the others
-  const isAccepted = ({ lostFrom }: MissingRange): boolean =>
-    flags.has('accept-loss') || (skipped.length > 0 && lostFrom === undefined);
+  // skipping a store accepts the gaps that this leaves, but not what the others lack
+  const isSkipped = ({ lostFrom, unsealedIn }: MissingRange): boolean =>
+    skipped.length > 0 && lostFrom === undefined && unsealedIn === undefined;
+  const lateJson = late.length > 0 && { appendedLater: late };
   const { topics } = await withProgress(io, (showProgress) =>
     restore(stores, skipped, {
       stray: (object) => orphans.add(object),
       progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
       missing: (ranges) => {
         missing = ranges;
-        if (ranges.every(isAccepted)) return;
-        io.out(flags.has('json') ? `${JSON.stringify({ missing })}\n` : missingText(missing));
+        if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;
+        io.out(flags.has('json') ? `${JSON.stringify({ missing, ...lateJson })}\n` : missingText(missing, late));
         throw new StorageError('SEGMENT_LOST', 'records are missing from the archive, so no topic was restored', {
-          hint: 'Put the listed objects back and run the command again, or restore the rest with --accept-loss',
+          hint: 'Recover the listed records and run the command again, or restore the rest with --accept-loss',
         });
       },
     }),
@@ -72,17 +83,17 @@ async function restoreAndPrint(call: Call, stores: Stores): Promise<number> {
     .filter((engine) => hasManifests(engine) && !stores.some(({ instance }) => instance === engine.name))
     .map(({ name }) => name);
   const { number, writtenAt } = manifest;
-  const json = { manifest: number, writtenAt, topics, unlisted: orphans.summary(), missing, notRestored };
+  const json = { manifest: number, writtenAt, topics, unlisted: orphans.summary(), missing, ...lateJson, notRestored };
   return printResult(call, json, () =>
     [
       `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
       orphans.text(),
-      missingText(missing),
+      missingText(missing, late),
       changedText(topics),
       ...notRestored.map(
         (name) => `Nothing was restored from ${name}. See what it holds with: archive ls --engine ${name}\n`,
       ),
-      'Only a snapshot has records that no manifest listed yet, other topics, committed offsets, users and schemas.\n',
+      'Only a snapshot has records that were not archived yet, other topics, committed offsets, users and schemas.\n',
       `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
   );

@@ -29,6 +29,7 @@ export const archiveVerify: Command = {
   flags: STORE_FLAGS,
   notes: [
     'Reads all bytes, which costs money on a metered store. Objects that no manifest lists are reported and left untouched.',
+    'Records that no manifest lists, such as those of open segments, are reported but do not fail the check: a running cluster has them.',
   ],
   run: (call) =>
     withStores(call, archiveVerify, async (stores) => {
