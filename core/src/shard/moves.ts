@@ -57,7 +57,10 @@ export class Moves {
     this.#log = log;
   }
 
-  /** The routes on which a move is due. */
+  /**
+   * The routes on which a move is due. Segments leave each instance oldest first, so that what a restore finds has no
+   * gap.
+   */
   routes(): Route[] {
     const { rows, topic, environment } = this.#log;
     if (rows.length === 0 || !this.#isActive) return [];
@@ -66,7 +69,7 @@ export class Moves {
     for (const row of rows) {
       const from = row.instance;
       const to = row.state === 'SEALED' ? targetInstanceOf(row, topic.settings, wall) : from;
-      if (to === from || routes.some((route) => route.from === from && route.to === to)) continue;
+      if (to === from || routes.some((route) => route.from === from)) continue;
       if (this.#isAllowed(row, to)) routes.push({ from, to });
     }
     for (const { to } of archiveTiers(topic.settings)) if (this.#mergeOn(to).length > 0) routes.push({ from: to, to });
@@ -85,10 +88,10 @@ export class Moves {
     const to = environment.engines.get(route.to);
     if (to === undefined) return false;
     if (route.from === route.to) return await this.#merge(to, progress);
-    const isAllowed = (row: SegmentRow, target: string) =>
-      row.instance === route.from && target === route.to && this.#isAllowed(row, target);
+    const isAllowed = (row: SegmentRow, target: string) => row.instance === route.from && this.#isAllowed(row, target);
     const move = nextMove(rows, topic.settings, environment.clock.wall(), isAllowed);
-    return move !== undefined && (await this.#move(move, to, progress));
+    // the oldest segment may have become due for a colder tier, which is another route
+    return move?.to === route.to && (await this.#move(move, to, progress));
   }
 
   get #isActive(): boolean {

@@ -164,6 +164,31 @@ describe.each(FAULTS)('While one store %s', (fault) => {
   });
 });
 
+it('segments leave the disk oldest first, also if they go to different tiers', async () => {
+  world = await new World().start();
+  const [shard] = await world.topic('orders', { segment: { bytes: 1024 } });
+  for (let i = 0; i < 6; i++) {
+    const appended = shard.append([batch(['x'.repeat(1000)])]).then(() => shard.log.rollNow());
+    await world.clock.advance(10 * MINUTE);
+    await appended;
+  }
+  const bases: number[] = [];
+  for (const name of ['good', 'bad']) {
+    const { engine } = world.engines.get(name);
+    const { ingest } = engine;
+    engine.ingest = (id, options, batches) => {
+      bases.push(options.base);
+      return ingest.call(engine, id, options, batches);
+    };
+  }
+  const tiers = [{ to: 'bad', after: 32 * MINUTE }];
+  void world.node.storage.alterTopic('orders', { archive: { ...archiveTo('good').archive, tiers } });
+  await world.clock.advance(2 * ROUND_MS);
+  expect(instancesOf(shard).slice(-4)).toEqual(['bad', 'good', 'good', 'good']);
+  expect(bases).toEqual(bases.toSorted((a, b) => a - b));
+  expect(bases.length).toBeGreaterThan(5);
+});
+
 it('a deleted topic leaves the healthy instances while its archive refuses deletions', async () => {
   world = await new World().start();
   const shards = await world.topic('t', { shards: 60, archive: { to: 'bad', after: 1000, keepLocal: 60 * MINUTE } });
