@@ -6,6 +6,7 @@ export interface TestStore {
   readonly endpoint: string;
   /** The access key ids that it accepts. */
   readonly keys: Set<string>;
+  deniesListing: boolean;
   /** The access key id of each request. */
   usedKeys(): string[];
   objects(): string[];
@@ -24,13 +25,20 @@ export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promi
         return true;
       };
       if (!keys.has(keyOf(request))) return refuse(403, 'InvalidAccessKeyId');
+      if (store.deniesListing && response.req.url?.includes('list-type')) return refuse(403, 'AccessDenied');
       if (request.headers['x-amz-storage-class'] === 'GLACIER_IR') return refuse(400, 'InvalidStorageClass');
       return /^\/archive([/?]|$)/.test(response.req.url ?? '') ? false : refuse(404, 'NoSuchBucket');
     },
   });
+  const store: TestStore = {
+    endpoint: server.endpoint,
+    keys,
+    deniesListing: false,
+    usedKeys: () => server.requests.map(keyOf),
+    objects: () => [...bucket.objects.keys()],
+  };
   try {
-    const usedKeys = (): string[] => server.requests.map(keyOf);
-    return await run({ endpoint: server.endpoint, keys, usedKeys, objects: () => [...bucket.objects.keys()] });
+    return await run(store);
   } finally {
     await server.close();
   }

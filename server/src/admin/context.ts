@@ -1,5 +1,5 @@
 import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
-import type { Clock, ConsumerGroups, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
+import type { BlobStore, Clock, ConsumerGroups, Logger, MemoryShare, RetainedStore, Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
 import type { Tables } from '@robustmq/tables';
@@ -50,6 +50,8 @@ export interface AdminParts {
   readonly later?: () => DelayedMessages | undefined;
   /** Available once a table exists or a topic asks for one. */
   readonly tables?: () => Tables | undefined;
+  /** The files of an instance's tables, if it is open and can store any. */
+  readonly tableFiles?: (instance: string) => Pick<BlobStore, 'list'> | undefined;
   /** The setting `tables.memoryBytes`. */
   readonly tableMemoryBytes?: number | undefined;
   /** Available once the MQTT broker is open. */

@@ -12,6 +12,7 @@ import type { JsonObject } from '@robustmq/core/config';
 import { topicOverrides, validateData } from '@robustmq/core/config';
 import { holdOn, NO_TABLE } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { checkListAccess } from '../tables/list-access.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
@@ -131,6 +132,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const { name, settings, validateOnly } = checkBody<CreateBody>(request.body, CREATE_TOPIC);
       allow(request, 'create', name);
       allowTable(request, name, settings);
+      await checkTableStore(context, name, settings);
       const topic = await context.storage().createTopic(name, {
         ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
         ...(validateOnly === undefined ? {} : { validateOnly }),
@@ -182,6 +184,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
       allow(request, 'alter', request.params.name);
       allowTable(request, request.params.name, settings);
+      await checkTableStore(context, request.params.name, settings);
       const changes = withDeadLetterAuthor(request, context, settings);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
       return describeChanged(context, topic, request.query);
@@ -234,6 +237,13 @@ async function describeChanged(
 /** A table exports the topic's records to everyone who can read its store. */
 function allowTable(request: FastifyRequest, topic: string, { table }: TopicOverrides = {}): void {
   if (table && table.to !== NO_TABLE) allow(request, 'read', topic);
+}
+
+async function checkTableStore(context: AdminContext, topic: string, { table }: TopicOverrides = {}): Promise<void> {
+  const to = table?.to;
+  if (typeof to !== 'string' || to === context.storage().topic(topic)?.settings.table?.to) return;
+  const files = context.tableFiles?.(to);
+  if (files !== undefined) await checkListAccess(files, to, context.clock);
 }
 
 /** The node writes dead letters with the permissions of the user who set the dead-letter topic. */

@@ -27,6 +27,7 @@ import { RouteTable } from '../plugins/route-table.ts';
 import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import type { NodeEngine } from './engine-facts.ts';
+import type { NodeEngines } from './node-engines.ts';
 import type { ClusterLinks } from './node-links.ts';
 import { type NodeStatus, Readiness } from './readiness.ts';
 import { Shutdown } from './shutdown.ts';
@@ -72,6 +73,7 @@ export class NodeParts {
   clusterGroups: ClusterGroups | undefined;
   queues: Queues | undefined;
   member: MetaMember | undefined;
+  engines: NodeEngines | undefined;
   engineChanges: EngineChanges | undefined;
   snapshots: NodeSnapshots | undefined;
   schemas: Schemas | undefined;

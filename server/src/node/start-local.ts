@@ -119,6 +119,7 @@ export async function startAdmin(
     snapshots: () => parts.snapshots,
     schemas: () => parts.schemas,
     tables: () => parts.tables,
+    tableFiles: (instance) => parts.engines?.instances.get(instance)?.engine.tableFiles?.(''),
     tableMemoryBytes: config.tables?.memoryBytes,
     later: () => parts.later,
     retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,

@@ -89,6 +89,7 @@ export async function startEngines(
     storage: () => readiness.storage,
     onStop: (name, close) => shutdown.add(name, close),
   });
+  parts.engines = engines;
   for (const engine of inForce.engines) await steps.run(`engine ${engine.name}`, () => engines.openAtStart(engine));
   shutdown.add('engines opened after the start', () => engines.closeAdded());
   return engines;

@@ -4,6 +4,7 @@ import type { Config } from '@robustmq/core/config';
 import { segmentIdPrefix, TABLE_DIRECTORY, tableStoreError, unsharedDirectoryError } from '@robustmq/core/internal';
 import type { TableStore, TableStores } from '@robustmq/tables';
 import type { NodeEngines } from '../node/node-engines.ts';
+import { listTableFolder } from './list-access.ts';
 import { TableDirectory } from './table-directory.ts';
 
 export interface TableStoresOptions {
@@ -36,7 +37,7 @@ function instanceStore(name: string, topicName: string, { engines, storage }: Ta
     ...location,
     put: (file, bytes) => files.put(file, bytes),
     get: (file, maxBytes) => files.get(file, maxBytes),
-    list: (folder) => files.list(folder),
+    list: (folder) => listTableFolder(files, name, folder),
     delete: (file) => files.delete(file),
   };
 }
