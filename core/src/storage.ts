@@ -75,7 +75,7 @@ const SCAN_AFTER_GAIN_MS = 5000;
 const CLOSE_TIMEOUT_MS = 1000;
 /** How long `close` waits to leave the cluster. The other nodes need about this long to detect a silent node anyway. */
 const LEAVE_TIMEOUT_MS = 3000;
-/** How many shards a bulk open handles concurrently, so that other opens can interleave. */
+/** How many shards of each instance a bulk open handles concurrently, so that other opens can interleave. */
 const OPEN_CONCURRENCY = 64;
 
 /**
@@ -439,7 +439,7 @@ class NodeStorage implements Storage {
   }
 
   wait(positions: readonly Position[], options: WaitOptions): Promise<void> {
-    return waitForAny(this.#environment, positions, { ...options, open: (logs) => this.#open(logs) });
+    return waitForAny(this.#environment, positions, { ...options, open: (logs, onEach) => this.#open(logs, onEach) });
   }
 
   // ---- operations for the server
@@ -650,8 +650,12 @@ class NodeStorage implements Storage {
   }
 
   /** Opens the shards that can be opened. An unavailable one reports its error when it is used. */
-  async #open(logs: readonly ShardLog[]): Promise<void> {
-    await this.#pace().map(logs, (log) => log.opened().catch(() => {}), OPEN_CONCURRENCY);
+  async #open(logs: readonly ShardLog[], onEach = (): void => {}): Promise<void> {
+    const pace = this.#pace();
+    const open = (log: ShardLog): Promise<void> => log.opened().then(onEach, onEach);
+    const instances = new Set(logs.map(({ topic }) => topic.settings.engine));
+    const logsOn = (instance: string): ShardLog[] => logs.filter(({ topic }) => topic.settings.engine === instance);
+    await Promise.all([...instances].map((instance) => pace.map(logsOn(instance), open, OPEN_CONCURRENCY)));
   }
 
   #pace(): Pace {

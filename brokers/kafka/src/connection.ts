@@ -6,6 +6,7 @@ import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
 import { ADMISSION_BYTES, Frames } from './frames.ts';
+import { InstanceMix } from './instance-mix.ts';
 import type { CloseReason } from './metrics.ts';
 import type { RequestHost, Slot } from './pending-request.ts';
 import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
@@ -115,6 +116,7 @@ export class Connection implements Receiver {
       clientHost: peer.host ?? '',
       signal: () => this.#signal(),
       order: this.#order,
+      instances: new InstanceMix(services.clock),
       disconnectIsolated: () => this.close('isolated'),
       holdOutput: (slot, bytes) => {
         slot.heldBytes += bytes;
@@ -353,7 +355,9 @@ export class Connection implements Receiver {
   #settle(slot: Slot, parts: readonly Uint8Array[]): void {
     slot.done = true;
     slot.parts = parts;
-    this.#services.memory.give(slot.requestBytes);
+    const { memory } = this.#services;
+    if (slot.keptFor === undefined) memory.give(slot.requestBytes);
+    else void Promise.allSettled(slot.keptFor).then(() => memory.give(slot.requestBytes));
     if (slot.isFree) this.#services.frames.give(slot.frame);
     if (this.#closed) {
       this.#services.output.release(slot.heldBytes);

@@ -4,14 +4,14 @@ import { RoutedShard } from '../cluster/routed-shard.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { LogShard } from '../shard/shard.ts';
-import { Waiter } from './waiter.ts';
+import { Waiter, WaitSet } from './waiter.ts';
 
 export type Position = Parameters<StorageAdapter['wait']>[0][number];
 export type WaitOptions = Parameters<StorageAdapter['wait']>[1];
 
 interface Options extends WaitOptions {
-  /** Opens the given shards, skipping any that cannot be opened. */
-  open(logs: readonly ShardLog[]): Promise<void>;
+  /** Opens the given shards, skipping any that cannot be opened. Calls `onEach` after each attempt. */
+  open(logs: readonly ShardLog[], onEach: () => void): Promise<void>;
 }
 
 /**
@@ -58,13 +58,22 @@ async function waitLocally(
   // every shard passed here is a LogShard created by core
   const logs = positions.map(({ shard, ...position }) => ({ log: (shard as LogShard).log, ...position }));
   const closed = logs.filter(({ log }) => !log.isOpen);
-  if (closed.length > 0) await options.open(closed.map(({ log }) => log));
   const sets = logs.map(({ log }) => log.waiters);
+  if (closed.length > 0) {
+    // not awaited: a shard whose store hangs must not delay the others
+    const opened = new WaitSet();
+    sets.push(opened);
+    void options.open(
+      closed.map(({ log }) => log),
+      () => opened.wake(),
+    );
+  }
   const until = clock.monotonic() + options.maxWaitMs;
   // a wake-up may not concern this reader: a commit after an open transaction does not advance the stable offset
   for (let left = options.maxWaitMs; left > 0 && options.signal?.aborted !== true; left = until - clock.monotonic()) {
     const hasArrived = logs.some(
-      ({ log, from, isolation }) => log.endFor(isolation) > from || log.logStart > from || log.refusal() !== undefined,
+      ({ log, from, isolation }) =>
+        (log.isOpen && (log.endFor(isolation) > from || log.logStart > from)) || log.refusal() !== undefined,
     );
     if (hasArrived) return;
     await new Waiter(sets, deadlines, left, options.signal).done;

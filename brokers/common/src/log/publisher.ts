@@ -1,4 +1,5 @@
 import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
+import { backlogOf } from './instance-backlog.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';
 
@@ -58,6 +59,8 @@ export class Publisher {
       publisher.pendingBytes + bytes > this.#options.maxPendingBytes
     )
       return publisher.waitForCapacity();
+    const full = (publisher?.backlog ?? backlogOf(this.#options, shard)).waitForCapacity();
+    if (full !== undefined) return full;
     return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.waitForCapacity(bytes);
   }
 

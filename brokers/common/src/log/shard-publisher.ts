@@ -12,6 +12,7 @@ import {
 } from '@robustmq/core';
 import { Condition, encodeBatchPaced } from '@robustmq/core/internal';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
+import { backlogOf, type InstanceBacklog } from './instance-backlog.ts';
 import type { PublishSink } from './publish-sink.ts';
 
 export interface PendingRecord {
@@ -52,6 +53,7 @@ const RETRY_MS = 20;
 
 /** Batches and appends the records for one shard. */
 export class ShardPublisher {
+  readonly backlog: InstanceBacklog;
   readonly #shard: Shard;
   readonly #options: ShardPublisherOptions;
   readonly #events: ShardPublisherEvents;
@@ -66,6 +68,7 @@ export class ShardPublisher {
   readonly #becameIdle = new Condition();
 
   constructor(shard: Shard, options: ShardPublisherOptions, events: ShardPublisherEvents) {
+    this.backlog = backlogOf(options, shard);
     this.#shard = shard;
     this.#options = options;
     this.#events = events;
@@ -78,6 +81,7 @@ export class ShardPublisher {
   /** The record's bytes must be reserved in the memory share. They are released when it has settled. */
   push(pending: PendingRecord): void {
     this.#bytes += pending.bytes;
+    this.backlog.add(pending.bytes);
     this.#pushedCount++;
     this.#waiting.push(pending);
     if (this.#running) return;
@@ -206,6 +210,7 @@ export class ShardPublisher {
     }
     this.#bytes -= bytes;
     this.#settledCount += group.length;
+    this.backlog.remove(bytes, error, group.length);
     this.#options.memory.give(bytes);
     this.#bytesReleased.notifyAll();
   }

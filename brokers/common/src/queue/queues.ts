@@ -10,6 +10,8 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
+import { LateReads } from '../log/late-reads.ts';
+import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
@@ -73,6 +75,8 @@ export class Queues {
   readonly source: QueueSource;
   readonly #options: HostOptions;
   readonly #host: StateHost<QueueCommand>;
+  /** By queue. Only queues that have late reads. */
+  readonly #lateReads = new Map<string, LateReads<SkippingRead>>();
   readonly #counters: Receiver['counters'];
   readonly #stop = new AbortController();
   readonly #cleanup: Loop;
@@ -134,6 +138,7 @@ export class Queues {
         ask: this.#ask,
         counters: this.#counters,
         look: (some) => this.#status(queue, some, options.defaults),
+        lateReads: () => this.#lateReadsOf(queue),
       },
       [...shards.slice(first), ...shards.slice(0, first)],
       { ...options, consumer: digest(options.consumer) },
@@ -302,6 +307,17 @@ export class Queues {
     const timeoutMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;
     return this.#host.requestOwner(queue, { ...request, type, queue } as never, timeoutMs);
   };
+
+  #lateReadsOf(queue: string): LateReads<SkippingRead> {
+    const all = this.#lateReads;
+    const reads: LateReads<SkippingRead> =
+      all.get(queue) ??
+      new LateReads(this.#options.clock, () => {
+        if (!reads.isEmpty) all.set(queue, reads);
+        else if (all.get(queue) === reads) all.delete(queue);
+      });
+    return reads;
+  }
 
   async #status(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {
     const { storage, clock } = this.#options;

@@ -14,6 +14,8 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
+import { instanceAt } from '@robustmq/core/internal';
+import type { LateReads } from '../log/late-reads.ts';
 import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
@@ -88,6 +90,8 @@ export interface Receiver {
    * yet.
    */
   look(shards: readonly Shard[]): Promise<Outlook>;
+  /** Shared by the queue's consumers on this node. */
+  lateReads(): LateReads<SkippingRead>;
 }
 
 export async function receive(receiver: Receiver, shards: readonly Shard[], options: ReceiveOptions): Promise<Receipt> {
@@ -102,15 +106,27 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
     const left = { max: options.max, maxBytes: options.maxBytes };
     const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
-    for (const [at, shard] of shards.entries()) {
+    const positions = shards.flatMap((shard, at) => {
       const from = windows[at]?.wanted ?? null;
+      return from === null ? [] : [{ shard, from, isolation: 'stable' as const, instance: instanceAt(shard, from) }];
+    });
+    const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
+    const late = isMixed ? receiver.lateReads() : undefined;
+    const skipped = new Set<Shard>();
+    late?.keepOnly(positions);
+    for (const position of positions) {
+      const { shard, from, instance } = position;
       if (left.max <= 0 || left.maxBytes <= 0 || budget.bytes <= 0 || signal?.aborted) break;
-      if (from === null) continue;
       await pace.step();
       try {
-        const got = await takeFrom(receiver, shard, from, settings, { ...options, ...left }, budget, pace);
-        hasRead ||= got !== undefined;
-        if (got === undefined || got.messages.length === 0) continue;
+        const maxBytes = Math.min(left.maxBytes, left.max * BYTES_PER_MESSAGE, MAX_READ_BYTES);
+        const start = () => readSkippingTrimmed(shard, from, { maxBytes, isolation: 'stable' });
+        const read = await (late?.read(instance, position, start) ?? start());
+        if (read === undefined) skipped.add(shard);
+        if (read === undefined || read.next <= from) continue;
+        const got = await takeFrom(receiver, position, read, settings, { ...options, ...left }, budget, pace);
+        hasRead = true;
+        if (got.messages.length === 0) continue;
         received.push(got);
         left.max -= got.messages.length;
         for (const batch of got.batches) left.maxBytes -= batch.length;
@@ -119,7 +135,9 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       }
     }
     const passedMs = clock.monotonic() - began;
-    const leftMs = Math.max(options.maxWaitMs, hasRead ? MIN_SCAN_MS : 0) - passedMs;
+    // an empty result would claim that the skipped shards have no messages
+    const leftMs =
+      skipped.size > 0 ? Number.POSITIVE_INFINITY : Math.max(options.maxWaitMs, hasRead ? MIN_SCAN_MS : 0) - passedMs;
     if (received.length + failed.length > 0 || leftMs <= 0 || signal?.aborted)
       return { received, failed, visibilityMs: options.visibilityMs ?? settings.visibilityMs };
     if (hasRead) continue;
@@ -127,12 +145,12 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       leftMs,
       windows.some((window) => window?.isBusy) ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
     );
-    const positions = shards.flatMap((shard, at) => {
-      const from = windows[at]?.wanted ?? null;
-      return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
-    });
-    if (positions.length === 0) await sleep({ clock, ...(signal && { signal }) }, maxWaitMs);
-    else await storage.wait(positions, { maxWaitMs, ...(signal && { signal }) });
+    const others = positions.filter(({ shard }) => !skipped.has(shard));
+    const wait = (until: AbortSignal | undefined): Promise<void> =>
+      others.length === 0
+        ? sleep({ clock, ...(until && { signal: until }) }, maxWaitMs)
+        : storage.wait(others, { maxWaitMs, ...(until && { signal: until }) });
+    await (late !== undefined && skipped.size > 0 ? late.orUntilSettled(signal, wait) : wait(signal));
   }
 }
 
@@ -140,21 +158,15 @@ export function sourceOf({ topic, index }: Shard): Source {
   return { topicId: topic.id, shard: index };
 }
 
-/** Returns `undefined` if there is nothing to read. */
 async function takeFrom(
   { queue, ask, clock, counters }: Receiver,
-  shard: Shard,
-  from: number,
+  { shard, from }: { readonly shard: Shard; readonly from: number },
+  read: SkippingRead,
   settings: QueueSettings,
-  { consumer, max, maxBytes, visibilityMs, matches }: ReceiveOptions,
+  { consumer, max, visibilityMs, matches }: ReceiveOptions,
   budget: DecodeBudget,
   pace: Pace,
-): Promise<Received | undefined> {
-  const read = await readSkippingTrimmed(shard, from, {
-    maxBytes: Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES),
-    isolation: 'stable',
-  });
-  if (read.next <= from) return undefined;
+): Promise<Received> {
   const { found, to } = await decode(read, from, budget, pace);
   const now = deletionTime(clock);
   if (matches !== undefined)

@@ -7,6 +7,12 @@ import { type Api, defineApi } from './api.ts';
 /** KIP-511: letters, digits, `.` and `-`, an alphanumeric at both ends. */
 const SOFTWARE_NAME_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 
+/**
+ * Clients that never give a failed batch's sequence number to other records. kafkajs does, so those records would be
+ * acknowledged as duplicates of a batch that was stored after all.
+ */
+const KEEPS_SEQUENCES = /^(apache-kafka-java|librdkafka)$|^confluent-kafka-/;
+
 /** `group.version` 1 announces the consumer group protocol of KIP-848. */
 const FEATURES = {
   supportedFeatures: [{ name: 'group.version', minVersion: 1, maxVersion: 1 }],
@@ -19,12 +25,13 @@ export const apiVersions: Api = defineApi({
   name: 'ApiVersions',
   request: apiVersionsRequest,
   response: apiVersionsResponse,
-  handle(request, { services, version, logger }) {
+  handle(request, { services, version, logger, instances }) {
     if (version >= 3) {
       const { clientSoftwareName, clientSoftwareVersion } = request;
       if (!SOFTWARE_NAME_PATTERN.test(clientSoftwareName) || !SOFTWARE_NAME_PATTERN.test(clientSoftwareVersion))
         return { errorCode: ERRORS.INVALID_REQUEST, apiKeys: [] };
       logger.debug({ clientSoftwareName, clientSoftwareVersion }, 'Kafka client');
+      instances.keepsSequences = KEEPS_SEQUENCES.test(clientSoftwareName);
     }
     return { errorCode: ERRORS.NONE, apiKeys: versionRanges(services.apis), ...FEATURES };
   },

@@ -1,5 +1,6 @@
 import type { Logger, Pace, Principal } from '@robustmq/core';
 import type { Identity } from '../access/identity.ts';
+import type { InstanceMix } from '../instance-mix.ts';
 import type { Decoded, Encodable, MessageTable } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
 
@@ -24,6 +25,7 @@ export interface RequestContext {
    * Lets a request that names thousands of partitions yield to the event loop, so that it does not block other clients.
    */
   readonly pace: Pace;
+  readonly instances: InstanceMix;
   /**
    * Pauses further requests on this connection until the returned function is called. Use it to wait *before* an action
    * that must happen in request order, such as an append.
@@ -48,6 +50,10 @@ export interface RequestContext {
    * Otherwise it is left to the garbage collector.
    */
   freeFrame(): void;
+  /** Keeps the request's memory reserved after the response, until an append that references it has settled. */
+  keepFrameUntil(settled: Promise<unknown>): void;
+  /** The request's size on the first call for an instance, and 0 after that. One append holds the whole buffer. */
+  bytesHeldBy(instance: string): number;
 }
 
 /**

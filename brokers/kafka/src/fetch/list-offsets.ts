@@ -10,6 +10,7 @@ import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
 import { checkLeaderEpoch } from './leader-epoch.ts';
+import { openUnlessLate } from './open-unless-late.ts';
 
 type Request = Decoded<typeof listOffsetsRequest>;
 type Partition = Request['topics'][number]['partitions'][number];
@@ -46,6 +47,7 @@ export const listOffsets: Api = defineApi({
   response: listOffsetsResponse,
   async handle(request, context) {
     const offsetsOf = confirmedOffsets(context);
+    const open = openUnlessLate(context);
     const topics = await byPartition(context, request.topics, {
       partitionsOf: ({ partitions }) => partitions,
       find: ({ name }) => unfiltered(readableTopic(context, 'describe', { name, topicId: ZERO_UUID })),
@@ -55,7 +57,9 @@ export const listOffsets: Api = defineApi({
           : (checkTimestamp(requested, context) ?? shardFor(context, found, requested.partitionIndex));
         return partitionResult(
           requested,
-          isFailure(target) ? target : find(target, requested, request.isolationLevel, offsetsOf),
+          isFailure(target)
+            ? target
+            : open(target).then(() => find(target, requested, request.isolationLevel, offsetsOf)),
           context,
         );
       },

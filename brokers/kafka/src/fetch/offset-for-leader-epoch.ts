@@ -10,6 +10,7 @@ import { failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
 import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
+import { openUnlessLate } from './open-unless-late.ts';
 
 type Partition = Decoded<typeof offsetForLeaderEpochRequest>['topics'][number]['partitions'][number];
 
@@ -23,7 +24,8 @@ export const offsetForLeaderEpoch: Api = defineApi({
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
   async handle(request, context) {
-    const offsetsOf = confirmedOffsets(context);
+    const [open, confirmed] = [openUnlessLate(context), confirmedOffsets(context)];
+    const offsetsOf: OffsetsOf = (shard) => open(shard).then(() => confirmed(shard));
     const topics = await byPartition(context, request.topics, {
       partitionsOf: ({ partitions }) => partitions,
       find: ({ topic }) => unfiltered(readableTopic(context, 'describe', { name: topic, topicId: ZERO_UUID })),

@@ -14,7 +14,7 @@ const PARTITIONS_PER_WAIT = 1000;
 export async function waitForAny(
   positions: readonly WaitPosition[],
   deadline: number,
-  { services, signal, pace }: RequestContext,
+  { services, signal, pace }: Pick<RequestContext, 'services' | 'signal' | 'pace'>,
 ): Promise<void> {
   const { storage, clock } = services;
   const maxWaitMs = deadline - clock.monotonic();

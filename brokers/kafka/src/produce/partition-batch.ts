@@ -1,6 +1,16 @@
-import { isLogAppendTime, isStorageError, readHeader, type Shard, type Topic } from '@robustmq/core';
+import { backlogOf } from '@robustmq/broker-common/internal';
+import {
+  isLogAppendTime,
+  isStorageError,
+  readHeader,
+  type Shard,
+  type StorageAdapter,
+  type Timer,
+  type Topic,
+} from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
+import { STORE_WAIT_MS } from '../instance-mix.ts';
 import { failure, failureOf, type KafkaFailure, produceFailure } from '../storage-errors.ts';
 import { checkHeader } from './check-header.ts';
 import type { SchemaFailure } from './check-schema.ts';
@@ -12,6 +22,8 @@ export interface PartitionBatch {
   readonly index: number;
   readonly batch: Buffer;
   readonly target: Shard | KafkaFailure;
+  /** Whether the producer resends the batch safely after a retriable error. */
+  readonly mayFailEarly: boolean;
   /** The number of its transaction, once it is admitted. */
   readonly transaction?: number;
 }
@@ -28,27 +40,41 @@ export interface PartitionResponse {
 }
 
 const NO_RECORD_ERRORS: readonly RecordError[] = [];
+/** How often a batch that waits for credit checks whether its store has stalled. */
+const STALL_CHECK_MS = 200;
+/** The fraction of the request memory in use from which a batch may no longer wait for a stalled store. */
+const SCARCE_MEMORY = 0.75;
+const severalEngines = new WeakMap<StorageAdapter, { readonly isTrue: boolean; readonly until: number }>();
 
 export function partitionBatchOf(
   { index, records }: { readonly index: number; readonly records: Buffer | null },
   found: Topic | KafkaFailure,
+  acks: number,
   context: RequestContext,
 ): PartitionBatch {
   const target = isFailure(found) ? found : (checkHeader(records, context.version) ?? shardFor(context, found, index));
   const internal = !isFailure(target) && target.topic.internal;
+  if (!isFailure(target)) context.instances.use(target.topic.settings.engine);
   return {
     index,
+    mayFailEarly: acks !== 0 && (context.instances.keepsSequences || !hasSequence(records, target)),
     batch: records ?? Buffer.alloc(0),
     target: internal ? failure('INVALID_TOPIC_EXCEPTION', 'clients cannot produce to internal topics') : target,
   };
 }
 
+function hasSequence(batch: Buffer | null, target: Shard | KafkaFailure): boolean {
+  return batch !== null && !isFailure(target) && readHeader(batch).producerId >= 0;
+}
+
 /**
- * Applies the shard's backpressure (its append credit). Returns undefined if the batch can be appended now, or a
- * promise that resolves when to check again.
+ * Applies the backpressure of the shard and of its instance. Returns undefined if the batch can be passed to
+ * {@link append} now, or a promise that resolves when to check again.
  */
-export function waitForCredit({ target, batch }: PartitionBatch): Promise<void> | undefined {
-  return isFailure(target) ? undefined : target.ready(batch.length);
+export function waitForCredit(partitionBatch: PartitionBatch, context: RequestContext): Promise<void> | undefined {
+  const { target, batch } = partitionBatch;
+  if (isFailure(target) || isRefused(partitionBatch, target, context)) return undefined;
+  return target.ready(batch.length) ?? backlogOf(context.services, target).waitForCapacity();
 }
 
 /**
@@ -59,35 +85,91 @@ export async function appendWhenReady(
   partitionBatch: PartitionBatch,
   context: RequestContext,
 ): Promise<PartitionResponse> {
-  const { signal } = context;
+  const { signal, services } = context;
+  const { target, mayFailEarly } = partitionBatch;
+  let wait = waitForCredit(partitionBatch, context);
   // stop waiting if the client disconnects
-  for (
-    let wait = waitForCredit(partitionBatch);
-    wait !== undefined && !signal.aborted;
-    wait = waitForCredit(partitionBatch)
-  ) {
+  while (wait !== undefined && !signal.aborted && !isFailure(target)) {
+    if (mayFailEarly && delaysOtherInstances(target, context)) return refuse(partitionBatch, target, context);
     const waited = new AbortController();
-    const disconnected = new Promise<void>((resolve) => {
-      signal.addEventListener('abort', () => resolve(), { once: true, signal: waited.signal });
+    let timer: Timer | undefined;
+    const interrupted = new Promise<'interrupted'>((resolve) => {
+      signal.addEventListener('abort', () => resolve('interrupted'), { once: true, signal: waited.signal });
+      timer = services.clock.timer(STALL_CHECK_MS, () => resolve('interrupted'));
     });
     // the append below reports the error
-    const failed = await Promise.race([wait, disconnected]).then(
-      () => false,
-      () => true,
-    );
+    const outcome = await Promise.race([wait, interrupted]).catch(() => 'failed');
+    timer?.cancel();
     waited.abort();
-    if (failed) break;
+    if (outcome === 'failed') break;
+    // keep the batch's place among those that wait
+    if (outcome !== 'interrupted') wait = waitForCredit(partitionBatch, context);
   }
   return append(partitionBatch, context);
 }
 
 export function append(
-  { index, batch, target, transaction }: PartitionBatch,
+  partitionBatch: PartitionBatch,
   context: RequestContext,
 ): Promise<PartitionResponse> | PartitionResponse {
+  const { index, batch, target, mayFailEarly } = partitionBatch;
   if (isFailure(target)) return errorResponse(index, target, context);
-  return target.append([batch], { transaction }).then(
+  if (isRefused(partitionBatch, target, context)) return refuse(partitionBatch, target, context);
+  const appended = appendTo(target, partitionBatch, context);
+  // The append continues after an early response, and the producer resends the batch. Without a sequence number it
+  // would be stored twice.
+  if (!mayFailEarly || !hasSequence(batch, target)) return appended;
+  const { engine } = target.topic.settings;
+  return context.instances.watchAppend(engine, appended, () => {
+    context.keepFrameUntil(appended);
+    return errorResponse(index, failure('REQUEST_TIMED_OUT', `instance ${engine} has not answered yet`), context);
+  });
+}
+
+/** Whether the batch would make the connection's requests for other instances wait for a store that is behind. */
+function isRefused({ mayFailEarly }: PartitionBatch, target: Shard, { instances, services }: RequestContext): boolean {
+  if (!instances.isMixed || !mayFailEarly) return false;
+  return instances.hasOverdueAppend(target.topic.settings.engine) || backlogOf(services, target).isFailing(target);
+}
+
+/** A request that waits for credit blocks its connection and holds memory that all connections share. */
+function delaysOtherInstances(target: Shard, { instances, services }: RequestContext): boolean {
+  if (backlogOf(services, target).stalledMs < STORE_WAIT_MS - STALL_CHECK_MS) return false;
+  const { used, limit } = services.memory;
+  return instances.isMixed || (used >= SCARCE_MEMORY * limit && hasSeveralEngines(services));
+}
+
+/** Cached for a second, because every waiting batch asks. */
+function hasSeveralEngines({ storage, clock }: RequestContext['services']): boolean {
+  const now = clock.monotonic();
+  let known = severalEngines.get(storage);
+  if (known === undefined || known.until <= now) {
+    const engines = new Set<string>();
+    for (const { internal, settings } of storage.topics()) if (!internal) engines.add(settings.engine);
+    known = { isTrue: engines.size > 1, until: now + 1000 };
+    severalEngines.set(storage, known);
+  }
+  return known.isTrue;
+}
+
+function refuse({ index, batch }: PartitionBatch, target: Shard, context: RequestContext): PartitionResponse {
+  target.expectAgain?.(batch);
+  const why = `instance ${target.topic.settings.engine} has not answered earlier appends`;
+  return errorResponse(index, failure('NOT_ENOUGH_REPLICAS', why), context);
+}
+
+function appendTo(
+  target: Shard,
+  { index, batch, transaction }: PartitionBatch,
+  context: RequestContext,
+): Promise<PartitionResponse> {
+  const appended = target.append([batch], { transaction });
+  const backlog = backlogOf(context.services, target);
+  const heldBytes = context.bytesHeldBy(target.topic.settings.engine);
+  backlog.add(heldBytes);
+  return appended.then(
     async ({ base }) => {
+      backlog.remove(heldBytes);
       const header = readHeader(batch);
       context.countRecords(header.recordCount);
       return {
@@ -101,6 +183,7 @@ export function append(
       };
     },
     async (error: unknown) => {
+      backlog.remove(heldBytes, error);
       const refused = failureOf(error, context.logger);
       const failed = refused.error === 'CORRUPT_MESSAGE' ? invalidBatch(batch, refused.message) : refused;
       const moved = failed.error === 'NOT_LEADER_OR_FOLLOWER' && target.owner !== context.services.node.id;

@@ -1,5 +1,6 @@
 import { Publisher, sizeOf } from '@robustmq/broker-common';
-import { type BrokerContext, type Clock, Pace, type RecordToWrite, type Shard } from '@robustmq/core';
+import { backlogOf } from '@robustmq/broker-common/internal';
+import { type BrokerContext, Pace, type RecordToWrite, type Shard, StorageError } from '@robustmq/core';
 import { encodeBatchPaced } from '@robustmq/core/internal';
 import { RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
@@ -11,12 +12,12 @@ const MAX_PENDING_BYTES = 8 * 1024 * 1024;
  * as its own batch.
  */
 export class Appends {
-  readonly #clock: Clock;
+  readonly #node: Pick<BrokerContext, 'clock' | 'memory'>;
   readonly #publisher: Publisher;
   readonly #lastSingle = new WeakMap<Shard, Promise<number>>();
 
   constructor({ clock, memory, metrics }: BrokerContext) {
-    this.#clock = clock;
+    this.#node = { clock, memory };
     const limits = { maxPendingBytes: MAX_PENDING_BYTES, retryForMs: RETRY_TIMEOUT_MS };
     this.#publisher = new Publisher({ protocol: 'rocketmq', clock, memory, metrics, ...limits });
   }
@@ -35,7 +36,8 @@ export class Appends {
   async #appendSingle(shard: Shard, record: RecordToWrite, onOrdered?: () => void): Promise<number> {
     const publisher = this.#publisher;
     const bytes = sizeOf(record);
-    for (let room = publisher.reserve(shard, bytes); room; room = publisher.reserve(shard, bytes)) await room;
+    for (let room = publisher.reserve(shard, bytes); room; room = publisher.reserve(shard, bytes))
+      await this.#unlessFailing(shard, room);
     const stored = new Promise<number>((resolve, reject) => {
       const published = (_token: number, error: unknown, _name: string, offset = 0): void =>
         error === undefined ? resolve(offset) : reject(error);
@@ -47,13 +49,26 @@ export class Appends {
   }
 
   async #appendBatch(shard: Shard, records: readonly RecordToWrite[], onOrdered?: () => void): Promise<number> {
-    const batch = await encodeBatchPaced(records, new Pace(this.#clock, TIME_SLICE_MS));
+    const batch = await encodeBatchPaced(records, new Pace(this.#node.clock, TIME_SLICE_MS));
     // wait for the previous single message; if it fails, the error is reported to its own sender
     await this.#lastSingle.get(shard)?.catch(() => {});
-    for (let credit = shard.ready(batch.length); credit; credit = shard.ready(batch.length)) await credit;
+    const backlog = backlogOf(this.#node, shard);
+    const ready = (): Promise<void> | undefined => shard.ready(batch.length) ?? backlog.waitForCapacity();
+    for (let credit = ready(); credit; credit = ready()) await this.#unlessFailing(shard, credit);
     const appended = shard.append([batch]);
+    backlog.add(batch.length);
+    appended.then(
+      () => backlog.remove(batch.length),
+      (error: unknown) => backlog.remove(batch.length, error),
+    );
     onOrdered?.();
     return (await appended).base;
+  }
+
+  /** Calls that wait count against the node's limit for all topics, so none may queue up behind a dead store. */
+  #unlessFailing(shard: Shard, credit: Promise<void>): Promise<void> {
+    if (!backlogOf(this.#node, shard).isFailing(shard)) return credit;
+    throw new StorageError('BACKPRESSURE', `instance ${shard.topic.settings.engine} has not answered earlier appends`);
   }
 }
 

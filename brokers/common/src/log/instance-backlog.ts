@@ -1,0 +1,92 @@
+import { type Clock, isStorageError, type MemoryShare, type Shard } from '@robustmq/core';
+import { Condition, hasFailedEngine } from '@robustmq/core/internal';
+
+/** An instance may hold this many times the memory that no instance holds: 7/8 of the limit if it is the only one. */
+const HELD_TO_FREE_RATIO = 7;
+/** A store that has completed no append for this long counts as failing. */
+const FAILING_AFTER_MS = 5000;
+/** An engine's failure may not concern appends, so they are tried again after this long. */
+const FAILURE_EXPIRES_MS = 300_000;
+
+interface Backlogs {
+  readonly limit: number;
+  readonly byInstance: Map<string, InstanceBacklog>;
+  bytes: number;
+}
+
+/** All brokers of a node have the same memory share. */
+const backlogs = new WeakMap<MemoryShare, Backlogs>();
+
+/** The backlog of the instance that takes the shard's appends. */
+export function backlogOf(
+  node: { readonly memory: MemoryShare; readonly clock: Clock },
+  shard: Shard,
+): InstanceBacklog {
+  let all = backlogs.get(node.memory);
+  if (all === undefined) {
+    all = { limit: node.memory.limit, byInstance: new Map(), bytes: 0 };
+    backlogs.set(node.memory, all);
+  }
+  const { engine } = shard.topic.settings;
+  let backlog = all.byInstance.get(engine);
+  if (backlog === undefined) {
+    backlog = new InstanceBacklog(all, node.clock);
+    all.byInstance.set(engine, backlog);
+  }
+  return backlog;
+}
+
+/**
+ * The request memory that waits for one engine instance, in all protocols. It is limited to a part of what the other
+ * instances leave, so that appends to dead stores cannot use up the memory.
+ */
+export class InstanceBacklog {
+  readonly #all: Backlogs;
+  readonly #clock: Clock;
+  readonly #released = new Condition();
+  #bytes = 0;
+  #appends = 0;
+  #progressAt = 0;
+  /** When an append last timed out, unless one has succeeded since. */
+  #failedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(all: Backlogs, clock: Clock) {
+    this.#all = all;
+    this.#clock = clock;
+  }
+
+  /** How long appends have been waiting without any of them succeeding. */
+  get stalledMs(): number {
+    return this.#appends === 0 ? 0 : this.#clock.monotonic() - this.#progressAt;
+  }
+
+  /** Whether another append to this shard would probably wait in vain. */
+  isFailing(shard: Shard): boolean {
+    if (this.stalledMs >= FAILING_AFTER_MS) return true;
+    return this.#clock.monotonic() - this.#failedAt < FAILURE_EXPIRES_MS && hasFailedEngine(shard);
+  }
+
+  /** Returns `undefined` if the instance may hold more, or else a promise that resolves when to call again. */
+  waitForCapacity(): Promise<void> | undefined {
+    const free = this.#all.limit - this.#all.bytes;
+    return this.#bytes === 0 || this.#bytes < HELD_TO_FREE_RATIO * free ? undefined : this.#released.wait();
+  }
+
+  add(bytes: number): void {
+    if (this.#appends++ === 0) this.#progressAt = this.#clock.monotonic();
+    this.#bytes += bytes;
+    this.#all.bytes += bytes;
+  }
+
+  /** Call when appends have settled. @param appends how many calls of {@link add} the bytes come from */
+  remove(bytes: number, error?: unknown, appends = 1): void {
+    this.#appends -= appends;
+    this.#bytes -= bytes;
+    this.#all.bytes -= bytes;
+    if (error === undefined) {
+      this.#progressAt = this.#clock.monotonic();
+      this.#failedAt = Number.NEGATIVE_INFINITY;
+    } else if (isStorageError(error, 'TIMEOUT', 'STORE_UNAVAILABLE')) this.#failedAt = this.#clock.monotonic();
+    this.#released.notifyAll();
+  }
+}

@@ -1,0 +1,23 @@
+import { type Shard, StorageError } from '@robustmq/core';
+import { offsetsIfOpen, settlesWithin } from '@robustmq/core/internal';
+import type { RequestContext } from '../api/api.ts';
+import { STORE_WAIT_MS } from '../instance-mix.ts';
+
+/**
+ * Returns a function, for use within one request, that opens a shard. That may wait for its store, so on a connection
+ * that also uses other instances it rejects early, with a code that all clients retry. A request waits for each late
+ * instance at most once.
+ */
+export function openUnlessLate({ services: { clock }, instances }: RequestContext): (shard: Shard) => Promise<void> {
+  const late = new Set<string>();
+  return async (shard) => {
+    const { engine } = shard.topic.settings;
+    instances.use(engine);
+    if (offsetsIfOpen(shard) !== undefined) return;
+    // the request's other partitions are known only after the wait
+    if (!late.has(engine) && ((await settlesWithin(clock, STORE_WAIT_MS, shard.offsets())) || !instances.isMixed))
+      return;
+    late.add(engine);
+    throw new StorageError('NOT_OWNER', `the shard is being opened, and instance ${engine} has not answered yet`);
+  };
+}

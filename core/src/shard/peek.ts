@@ -1,0 +1,19 @@
+/** What this node knows about a shard without waiting for its store. */
+import type { Shard, ShardOffsets } from '../adapter.ts';
+import { offsetsOf, rowToRead } from './reading.ts';
+import { LogShard } from './shard.ts';
+
+/** The instance that a read from this offset would wait for. The topic's engine if the shard is not open here. */
+export function instanceAt(shard: Shard, from: number): string {
+  const row = shard instanceof LogShard ? rowToRead(shard.log, from) : undefined;
+  return row?.instance ?? shard.topic.settings.engine;
+}
+
+export function offsetsIfOpen(shard: Shard): ShardOffsets | undefined {
+  return shard instanceof LogShard && shard.log.isOpen ? offsetsOf(shard.log) : undefined;
+}
+
+export function hasFailedEngine(shard: Shard): boolean {
+  if (!(shard instanceof LogShard)) return false;
+  return shard.log.environment.engines.get(shard.topic.settings.engine)?.health.status === 'failed';
+}
