@@ -21,6 +21,8 @@ const UNAVAILABLE_AFTER_MS = 5000;
  * on other engines should not wait for it.
  */
 const FIRST_TIMEOUT_MS = 2000;
+/** How long the start waits for the first check. A request to a store that hangs takes much longer to time out. */
+const OPEN_WAIT_MS = 5000;
 
 /**
  * Derives the marker's uid from its content, so that the marker can be identified when its body is no longer readable.
@@ -76,6 +78,8 @@ export interface OwnershipOptions {
  */
 export class StoreOwnership {
   readonly #options: OwnershipOptions;
+  /** Set while the first check outlasts {@link open}. */
+  #opening: Promise<void> | undefined;
   #confirmed: Promise<void> | undefined;
   /** The error that prevents confirmation, and since when, in monotonic ms. */
   #failure: { readonly error: StorageError; readonly since: number } | undefined;
@@ -96,6 +100,21 @@ export class StoreOwnership {
 
   /** Makes the first ownership check. @throws INSTANCE_CHANGED, but none of the store's other errors */
   async open(): Promise<void> {
+    const checked = this.#firstCheck();
+    if (await settlesWithin(this.#options.clock, OPEN_WAIT_MS, checked)) return;
+    this.#opening = checked.then(
+      () => {
+        this.#opening = undefined;
+      },
+      (error: unknown) => {
+        if (error instanceof StorageError && !this.#closed) this.#options.onError(error);
+        throw error;
+      },
+    );
+    this.#opening.catch(() => {}); // callers of `confirmed` get the error
+  }
+
+  async #firstCheck(): Promise<void> {
     try {
       await this.#check({ retryTimeoutMs: Math.min(FIRST_TIMEOUT_MS, this.#options.retryTimeoutMs) });
       this.#confirmed = Promise.resolve();
@@ -112,6 +131,7 @@ export class StoreOwnership {
    * @throws STORE_UNAVAILABLE, with a hint, if the store has been unavailable for a while
    */
   async confirmed(): Promise<void> {
+    if (this.#opening !== undefined) await this.#opening;
     if (this.#failure === undefined || this.#confirmed === undefined) return await this.#confirmed;
     const { clock } = this.#options;
     const leftMs = Math.max(0, this.#failure.since + UNAVAILABLE_AFTER_MS - clock.monotonic());

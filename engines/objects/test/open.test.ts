@@ -131,6 +131,20 @@ test('a node starts without its store, long before the retry timeout', async () 
   await opening;
 });
 
+test('a node starts while its store hangs, and writes nothing before the store is confirmed', async () => {
+  const { clock, store, open } = world();
+  const answered = Promise.withResolvers<void>();
+  const getTail = store.getTail.bind(store);
+  store.getTail = (...request) => answered.promise.then(() => getTail(...request));
+  const engine = await advanceUntilSettled(clock, open());
+  expect(clock.monotonic()).toBeLessThan(6000);
+  const creating = engine.create('a-1', CREATE_OPTIONS);
+  expect(await Promise.race([creating, clock.advance(10_000)])).toBeUndefined();
+  answered.resolve();
+  expect((await advanceUntilSettled(clock, creating)).offsets()).toMatchObject({ base: 0 });
+  await engine.close();
+});
+
 test.each(['no-bucket', 'wrong-region', 'refused', 'denied'] as const)(
   'a node starts when its store answers %s, reports the failure, and recovers automatically',
   async (trouble) => {
