@@ -170,5 +170,7 @@ test('appends after the newest manifest stop a restore until their loss is accep
     expect([code, JSON.parse(out).appendedLater]).toEqual([1, [{ instance: 'hot', bytes: expect.any(Number) }]]);
     const accepted = await archive(`${RESTORE} --accept-loss`);
     expect(accepted).toMatchObject({ code: 0, out: expect.stringContaining('appended to hot after its manifest') });
+    // the old cluster has lost its store by now
+    expect(accepted.out).not.toContain('stop it');
     expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
   }));

@@ -13,8 +13,6 @@ export interface LateAppends {
 
 const MAX_RANGES = 100;
 const MAX_NAMED_TOPICS = 5;
-const UNSEALED_ADVICE =
-  "Only the old cluster's metadata locates the records of an open segment. If that cluster can still run, stop it cleanly, which seals them. Otherwise a snapshot may have them.\n";
 
 export function missingText(ranges: readonly MissingRange[], late: readonly LateAppends[] = []): string {
   const rows = ranges
@@ -28,8 +26,13 @@ export function missingText(ranges: readonly MissingRange[], late: readonly Late
       ({ instance, bytes }) =>
         `Records that were appended to ${instance} after its manifest are missing (${roughSize(bytes)}). They may belong to any topic with that engine.\n`,
     ),
-    late.length > 0 || ranges.some(({ unsealedIn }) => unsealedIn !== undefined) ? UNSEALED_ADVICE : '',
   ].join('');
+}
+
+/** Applies only before the restore, which locks the old cluster out of its stores. */
+export function unsealedAdvice(ranges: readonly MissingRange[], late: readonly LateAppends[]): string {
+  if (late.length === 0 && ranges.every(({ unsealedIn }) => unsealedIn === undefined)) return '';
+  return "Only the old cluster's metadata locates the records of an open segment. If that cluster can still run, stop it cleanly, which seals them. Otherwise a snapshot may have them.\n";
 }
 
 function sourceOf({ lostFrom, unsealedIn }: MissingRange): string {

@@ -26,7 +26,7 @@ import { type Call, type Command, printResult } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { usage } from '../parse.ts';
 import { withProgress } from '../progress.ts';
-import { changedText, type LateAppends, missingText } from '../restore-text.ts';
+import { changedText, type LateAppends, missingText, unsealedAdvice } from '../restore-text.ts';
 import { table } from '../table.ts';
 
 export const archiveRestore: Command = {
@@ -72,7 +72,11 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
       missing: (ranges) => {
         missing = ranges;
         if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;
-        io.out(flags.has('json') ? `${JSON.stringify({ missing, ...lateJson })}\n` : missingText(missing, late));
+        io.out(
+          flags.has('json')
+            ? `${JSON.stringify({ missing, ...lateJson })}\n`
+            : missingText(missing, late) + unsealedAdvice(missing, late),
+        );
         throw new StorageError('SEGMENT_LOST', 'records are missing from the archive, so no topic was restored', {
           hint: 'Recover the listed records and run the command again, or restore the rest with --accept-loss',
         });

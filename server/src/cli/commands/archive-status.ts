@@ -88,5 +88,5 @@ function manifestText({ instance, number, writtenAt, segments, bytes, isBehind, 
   const when = number === 0 ? 'none yet' : `number ${number} of ${new Date(writtenAt).toISOString()}`;
   const behind = isBehind && number > 0 ? ', out of date' : '';
   const errorText = error === undefined ? '' : `; ${error.code}: ${messageWithHint(error)}`;
-  return `Manifest of ${instance}: ${when}${behind}; ${segments} segments, ${roughSize(bytes)}${errorText}\n`;
+  return `Manifest of ${instance}: ${when}${behind}; ${segments} ${segments === 1 ? 'segment' : 'segments'}, ${roughSize(bytes)}${errorText}\n`;
 }
