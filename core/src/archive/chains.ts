@@ -61,19 +61,15 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
 }
 
 /**
- * The sealed segments of a shard on an instance, in order, with their locations. This includes those that have moved to
- * an archive whose manifest does not list them yet. Locations in `known` are reused. A segment that has been deleted in
- * the meantime is left out. `open` is the shard's open segment, if that is on the instance.
+ * Adds their locations to a shard's segments, which may wait for the store. Locations in `known` are reused. A segment
+ * that has been deleted in the meantime is left out.
  */
-export async function segmentsOn(
-  meta: Meta,
+export async function locate(
+  { rows, gaps }: SealedRows,
   shelf: ArchiveShelf,
-  name: string,
-  instance: string,
   known: ReadonlyMap<string, ArchivePlace>,
-): Promise<{ segments: ArchivedSegment[]; open: OpenRow | undefined }> {
+): Promise<ArchivedSegment[]> {
   const segments: ArchivedSegment[] = [];
-  const { rows, gaps, open } = await sealedRows(meta, name, instance);
   for (const row of rows) {
     const place = known.get(row.id) ?? (await placeOf(shelf, row.id));
     if (place === undefined) continue;
@@ -81,7 +77,7 @@ export async function segmentsOn(
     for (let base = gaps.get(gapFrom); base !== undefined; base = gaps.get(gapFrom)) gapFrom = base;
     segments.push({ ...toArchivedSegment(row, place), ...(gapFrom < row.base && { gapFrom }) });
   }
-  return { segments, open };
+  return segments;
 }
 
 async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | undefined> {
@@ -94,15 +90,20 @@ async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | 
   }
 }
 
+export interface SealedRows {
+  readonly rows: readonly SegmentRow[];
+  /** Maps the end of each offset gap to its base. */
+  readonly gaps: ReadonlyMap<number, number>;
+  /** The shard's open segment, if that is on the instance. */
+  readonly open: OpenRow | undefined;
+}
+
 /**
- * Retries if rows overlap: if a segment is replaced between two pages of the listing, both it and its replacement can
- * appear. `gaps` maps the end of each offset gap to its base.
+ * The sealed segments of a shard on an instance, in order. This includes those that have moved to an archive whose
+ * manifest does not list them yet. Retries if rows overlap: if a segment is replaced between two pages of the listing,
+ * both it and its replacement can appear.
  */
-async function sealedRows(
-  meta: Meta,
-  name: string,
-  instance: string,
-): Promise<{ rows: SegmentRow[]; gaps: Map<number, number>; open: OpenRow | undefined }> {
+export async function sealedRows(meta: Meta, name: string, instance: string): Promise<SealedRows> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
     const rows: SegmentRow[] = [];

@@ -15,7 +15,7 @@ import { NEW_HEAD } from '../shard/chain.ts';
 import { asStorageError } from '../shard/failure.ts';
 import { instancesOf, isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
-import { headsOf, type OpenRow, segmentsOn, shardNameOf, shardsOn } from './chains.ts';
+import { headsOf, locate, type OpenRow, type SealedRows, sealedRows, shardNameOf, shardsOn } from './chains.ts';
 import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
 import {
   type DurableManifest,
@@ -269,13 +269,20 @@ export class ManifestUpdater {
     const { names, movesUpTo } = touched === 'all' ? await shardsOn(meta, instance) : { names: touched, movesUpTo: 0 };
     this.#movesUpTo = Math.max(this.#movesUpTo, movesUpTo);
     if (touched === 'all') this.#drop((name) => !names.has(name));
+    // Read all chains first. Locating a segment that was only just sealed waits for its rewrite, so under load each
+    // shard would otherwise add a wait of its own, during which nothing is deleted.
+    const chains = new Map<string, SealedRows>();
     for (const name of names) {
-      const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
       this.#reading = name;
-      const { segments, open } = await segmentsOn(meta, shelf, name, instance, known);
+      const chain = await sealedRows(meta, name, instance);
       this.#reading = undefined;
-      if (open !== undefined) this.#open.set(name, open);
+      if (chain.open !== undefined) this.#open.set(name, chain.open);
       else this.#open.delete(name);
+      chains.set(name, chain);
+    }
+    for (const [name, chain] of chains) {
+      const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
+      const segments = await locate(chain, shelf, known);
       if (segments.length > 0) this.#shards.set(name, segments);
       else this.#shards.delete(name);
     }
