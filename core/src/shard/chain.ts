@@ -36,6 +36,8 @@ export interface SegmentRow {
    * The instance's incarnation when the segment was created. A different one now means that the storage medium is gone.
    */
   readonly incarnation: string;
+  /** The records below this offset have been removed from the segment. */
+  readonly erasedTo?: number;
   /** In a cluster, for a node-local engine: the node that holds the segment. */
   readonly node?: number;
   readonly state: SegmentInfo['state'];

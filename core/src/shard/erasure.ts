@@ -36,7 +36,7 @@ export async function eraseSome(log: LogView): Promise<void> {
   const [oldest] = log.rows;
   if (oldest !== undefined && oldest.end <= log.logStart && oldest.bytes > 0 && oldest === neededForProducerState(log))
     await replace(log, oldest);
-  if (isTrimDue(log)) await eraseTrimmed(log);
+  if (isTrimDue(log) || hasUndatedTrim(log)) await eraseTrimmed(log);
   if (log.environment.neighbors.size === 0) return;
   const isAffected = (row: SegmentRow): boolean => isNeighbor(log.environment, row);
   if (log.deleting.some((row) => isAffected(row) && isKept(log, row))) {
@@ -57,12 +57,27 @@ export function trimDueAt({ tuning }: ShardEnvironment, { trimmedAt }: HeadRow):
   return trimmedAt === undefined ? Number.POSITIVE_INFINITY : trimmedAt + erasureDelayMs(tuning);
 }
 
+/** Whether the log start is inside a sealed segment that still has records below it. */
+export function isPartlyTrimmed(environment: ShardEnvironment, row: SegmentRow, logStart: number): boolean {
+  const isInside = (row.erasedTo ?? row.base) < logStart && logStart < row.end;
+  return isInside && row.state === 'SEALED' && hasTrimmedRecords({ logStart, environment }, row);
+}
+
+/** Earlier releases and restores do not record the time of a trim, so it is due at once. */
+function hasUndatedTrim({ environment, store, rows, logStart }: LogView): boolean {
+  const row = rows.find(({ end }) => end > logStart);
+  return store.head.trimmedAt === undefined && row !== undefined && isPartlyTrimmed(environment, row, logStart);
+}
+
 function isTrimDue({ environment, store }: LogView): boolean {
   return trimDueAt(environment, store.head) <= deletionTime(environment.clock);
 }
 
 /** Memory is left alone: a copy could fill it, which drops records. */
-function hasTrimmedRecords({ logStart, environment }: LogView, row: SegmentRow): boolean {
+function hasTrimmedRecords(
+  { logStart, environment }: Pick<LogView, 'logStart' | 'environment'>,
+  row: SegmentRow,
+): boolean {
   const isVolatile = environment.engines.get(row.instance)?.capabilities.durability === 'none';
   return row.base < logStart && row.state !== 'LOST' && !isVolatile;
 }

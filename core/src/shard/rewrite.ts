@@ -124,6 +124,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
     uncommitted: stillUncommitted(log, last),
     compacted: options.compacted ?? false,
     archived: options.keepUntil !== undefined,
+    erasedTo: options.start?.offset ?? first.erasedTo,
   });
   const swap = (): ReturnType<LogView['change']> =>
     log.change(() => {
@@ -257,6 +258,7 @@ function replacement(
     uncommitted: readonly BegunTransaction[];
     compacted: boolean;
     archived: boolean;
+    erasedTo: number | undefined;
   },
 ): SegmentRow {
   const first = rows[0] as SegmentRow; // the caller has checked that `rows` is not empty
@@ -279,6 +281,7 @@ function replacement(
     appendMinTs: Math.min(...rows.map(appendedFrom)),
     ...(aborted.length > 0 ? { aborted } : {}),
     ...(uncommitted.length > 0 ? { uncommitted } : {}),
+    ...(made.erasedTo === undefined ? {} : { erasedTo: made.erasedTo }),
     ...(last.openFrom === undefined ? {} : { openFrom: last.openFrom }),
     ...(last.endState === undefined ? {} : { endState: last.endState }),
     ...(made.compacted || rows.every((row) => row.compacted) ? { compacted: true } : {}),

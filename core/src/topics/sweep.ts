@@ -5,7 +5,7 @@ import { deletionTime } from '../deletion-clock.ts';
 import { pagesOf } from '../meta/rows-of.ts';
 import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import { isNeighbor, trimDueAt } from '../shard/erasure.ts';
+import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/erasure.ts';
 import { mayMove } from '../shard/moves.ts';
 import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
 import type { TopicTable } from './table.ts';
@@ -26,16 +26,19 @@ export async function* unopenedShardsWithWork(
   table: TopicTable,
   options: ScanOptions,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
-  for (const prefix of options.topicIds?.map((id) => `chain/${id}/`) ?? ['chain/'])
-    yield* unopenedUnderPrefix(prefix, environment, table, options);
+  /** The log starts of the shards that have no recorded trim, by `<topic id>/<shard>`. */
+  const logStarts = new Map<string, number>();
   for (const prefix of options.topicIds?.map((id) => `shard/${id}/`) ?? ['shard/'])
-    yield* unopenedWithTrimmedRecords(prefix, environment, options);
+    yield* unopenedWithTrimmedRecords(prefix, environment, options, logStarts);
+  for (const prefix of options.topicIds?.map((id) => `chain/${id}/`) ?? ['chain/'])
+    yield* unopenedUnderPrefix(prefix, environment, table, options, logStarts);
 }
 
 async function* unopenedWithTrimmedRecords(
   prefix: string,
   environment: ShardEnvironment,
   options: ScanOptions,
+  logStarts: Map<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   if (environment.signal.aborted) return;
   for await (const page of pagesOf(environment.meta, { prefix })) {
@@ -43,7 +46,9 @@ async function* unopenedWithTrimmedRecords(
       const [, topicId = '', shardText = ''] = key.split('/');
       const shard = Number(shardText);
       if (options.isOpen(topicId, shard) || environment.cluster?.owns(topicId, shard) === false) continue;
-      const dueAt = trimDueAt(environment, headCodec.decode(value, key));
+      const head = headCodec.decode(value, key);
+      if (head.logStart > 0 && head.trimmedAt === undefined) logStarts.set(`${topicId}/${shardText}`, head.logStart);
+      const dueAt = trimDueAt(environment, head);
       if (dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }
@@ -56,6 +61,7 @@ async function* unopenedUnderPrefix(
   environment: ShardEnvironment,
   table: TopicTable,
   options: ScanOptions,
+  logStarts: ReadonlyMap<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   const wall = environment.clock.wall();
   let lastYielded = '';
@@ -72,7 +78,8 @@ async function* unopenedUnderPrefix(
       if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
       if (name === lastYielded || options.isOpen(topicId, shard)) continue;
       size = addToShardSize(row, name, size);
-      if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) {
+      const isTrimmed = isPartlyTrimmed(environment, row, logStarts.get(name) ?? 0);
+      if (!isTrimmed && !needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) {
         options.dueAt(topicId, nextDueAt(row, topic.settings, wall));
         continue;
       }

@@ -49,8 +49,6 @@ export interface Environment {
    * @throws INSTANCE_CHANGED if the store belongs to another cluster
    */
   deletable(): Promise<void>;
-  /** Passed through from the engine context. */
-  readonly isGone: ((node: number) => Promise<boolean>) | undefined;
   /** Evicts an object from the cache. */
   forget(object: string): void;
 }

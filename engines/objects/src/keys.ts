@@ -48,6 +48,10 @@ export function sharedObject(session: string, uid: string): string {
   return withHashPrefix(`seg/shared/${session}-${shortUid(uid)}`);
 }
 
+export function isSharedObject(object: string): boolean {
+  return object.includes('/seg/shared/');
+}
+
 export function stateObject(id: string, uid: string): string {
   return withHashPrefix(`state/${id}/${shortUid(uid)}`);
 }

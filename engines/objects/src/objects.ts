@@ -1,6 +1,6 @@
 /**
- * Tracks which segments reference the objects that this process may delete: its own objects and those of ended
- * sessions. An unreferenced object is garbage for good, because references are only added while an object is new.
+ * Tracks which segments reference the objects that this process may delete: its own objects and those of ended or
+ * suspended sessions. An unreferenced object is garbage for good, because references are only added while it is new.
  */
 export class ObjectTable {
   readonly #references = new Map<string, Set<string>>();
@@ -19,6 +19,11 @@ export class ObjectTable {
 
   get garbage(): number {
     return this.#garbage.size + this.#outcomeUnknown.size;
+  }
+
+  /** Whether any file is open for appends or pinned. */
+  get holdsFiles(): boolean {
+    return this.#openFiles.size + this.#pins.size > 0;
   }
 
   /** Records that exactly the segments with these uids reference the object. */

@@ -19,6 +19,7 @@ import { appendedKey, readsOf } from './read/appended.ts';
 import { PieceCache } from './read/piece-cache.ts';
 import { joinViews } from './read/run.ts';
 import { Segments } from './segment/segments.ts';
+import { SessionWatch } from './session-watch.ts';
 import type { ObjectSettings } from './settings.ts';
 import { asStorageError } from './store/advice.ts';
 import { RequestBudget } from './store/budget.ts';
@@ -143,7 +144,6 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       logger,
       blockBytes: settings.blockBytes,
       partBytes: settings.partBytes,
-      isGone: ctx.isGone,
       readRuns:
         (segment) =>
         async ({ name, bytes: objectBytes, from }, at, bytes) =>
@@ -197,6 +197,13 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const images = new Images(environment);
     const compaction = new Compaction(environment, segments, images);
     const window = new Window(settings.windowBytes);
+    const growingFiles = [files?.pack, logFile].filter((file) => file !== undefined);
+    const sessions = new SessionWatch({
+      ...ctx,
+      environment,
+      growing: growingFiles,
+      mayWrite: () => health.update('session', undefined),
+    });
     const engine: ObjectEngine = new ObjectEngine({
       incarnation: cluster,
       environment,
@@ -206,8 +213,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       window,
       ownership,
       tables,
-      growing: [files?.pack, logFile].filter((file) => file !== undefined),
-      sweeper: new Sweeper(environment, compaction, settings.orphanGraceMs),
+      growing: growingFiles,
+      sweeper: new Sweeper(environment, compaction, sessions, settings.orphanGraceMs),
       log: new LogWriter({
         target,
         meta,

@@ -15,6 +15,9 @@ import {
 
 type Meta = Environment['meta'];
 
+/** By object. Earlier releases record no size. */
+type Sizes = ReadonlyMap<string, number | undefined>;
+
 interface Image {
   readonly id: string;
   readonly place: Place;
@@ -26,7 +29,7 @@ export async function pendingErasure(meta: Meta): Promise<PendingErasure> {
   for await (const { key, value } of meta.rows(OBJECT_PREFIX))
     sizes.set(key.slice(OBJECT_PREFIX.length), objectCodec.decode(value, key).bytes);
   const unused = new Set(sizes.keys());
-  let bytes = await unusedLogBytes(meta, unused);
+  let bytes = await unusedLogBytes(meta, sizes, unused);
   const images = new Map<string, Image[]>();
   for await (const { key, value } of meta.rows(SEGMENT_PREFIX)) {
     const { place, stateObject } = segmentCodec.decode(value, key);
@@ -53,18 +56,21 @@ export async function pendingErasure(meta: Meta): Promise<PendingErasure> {
 }
 
 /** The bytes of runs that are gone from write-ahead objects still in use. Removes these objects from `unused`. */
-async function unusedLogBytes(meta: Meta, unused: Set<string>): Promise<number> {
+async function unusedLogBytes(meta: Meta, sizes: Sizes, unused: Set<string>): Promise<number> {
   const flushes = new Set<string>();
-  let bytes = 0;
+  const inUse = new Map<string, { end: number; needed: number }>();
   for await (const { key, value } of meta.rows(POINTER_PREFIX)) {
-    const run = pointerCodec.decode(value, key);
-    unused.delete(run.object);
-    const flush = `${run.object} ${run.from}`;
-    if (!flushes.has(flush)) bytes += run.objectBytes - framingBytes(0);
-    flushes.add(flush);
-    bytes -= run.bytes + framingBytes(1) - framingBytes(0);
+    const { object, from = 0, objectBytes, bytes } = pointerCodec.decode(value, key);
+    unused.delete(object);
+    const size = sizes.get(object);
+    if (!sizes.has(object) || from >= (size ?? Number.POSITIVE_INFINITY)) continue;
+    const log = inUse.get(object) ?? { end: size ?? 0, needed: 0 };
+    inUse.set(object, log);
+    log.end = Math.max(log.end, from + objectBytes);
+    log.needed += bytes + framingBytes(1) - (flushes.has(`${object} ${from}`) ? framingBytes(0) : 0);
+    flushes.add(`${object} ${from}`);
   }
-  return Math.max(0, bytes);
+  return [...inUse.values()].reduce((sum, { end, needed }) => sum + Math.max(0, end - needed), 0);
 }
 
 /** @param size unknown if an earlier release or a restore wrote the object's row */

@@ -11,6 +11,7 @@
 import { deletionTime, isStorageError } from '@robustmq/core';
 import type { Compaction } from './compaction.ts';
 import type { Environment } from './environment.ts';
+import { FileSizes, type StoredObject } from './file-sizes.ts';
 import { logObject, probeObjects, workFolder } from './keys.ts';
 import {
   DEAD_PREFIX,
@@ -26,7 +27,7 @@ import {
   segmentCodec,
   sessionCodec,
 } from './meta/rows.ts';
-import { endSession } from './meta/writer-session.ts';
+import type { SessionWatch } from './session-watch.ts';
 
 interface References {
   /** For each object, the uids of the segments that reference it. */
@@ -37,7 +38,7 @@ interface References {
   readonly sealed: readonly { readonly id: string; readonly bytes: number }[];
 }
 
-/** How often to check for removed nodes, which leave objects behind. */
+/** How often to check for nodes that are removed or down, which leave objects behind. */
 const NODE_CHECK_INTERVAL_MS = 60 * 1000;
 /**
  * The longest interval between full scans, which find this node's objects whose references another node has dropped. A
@@ -59,6 +60,8 @@ export class Sweeper {
   dueSince: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
   readonly #compaction: Compaction;
+  readonly #sessions: SessionWatch;
+  readonly #fileSizes: FileSizes;
   readonly #orphanGraceMs: number;
   /** For each ended session, by name: the orphans already deleted in rounds that could not finish. */
   readonly #swept = new Map<string, Set<string>>();
@@ -67,9 +70,11 @@ export class Sweeper {
   #scanTookMs = 0;
   #liveSessionCount = 1;
 
-  constructor(environment: Environment, compaction: Compaction, orphanGraceMs: number) {
+  constructor(environment: Environment, compaction: Compaction, sessions: SessionWatch, orphanGraceMs: number) {
     this.#environment = environment;
     this.#compaction = compaction;
+    this.#sessions = sessions;
+    this.#fileSizes = new FileSizes(environment);
     this.#orphanGraceMs = orphanGraceMs;
   }
 
@@ -78,7 +83,7 @@ export class Sweeper {
     const now = this.#environment.clock.monotonic();
     if (now - this.#nodesCheckedAt >= NODE_CHECK_INTERVAL_MS) {
       this.#nodesCheckedAt = now;
-      await this.#endLostSessions();
+      await this.#sessions.check();
       this.#liveSessionCount = (await this.#liveSessions()).size;
     }
     if (now - this.#scannedAt >= this.#scanIntervalMs) {
@@ -88,7 +93,8 @@ export class Sweeper {
     }
     let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
-    return used + (await this.#deleteOrphans(requests - used, signal));
+    used += await this.#deleteOrphans(requests - used, signal);
+    return used + (await this.#fileSizes.measure(requests - used, signal));
   }
 
   get #scanIntervalMs(): number {
@@ -105,7 +111,7 @@ export class Sweeper {
 
   /** Deletes all garbage and orphans now. A request that is still under way may then recreate an orphan. */
   async purge(signal: AbortSignal): Promise<void> {
-    await this.#endLostSessions();
+    await this.#sessions.check();
     await this.#scan();
     this.#environment.objects.ignoreLatePuts();
     await this.deleteGarbage(Number.POSITIVE_INFINITY, signal);
@@ -184,7 +190,7 @@ export class Sweeper {
    */
   async #scan(): Promise<void> {
     const { meta, objects, session } = this.#environment;
-    const stored: { readonly object: string; readonly life: string; readonly mayArriveLate: boolean }[] = [];
+    const stored: StoredObject[] = [];
     const own = new Set<string>();
     for await (const entry of meta.rows(OBJECT_PREFIX)) {
       const row = objectCodec.decode(entry.value, entry.key);
@@ -192,20 +198,25 @@ export class Sweeper {
       if (objects.isOwnFile(object)) own.add(object);
       // for this session, include only objects whose rows have all been committed
       if (row.state === 'stored' && (row.life !== session.name || objects.isKnown(object)))
-        stored.push({ object, life: row.life, mayArriveLate: row.strayed === true });
+        stored.push({ object, row, revision: entry.revision });
     }
     const alive = await this.#liveSessions();
     const references = await this.#references(alive);
-    for (const { object, life: ownerSession, mayArriveLate } of stored) {
-      if ((ownerSession !== session.name && alive.has(ownerSession)) || own.has(object)) continue;
-      if (mayArriveLate && !objects.isKnown(object)) this.#environment.mayArriveLate(object);
+    const inUse: StoredObject[] = [];
+    for (const found of stored) {
+      const { object, row, revision } = found;
+      const mayGetReferences = row.isFinal !== true && revision >= (alive.get(row.life) ?? Number.POSITIVE_INFINITY);
+      if ((row.life !== session.name && mayGetReferences) || own.has(object)) continue;
+      if (row.strayed === true && !objects.isKnown(object)) this.#environment.mayArriveLate(object);
       objects.stored(object, references.users.get(object) ?? []);
+      if (references.users.has(object)) inUse.push(found);
     }
+    this.#fileSizes.found(inUse);
     for (const [uid, left] of references.leftovers) await this.#compaction.dropRuns(uid, left);
     for (const { id, bytes } of references.sealed) this.#compaction.add(id, bytes);
   }
 
-  async #references(alive: ReadonlySet<string>): Promise<References> {
+  async #references(alive: ReadonlyMap<string, number>): Promise<References> {
     const { meta } = this.#environment;
     const users = new Map<string, Set<string>>();
     const use = (object: string, uid: string): void => {
@@ -296,29 +307,14 @@ export class Sweeper {
     return found;
   }
 
-  async #liveSessions(): Promise<Set<string>> {
-    const alive = new Set<string>();
+  /** By name, the revision of the session's row. It is above that of every object stored before a suspension. */
+  async #liveSessions(): Promise<Map<string, number>> {
+    const alive = new Map<string, number>();
     for await (const entry of this.#environment.meta.rows(SESSION_PREFIX)) {
       const { life, uid } = sessionCodec.decode(entry.value, entry.key);
-      if (uid !== '') alive.add(`${entry.key.slice(SESSION_PREFIX.length)}-${life}`);
+      if (uid !== '') alive.set(`${entry.key.slice(SESSION_PREFIX.length)}-${life}`, entry.revision);
     }
     return alive;
-  }
-
-  /**
-   * Ends the sessions of nodes that are gone. A node that was only temporarily away begins a new session when it
-   * returns.
-   */
-  async #endLostSessions(): Promise<void> {
-    const { meta, clock, random, session, isGone } = this.#environment;
-    if (isGone === undefined) return;
-    for await (const entry of meta.rows(SESSION_PREFIX)) {
-      const node = Number(entry.key.slice(SESSION_PREFIX.length));
-      if (session.name.startsWith(`${node}-`)) continue;
-      if (sessionCodec.decode(entry.value, entry.key).uid === '') continue;
-      if (!(await isGone(node))) continue;
-      await endSession({ meta, node, random, clock });
-    }
   }
 }
 

@@ -1,5 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { headCodec } from '../../../core/src/shard/chain.ts';
 import { DAY, ErasureWorld, HOUR, MINUTE } from './erasure-world.ts';
 
 const ARCHIVED = { engine: 'local', archive: { to: 'cold', after: MINUTE, keepLocal: MINUTE } };
@@ -130,6 +131,37 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(await world.read('visits')).toEqual(['2:keep-me']);
   });
 
+  it('records that an earlier release has trimmed leave their segment, which is rewritten only once', async () => {
+    await world.create({ visits: ARCHIVED });
+    await world.append({ visits: ['erase-me', 'keep-me'] });
+    await world.clock.advance(15 * MINUTE);
+    await world.run(world.storage.drain());
+    await world.stop();
+    const [{ key, value }] = (await world.meta.list({ prefix: 'shard/' })).entries;
+    const head = headCodec.encode({ ...headCodec.decode(value, key), logStart: 1 });
+    await world.meta.commit({ id: world.random.uuid(), puts: [{ key, value: head }] });
+    await world.start();
+    await world.clock.advance(HOUR);
+    expect(world.holding('erase-me')).toEqual([]);
+    const rewritten = world.holding('keep-me');
+    await world.restart();
+    expect(await world.read('visits')).toEqual(['1:keep-me']);
+    await world.clock.advance(HOUR);
+    expect(world.holding('keep-me')).toEqual(rewritten);
+  });
+
+  it('deleted records are counted if they had a flush to themselves', async () => {
+    await world.create({ audit: {}, visits: {} });
+    await world.append({ audit: ['keep-me'] });
+    await world.append({ visits: ['erase-me'.repeat(1000)] });
+    await world.run(world.storage.deleteTopic('visits'));
+    for (let second = 0; world.holding('erase-me').length > 0 && second < 120; second += 10) {
+      await world.clock.advance(10_000);
+      const isStored = world.holding('erase-me').length > 0;
+      expect((await world.pending()).bytes > 8000).toBe(isStored);
+    }
+  });
+
   // the state of many producers is too large for the segment's row
   it.each([1, 200])("retention frees an idle shard's newest segment, and remembers its %i producers", async (count) => {
     await world.create({ visits: { retention: { ms: 5 * MINUTE } } });
@@ -182,4 +214,18 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     }
     expect((await world.run(world.shard('visits').offsets())).logStart).toSatisfy(isExpected);
   });
+});
+
+it('what an interrupted append has left at the end of a shared file is erased within a day', async () => {
+  const world = await new ErasureWorld('files').start();
+  await world.create({ audit: ARCHIVED });
+  await world.append({ audit: ['keep-me'] });
+  await world.clock.advance(15 * MINUTE);
+  const [file] = world.holding('keep-me');
+  world.bucket.append(file, 1, Buffer.from('erase-me'));
+  await world.restart();
+  await world.clock.advance(DAY);
+  expect(world.holding('erase-me')).toEqual([]);
+  expect(await world.archived('audit')).toEqual(['0:keep-me']);
+  await world.stop();
 });

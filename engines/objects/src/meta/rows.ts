@@ -30,6 +30,9 @@ export interface SessionRow {
   readonly uid: string;
   /** The node is a disposable broker. Its id is never used again, so its rows are deleted when it is gone. */
   readonly isDisposable?: boolean;
+  /** The process can resume the session after a suspension (session-watch.ts). Earlier releases cannot. */
+  readonly canResume?: boolean;
+  readonly isSuspended?: boolean;
 }
 
 export interface ReservationRow {
@@ -107,8 +110,10 @@ export interface ObjectRow {
   readonly state: 'planned' | 'stored';
   /** The session (`<node>-<life>`) that puts the object. */
   readonly life: string;
-  /** For an object of images: its size. Earlier releases do not record it. */
+  /** The size of an object of images or runs. Earlier releases do not record it. */
   readonly bytes?: number;
+  /** The file gets no more appends, and `bytes` includes what failed appends have left. */
+  readonly isFinal?: boolean;
   /** The id of a multipart upload that has begun. */
   readonly upload?: string;
   /**

@@ -23,10 +23,9 @@ export class WriterSession {
   /** `<node>-<session>` */
   readonly name: string;
   readonly uid: string;
-  /** The guard required on every commit that adds a reference to an object. */
-  readonly guard: MetaGuard;
   readonly #options: SessionOptions;
   readonly #sessionNumber: number;
+  #guard: MetaGuard;
   #next = 0;
   #reserved = 0;
   #reserving: Promise<void> | undefined;
@@ -38,7 +37,17 @@ export class WriterSession {
     this.#sessionNumber = life;
     this.name = `${options.node}-${life}`;
     this.uid = uid;
-    this.guard = { key: sessionKey(options.node), revision };
+    this.#guard = { key: sessionKey(options.node), revision };
+  }
+
+  /** The guard required on every commit that adds a reference to an object. */
+  get guard(): MetaGuard {
+    return this.#guard;
+  }
+
+  /** Records that this process has rewritten the session's row after a suspension. */
+  resumed(revision: number): void {
+    this.#guard = { key: this.#guard.key, revision };
   }
 
   /** Returns the next log object number, which is already reserved in Meta. @throws FENCED, CLOSED */
@@ -125,6 +134,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
               }),
             },
           ];
+    const row = { life, uid, canResume: true, ...(isDisposable && { isDisposable }) };
     const result = await meta.commit({
       id: random.uuid(),
       guards: [
@@ -132,7 +142,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
         { key: reservationKey(node), revision: reservationEntry?.revision ?? 0 },
       ],
       puts: [
-        { key: sessionKey(node), value: sessionCodec.encode({ life, uid, ...(isDisposable && { isDisposable }) }) },
+        { key: sessionKey(node), value: sessionCodec.encode(row) },
         { key: reservationKey(node), value: reservationCodec.encode({ life, reserved: 0, settled: 0 }) },
         ...ended,
       ],

@@ -59,8 +59,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     changes: [
       {
         file: 'log/log-writer.ts',
-        from: '      const uids = await this.#commitPointers(object, mayArriveLate, runs);\n',
-        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#commitPointers(object, mayArriveLate, runs);\n',
+        from: '      const uids = await this.#commitPointers({ object, bytes, mayArriveLate }, runs);\n',
+        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#commitPointers({ object, bytes, mayArriveLate }, runs);\n',
       },
     ],
   },
@@ -159,8 +159,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'sweeper.ts',
-        from: 'if ((ownerSession !== session.name && alive.has(ownerSession)) || own.has(object)) continue;',
-        to: 'if (ownerSession === "") continue;',
+        from: 'if ((row.life !== session.name && mayGetReferences) || own.has(object)) continue;',
+        to: 'if (row.life === "") continue;',
       },
       {
         file: 'sweeper.ts',

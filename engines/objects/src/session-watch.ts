@@ -1,0 +1,86 @@
+/**
+ * Takes the objects of a node that is away out of its hands. A removed node's session is ended. That of a node which is
+ * only down is suspended, because its process may still be alive behind a broken link: rewriting the session's row
+ * fails all its commits, until the process resumes the session. Either way, nothing adds a reference to an object that
+ * was stored before the row was last written, so any node may delete such an object once it is unreferenced.
+ */
+import type { EngineContext } from '@robustmq/core';
+import type { Environment } from './environment.ts';
+import type { GrowingFile } from './log/growing-file.ts';
+import { SESSION_PREFIX, type SessionRow, sessionCodec } from './meta/rows.ts';
+import { endSession } from './meta/writer-session.ts';
+
+/** Long enough that restarts and short partitions suspend nothing. */
+const SUSPEND_AFTER_MS = 30 * 60 * 1000;
+
+export interface SessionWatchOptions extends Pick<EngineContext, 'isGone' | 'registeredNodes'> {
+  readonly environment: Environment;
+  readonly growing: readonly GrowingFile[];
+  /** Called whenever this process is found to have the right to write. */
+  mayWrite(): void;
+}
+
+interface FoundSession {
+  readonly key: string;
+  readonly revision: number;
+  readonly row: SessionRow;
+}
+
+export class SessionWatch {
+  readonly #options: SessionWatchOptions;
+  /** When each node that is down was first seen so, in monotonic ms. */
+  #downSince = new Map<number, number>();
+
+  constructor(options: SessionWatchOptions) {
+    this.#options = options;
+  }
+
+  async check(): Promise<void> {
+    const { environment, isGone } = this.#options;
+    const { meta, clock, random, session } = environment;
+    const others = new Map<number, FoundSession>();
+    for await (const { key, value, revision } of meta.rows(SESSION_PREFIX)) {
+      const node = Number(key.slice(SESSION_PREFIX.length));
+      const row = sessionCodec.decode(value, key);
+      if (row.uid === session.uid) await this.#checkOwn({ key, revision, row });
+      if (key === session.guard.key || row.uid === '') continue;
+      if (await isGone?.(node)) await endSession({ meta, node, random, clock });
+      else if (row.canResume === true && row.isSuspended !== true) others.set(node, { key, revision, row });
+    }
+    await this.#suspendDown(others);
+  }
+
+  async #checkOwn(found: FoundSession): Promise<void> {
+    const { environment, growing, mayWrite } = this.#options;
+    const { session, objects } = environment;
+    if (found.row.isSuspended === true) {
+      // other nodes may delete the files that were open, so nothing more may be committed to them
+      await Promise.all(growing.map((file) => file.end()));
+      if (objects.holdsFiles) return;
+      const { isSuspended: _, ...row } = found.row;
+      const revision = await this.#rewrite(found, row);
+      if (revision === undefined) return;
+      session.resumed(revision);
+    } else if (found.revision !== session.guard.revision) return;
+    mayWrite();
+  }
+
+  async #suspendDown(sessions: ReadonlyMap<number, FoundSession>): Promise<void> {
+    const { environment, registeredNodes } = this.#options;
+    const nodes = sessions.size === 0 ? [] : ((await registeredNodes?.()) ?? []);
+    const now = environment.clock.monotonic();
+    const down = nodes.filter(({ id, isUp }) => !isUp && sessions.has(id));
+    this.#downSince = new Map(down.map(({ id }) => [id, this.#downSince.get(id) ?? now]));
+    for (const [node, found] of sessions)
+      if (now - (this.#downSince.get(node) ?? now) >= SUSPEND_AFTER_MS)
+        await this.#rewrite(found, { ...found.row, isSuspended: true });
+  }
+
+  /** @returns the new revision, or `undefined` if the row has changed */
+  async #rewrite({ key, revision }: FoundSession, row: SessionRow): Promise<number | undefined> {
+    const { meta, random } = this.#options.environment;
+    const puts = [{ key, value: sessionCodec.encode(row) }];
+    const result = await meta.commit({ id: random.uuid(), guards: [{ key, revision }], puts });
+    return result.ok ? result.revision : undefined;
+  }
+}
