@@ -33,6 +33,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'archive/archive.ts',
     needs: ['s3-servers minio'],
   },
+  'bucket-size': {
+    what: "a bucket's size while a topic with a short retention is written at full speed",
+    file: 'archive/bucket-size.ts',
+    needs: ['s3-servers minio'],
+  },
   start: { what: 'time until a node is ready, time of a CLI command; idle memory', file: 'server/start.ts' },
   import: { what: "time to import 100,000 users from mosquitto's files", file: 'server/import.ts' },
   recovery: { what: 'time until every shard responds after kill -9 with 11 GiB of data', file: 'storage/recovery.ts' },
