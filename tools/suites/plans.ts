@@ -64,6 +64,7 @@ export const ALL: readonly Step[] = [
   { suite: 'long', minutes: 80, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
+  { suite: 'year', minutes: 45 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
   { suite: 'applications', minutes: 25 },

@@ -32,7 +32,8 @@ export class MemoryMeta implements Meta {
     const limit = Math.min(options.limit ?? META_LIMITS.page, META_LIMITS.page);
     const { prefix, after } = options;
     const first = Math.max(this.#keysBelow(prefix), after === undefined ? 0 : this.#keysBelow(`${after}\0`));
-    const keys = this.#keys.slice(first, first + limit + 1).filter((key) => key.startsWith(prefix));
+    const isWanted = (at: number): boolean => this.#keys[first + at]?.startsWith(prefix) === true;
+    const keys = this.#keys.slice(first, first + countWhile(limit + 1, isWanted));
     const entries = keys.slice(0, limit).flatMap((key) => this.#rows.get(key) ?? []);
     return { entries, revision: this.#state.revision, more: keys.length > limit };
   }

@@ -1,0 +1,237 @@
+/** What must hold in the simulated year. Each violation starts with the name of its check. */
+import { SeededRandom } from '@robustmq/core/testing';
+import { readAll } from '../../../../core/test/storage/harness.ts';
+import { settingsOf } from '../support/settings.ts';
+import { DEFAULTS } from './cluster.ts';
+import { MAX_DOWNTIME_MS } from './faults.ts';
+import { type Ledger, type ShardLedger, valueFor } from './ledger.ts';
+import { DAY, HOUR } from './skipping-clock.ts';
+
+const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
+/** An interrupted upload is deleted `orphanGraceMs` after its node is back. */
+const ORPHAN_MS = MAX_DOWNTIME_MS + settingsOf().orphanGraceMs;
+const TOLERANCE = 0.1;
+/** The first weeks fill the retention, and set the level that no later week may exceed by more than this factor. */
+const BASELINE_WEEKS = 2;
+const MAX_GROWTH = 1.5;
+
+export class Checks {
+  /** The first violation of each kind. */
+  readonly violations = new Map<string, string>();
+  readonly weeks = [];
+  /** The longest time for which a deleted record was stored, not counting outages. */
+  slowestErasureMs = 0;
+  readonly #cluster;
+  readonly #ledger: Ledger;
+  readonly #workload;
+  readonly #faults;
+  /** By object, how many records it had an hour ago. Files grow. */
+  #recordCounts = new Map<string, number>();
+  #samples = [];
+  #requestsBefore = 0;
+
+  constructor({ cluster, ledger, workload, faults }) {
+    this.#cluster = cluster;
+    this.#ledger = ledger;
+    this.#workload = workload;
+    this.#faults = faults;
+  }
+
+  /** Opens no shard. */
+  async hourly(): Promise<void> {
+    for (const shard of this.#workload.shards) await this.#followLogStart(shard);
+    this.#followCopies();
+    await this.#checkErasure();
+  }
+
+  async daily(): Promise<void> {
+    // only a read shows what compaction has removed
+    for (const shard of this.#workload.shards)
+      if (shard.topic.settings.cleanup === 'compact' && this.#faults.isCalm) await this.#checkRead(shard);
+    const [segments, rows] = [(await this.#cluster.segments()).length, (await this.#cluster.rows()).length];
+    this.#samples.push({ objects: this.#objects().length, segments, rows });
+  }
+
+  /** Needs a cluster without faults. `archived` are the segments that the manifests have had time to list. */
+  async weekly(archived): Promise<void> {
+    const requests = this.#requests - this.#requestsBefore;
+    await this.hourly();
+    const bytes = await this.#checkBytes();
+    await this.#checkRestore(archived).catch((error) => this.#violation('restore', 'fails', error.stack));
+    for (const shard of this.#workload.shards) await this.#checkRead(shard);
+    const mean = (name: string) => Math.round(sum(this.#samples.map((one) => one[name])) / this.#samples.length);
+    const levels = { objects: mean('objects'), segments: mean('segments'), rows: mean('rows') };
+    this.weeks.push({ ...levels, requestsPerDay: Math.round(requests / 7), ...bytes });
+    this.#checkLevels();
+    this.#samples = [];
+    this.#requestsBefore = this.#requests;
+  }
+
+  /** Notes what was deleted, and checks that the retention is neither early nor late. */
+  async #followLogStart(shard: ShardLedger): Promise<void> {
+    const { id, settings, changedAt, formerRetentionMs = settings.retention.ms } = shard.topic;
+    const logStart = await this.#cluster.logStart(id, shard.index);
+    // an unacknowledged record is deleted with the next acknowledged one
+    const last = shard.live.findLastIndex(({ offset }) => offset < logStart);
+    const ms = settings.cleanup === 'compact' || settings.retention.ms < 0 ? Infinity : settings.retention.ms;
+    const keptMs = this.#now - changedAt < 2 * HOUR ? Math.min(ms, formerRetentionMs) : ms;
+    for (const { offset, sentAt } of shard.delete((_, at) => at <= last, this.#now))
+      if (offset >= shard.trimmedTo && this.#now - sentAt < keptMs)
+        this.#violation('read', 'deleted early', `${shard.name} at ${offset}`);
+    const oldest = shard.live.find(({ ackedAt }) => ackedAt !== undefined);
+    // its segment may have been open for a while, and merged with newer ones under the longest retention
+    const spanMs = Math.min(ms, settings.segment.ms) + Math.max(ms, changedAt > DAY ? 9 * DAY : 0) / 8;
+    const dueAt = Math.max(oldest?.ackedAt + ms + spanMs, changedAt);
+    if (this.#now - dueAt > HOUR + this.#faults.outageMsSince(dueAt - ms))
+      this.#violation('erasure', `retention is late in ${shard.topic.name}`, `${shard.name} at ${oldest.offset}`);
+  }
+
+  #followCopies(): void {
+    const before = this.#recordCounts;
+    this.#recordCounts = new Map();
+    for (const { where, object } of this.#objects()) {
+      const entries = this.#ledger.entriesIn(object);
+      for (const entry of entries.slice(before.get(where))) entry.copiedAt = this.#now;
+      this.#recordCounts.set(where, entries.length);
+    }
+  }
+
+  /** The time since then during which all stores were up. */
+  #uptimeSince(since: number): number {
+    return this.#now - since - this.#faults.outageMsSince(since);
+  }
+
+  async #checkErasure(): Promise<void> {
+    for (const { where, instance, key, object } of this.#objects()) {
+      const deleted = this.#ledger.entriesIn(object).filter(({ deletedAt }) => deletedAt !== undefined);
+      if (deleted.length === 0) continue;
+      const first = deleted.reduce((a, b) => (b.deletedAt < a.deletedAt ? b : a));
+      const ms = this.#uptimeSince(first.deletedAt);
+      const isInterrupted = await this.#cluster.isInterrupted(instance, key);
+      if (!isInterrupted) this.slowestErasureMs = Math.max(this.slowestErasureMs, ms);
+      if (ms <= ERASE_WITHIN_MS + (isInterrupted ? ORPHAN_MS : 0)) continue;
+      const detail = `${first.shard.name} at ${first.offset}, deleted on ${day(first.deletedAt)}, is in ${where}`;
+      this.#violation('erasure', `deadline in ${instance}${isInterrupted ? ', interrupted upload' : ''}`, detail);
+    }
+  }
+
+  async #checkRead(shard: ShardLedger): Promise<void> {
+    const expected = retained(shard);
+    const found = await this.#read(this.#cluster, shard, 'read');
+    if (found === undefined) return;
+    const logStart = await this.#cluster.logStart(shard.topic.id, shard.index);
+    const missing = expected.find((entry) => !found.has(entry) && entry.offset >= logStart);
+    if (missing !== undefined) this.#violation('read', 'missing', `${shard.name} at ${missing.offset}`);
+    const revived = [...found].find(({ deletedAt }) => deletedAt !== undefined);
+    if (revived !== undefined) this.#violation('read', 'deleted record', `${shard.name} at ${revived.offset}`);
+    if (shard.topic.settings.cleanup !== 'compact') return;
+    const last = shard.live.findLastIndex((entry) => found.has(entry));
+    shard.delete((entry, at) => at < last && !found.has(entry), this.#now);
+  }
+
+  async #checkRestore(archived): Promise<void> {
+    const copy = await this.#cluster.restored(new SeededRandom(this.weeks.length));
+    const [{ storage, process }] = copy.running;
+    for (const { name, id } of storage.topics())
+      if (this.#workload.topics.get(name).id !== id) this.#violation('restore', 'deleted topic', name);
+    for (const shard of this.#workload.shards) {
+      const ranges = archived.filter((row) => row.shard === `${shard.topic.id}/${shard.index}`);
+      const expected = retained(shard).filter(({ offset }) =>
+        ranges.some(({ base, end }) => base <= offset && offset < end),
+      );
+      const found = storage.topic(shard.topic.name) ? await this.#read(copy, shard, 'restore') : new Set();
+      const missing = expected.find((entry) => found?.has(entry) === false);
+      if (missing !== undefined) this.#violation('restore', 'missing', `${shard.name} at ${missing.offset}`);
+    }
+    process.kill();
+  }
+
+  async #read(cluster, ledger: ShardLedger, check: string) {
+    try {
+      const found = new Set();
+      for (const text of await cluster.clock.run(readAll(cluster.shard(ledger.topic.name, ledger.index).shard))) {
+        const [entry] = this.#ledger.entriesInText(text);
+        const offset = entry.offset ?? Number.parseInt(text, 10);
+        if (entry.shard !== ledger || found.has(entry) || text !== `${offset}:${valueFor(entry)}`)
+          this.#violation(check, 'wrong record', `${ledger.name}: ${text.slice(0, 30)}`);
+        found.add(entry);
+      }
+      return found;
+    } catch (error) {
+      this.#violation(check, 'fails', `${ledger.name}: ${error.stack}`);
+      return undefined;
+    }
+  }
+
+  /** Leaves out the manifests, whose size follows the number of segments and is out of scale with the small load. */
+  async #checkBytes() {
+    const objects = this.#objects().filter(({ where }) => !where.includes('/manifest/'));
+    const stored = sum(objects.map(({ object }) => object.bytes.length));
+    const isAwaited = (since = Number.POSITIVE_INFINITY) => this.#uptimeSince(since) <= ERASE_WITHIN_MS;
+    const copies = objects
+      .flatMap(({ object }) => this.#ledger.entriesIn(object))
+      .filter((one) => isAwaited(one.deletedAt));
+    // a record counts once, unless the source of a recent copy awaits its deadline too
+    const [recent, older] = [
+      copies.filter((one) => isAwaited(one.copiedAt)),
+      copies.filter((one) => !isAwaited(one.copiedAt)),
+    ];
+    const needed = sum([...recent, ...new Set(older)].map(({ bytes }) => bytes));
+    const [{ storage, engines }] = this.#cluster.running;
+    let reported = 0;
+    // the two figures that `cost` adds
+    for (const { instance, shards } of await this.#cluster.clock.run(storage.stored([...storage.topics()]))) {
+      if (instance === 'hot') continue;
+      const pending = await engines.get(instance).engine.erasure?.pending();
+      reported += sum(shards.map(({ bytes }) => bytes)) + (pending?.bytes ?? 0);
+    }
+    if (stored > needed * (1 + TOLERANCE)) this.#violation('bytes', 'needed', `${stored} stored, ${needed} needed`);
+    if (Math.abs(stored - reported) > reported * TOLERANCE)
+      this.#violation('bytes', 'cost', `${stored} stored, ${reported} reported`);
+    return { stored, needed, reported };
+  }
+
+  #checkLevels(): void {
+    if (this.weeks.length <= BASELINE_WEEKS) return;
+    for (const name of ['objects', 'segments', 'rows', 'requestsPerDay']) {
+      const values = this.weeks.map((week) => week[name]);
+      if (values.at(-1) > MAX_GROWTH * Math.max(...values.slice(0, BASELINE_WEEKS)))
+        this.#violation('levels', name, `by week: ${values.join(', ')}`);
+    }
+  }
+
+  #objects() {
+    return [...this.#cluster.stores].flatMap(([instance, { bucket }]) =>
+      [...bucket.objects].map(([key, object]) => ({ where: `${instance}/${key}`, instance, key, object })),
+    );
+  }
+
+  get #requests(): number {
+    return sum([...this.#cluster.stores.values()].map(({ requests }) => requests));
+  }
+
+  get #now(): number {
+    return this.#cluster.clock.monotonic();
+  }
+
+  #violation(check: string, kind: string, detail: string): void {
+    const key = `${check}: ${kind}`;
+    if (!this.violations.has(key)) this.violations.set(key, `${key}, on ${day(this.#now)}: ${detail}`);
+  }
+}
+
+export function day(ms: number): string {
+  return `day ${(ms / DAY).toFixed(2)}`;
+}
+
+/** The acknowledged records that a reader must get. In a compacted topic, those are the newest of each key. */
+function retained({ live }: ShardLedger) {
+  const newest = new Map(live.map((entry) => [entry.key, entry]));
+  return live.filter(
+    (entry) => entry.offset !== undefined && (entry.key === undefined || newest.get(entry.key) === entry),
+  );
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}

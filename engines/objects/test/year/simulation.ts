@@ -1,0 +1,53 @@
+/** Weeks of three nodes with three tiers. The same seed gives the same run. */
+import { SeededRandom } from '@robustmq/core/testing';
+import { Checks, day } from './checks.ts';
+import { YearCluster } from './cluster.ts';
+import { Faults } from './faults.ts';
+import { Ledger } from './ledger.ts';
+import { DAY, HOUR } from './skipping-clock.ts';
+import { STEP_MS, Workload } from './workload.ts';
+
+const WEEK = 7 * DAY;
+/** Before the weekly checks, faults end and then writes, so that the stores can catch up with Meta. */
+const NO_FAULTS_MS = 4 * HOUR;
+const NO_WRITES_MS = 2 * HOUR;
+
+export async function simulate(seed: number, weeks: number, trace: (line: string) => void = () => {}) {
+  const kinds =
+    seed % 2 === 0 ? ({ warm: 'files', cold: 'objects' } as const) : ({ warm: 'objects', cold: 'files' } as const);
+  const cluster = new YearCluster(new SeededRandom(seed), kinds);
+  const { clock } = cluster;
+  const say = (what: string) => trace(`${day(clock.monotonic())}: ${what}`);
+  const ledger = new Ledger();
+  const workload = new Workload(cluster, ledger, say);
+  const faults = new Faults(cluster, say);
+  const checks = new Checks({ cluster, ledger, workload, faults });
+  await cluster.found(3);
+  await workload.start();
+  let archived = [];
+  for (let now = STEP_MS; now <= weeks * WEEK; now += STEP_MS) {
+    const checksAt = Math.ceil(now / WEEK) * WEEK;
+    await faults.step(checksAt - NO_FAULTS_MS);
+    if (now < checksAt - NO_WRITES_MS) {
+      await workload.operate();
+      workload.write();
+    }
+    await clock.skipTo(now);
+    await checks.hourly();
+    if (now === checksAt - NO_WRITES_MS) archived = await cluster.archived();
+    if (now % DAY === 0) await checks.daily();
+    if (now % WEEK !== 0) continue;
+    await checks.weekly(archived);
+    say(JSON.stringify(checks.weeks.at(-1)));
+  }
+  for (const { process } of cluster.running) process.kill();
+  const acknowledged = ledger.entries.filter(({ offset }) => offset !== undefined).length / ledger.entries.length;
+  const { violations, slowestErasureMs } = checks;
+  return {
+    violations: [...violations.values()],
+    weeks: checks.weeks,
+    ...faults.counts,
+    acknowledged,
+    slowestErasureMs,
+  };
+}
