@@ -8,11 +8,14 @@ import { rowsOf } from './rows-of.ts';
 const COMMIT_BATCH_SIZE = 200;
 const FIRST_RETRY_MS = 20;
 const MAX_RETRY_MS = 1000;
+/** Half of the time for which Meta remembers the result of a mutation. */
+const TRUST_REJECTION_MS = 300_000;
 
 /**
  * Meta for engines. A call with an unknown outcome is retried with the same id until the outcome is known or the engine
  * closes. A lost reply is therefore never treated as a rejection, and no data is deleted that may have become
- * referenced.
+ * referenced. A commit that is rejected only after minutes of retries throws META_UNAVAILABLE with an unknown outcome,
+ * because Meta may have forgotten that it applied an earlier attempt.
  */
 export class RetryingMeta {
   readonly #meta: Meta;
@@ -39,14 +42,18 @@ export class RetryingMeta {
   }
 
   commit(mutation: MetaMutation): Promise<MetaCommitResult> {
-    return this.retry(() => this.#meta.commit(mutation));
+    return this.#retryCommit(
+      () => this.#meta.commit(mutation),
+      ({ ok }) => ok,
+    );
   }
 
   async commitEach(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]> {
     const results: MetaCommitResult[] = [];
     for (let at = 0; at < mutations.length; at += COMMIT_BATCH_SIZE) {
       const some = mutations.slice(at, at + COMMIT_BATCH_SIZE);
-      results.push(...(await this.retry(() => this.#meta.commitEach(some))));
+      const call = (): Promise<readonly MetaCommitResult[]> => this.#meta.commitEach(some);
+      results.push(...(await this.#retryCommit(call, (each) => each.every(({ ok }) => ok))));
     }
     return results;
   }
@@ -70,6 +77,19 @@ export class RetryingMeta {
         await this.#pause(backoff.next());
       }
     }
+  }
+
+  async #retryCommit<T>(call: () => Promise<T>, isApplied: (result: T) => boolean): Promise<T> {
+    const startedAt = this.#clock.monotonic();
+    let attempts = 0;
+    const result = await this.retry(() => {
+      attempts++;
+      return call();
+    });
+    if (isApplied(result) || attempts === 1 || this.#clock.monotonic() - startedAt < TRUST_REJECTION_MS) return result;
+    throw new StorageError('META_UNAVAILABLE', 'Meta was away for too long to tell whether a commit was applied', {
+      outcome: 'unknown',
+    });
   }
 
   #pause(delayMs: number): Promise<void> {
