@@ -6,7 +6,7 @@ import { Pace } from './async/pace.ts';
 import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
-import { startErasureChecks } from './erasure-checks.ts';
+import { ErasureChecks } from './erasure-checks.ts';
 import { isStorageError } from './errors.ts';
 import { rowsOf } from './meta/rows-of.ts';
 import { chainPrefix, segmentCodec } from './shard/chain.ts';
@@ -58,6 +58,7 @@ export class Background {
   readonly #stopping = new AbortController();
   readonly #engines: EngineMaintenance;
   readonly #deletedTopics: DeletedTopics;
+  readonly #erasure: ErasureChecks;
   readonly #upkeeps: Lanes<ShardLog>;
   readonly #moves: Lanes<ShardLog>;
   readonly #reopens: Lanes<ShardLog>;
@@ -76,7 +77,11 @@ export class Background {
     const { clock, logger, tuning } = environment;
     const { maintenanceIntervalMs } = tuning;
     this.#engines = new EngineMaintenance(environment, this.configs, this.#stopping.signal);
-    this.#deletedTopics = new DeletedTopics(environment, (topicId) => this.runFor('sweeps', topicId));
+    this.#deletedTopics = new DeletedTopics(environment, (topicId) => this.runFor('upkeep', topicId));
+    this.#erasure = new ErasureChecks(environment, () => {
+      this.scans.addAll();
+      this.run('scan');
+    });
     this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
     this.#moves = new Lanes({ name: 'moves', atOnce: tuning.movesAtOnce, clock, logger });
     this.#reopens = new Lanes({ name: 'reopen', atOnce: REOPEN_CONCURRENCY, clock, logger });
@@ -86,14 +91,14 @@ export class Background {
     const loop = (name: string, intervalMs: number, round: Round) =>
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
-      loop('upkeep', maintenanceIntervalMs, () => this.#planUpkeep()),
-      loop('sweeps', maintenanceIntervalMs, (topicIds) => this.#deletedTopics.sweep(topicIds)),
-      loop('drops', maintenanceIntervalMs, () => this.#planDrops()),
+      loop('upkeep', maintenanceIntervalMs, (topicIds) =>
+        topicIds ? this.#deletedTopics.sweep(topicIds) : this.#planUpkeep(),
+      ),
       loop('overdue', 1000, () => this.#timeOutOverdue()),
       loop('scan', SCAN_INTERVAL_MS, (topicIds) => (topicIds ? this.#scan(topicIds) : this.#scanDue())),
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
       loop('moves', maintenanceIntervalMs, () => this.#forEachLog((log) => this.#planMoves(log))),
-      loop('engines', maintenanceIntervalMs, async () => this.#engines.round()),
+      loop('engines', maintenanceIntervalMs, () => this.#planEngines()),
       ...manifests.instances.map((instance) => this.#manifestLoop(instance)),
       loop('pressure', 1000, async () => this.#planReliefs()),
     ];
@@ -101,11 +106,6 @@ export class Background {
 
   start(): void {
     for (const loop of this.loops) loop.run();
-    const stopChecks = startErasureChecks(this.#environment, () => {
-      this.scans.addAll();
-      this.run('scan');
-    });
-    this.#stopping.signal.addEventListener('abort', stopChecks, { once: true });
   }
 
   /** Starts the manifest loops of added instances, and stops those of removed ones. */
@@ -141,8 +141,8 @@ export class Background {
     this.#loop(name)?.run();
   }
 
-  /** Runs a round now for one topic: `sweeps` after a deletion, `scan` after a change. */
-  runFor(name: 'sweeps' | 'scan', topicId: string): void {
+  /** Runs a round now for one topic: `upkeep` after a deletion, `scan` after a change. */
+  runFor(name: 'upkeep' | 'scan', topicId: string): void {
     // a full round replaces the requested parts, and a full `scan` covers only the scheduled topics
     if (name === 'scan') this.scans.add(topicId);
     this.#loop(name)?.runFor(topicId);
@@ -151,6 +151,7 @@ export class Background {
   /** Starts no more rounds, and resolves when the running ones have finished. */
   async stop(): Promise<void> {
     this.#stopping.abort();
+    this.#erasure.stop();
     await Promise.all([...this.loops, this.#engines.lanes, ...this.#lanes].map((work) => work.stop()));
   }
 
@@ -203,8 +204,15 @@ export class Background {
     }
   }
 
-  #planUpkeep(): Promise<void> {
-    return this.#forEachLog((log) => this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log)));
+  async #planUpkeep(): Promise<void> {
+    await this.#forEachLog((log) => this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log)));
+    await this.#deletedTopics.sweep();
+    await this.#planDrops();
+  }
+
+  async #planEngines(): Promise<void> {
+    this.#erasure.runIfDue();
+    this.#engines.round();
   }
 
   async #upkeep(log: ShardLog): Promise<void> {

@@ -11,29 +11,49 @@ const FIRST_CHECK_MS = 10 * 60 * 1000;
 /**
  * Periodically asks the engines which segments share an object with deleted data, for their owners to rewrite
  * (shard/erasure.ts). The answer follows from Meta alone, so nothing is lost in a crash or a failover.
- * @param found called if there are such segments
- * @returns a function that stops the checks; one in progress ends when its engine is closed
  */
-export function startErasureChecks(environment: ShardEnvironment, found: () => void): () => void {
-  const { engines, neighbors, clock, logger, metrics, tuning } = environment;
-  const deletedBytes = new Map<string, number>();
-  const measure = (instance: string, bytes: number): void => {
-    if (!deletedBytes.has(instance))
-      metrics.gauge(
-        'robust_unerased_bytes',
-        'Deleted bytes that were still in the store of an engine instance at the last check, for the whole cluster',
-        () => (engines.has(instance) ? (deletedBytes.get(instance) ?? 0) : 0),
-        { instance },
-      );
-    deletedBytes.set(instance, bytes);
-  };
-  const round = async (): Promise<void> => {
+export class ErasureChecks {
+  readonly #environment: ShardEnvironment;
+  readonly #found: () => void;
+  readonly #loop: Loop;
+  readonly #intervalMs: number;
+  /** By instance, at the last check. */
+  readonly #deletedBytes = new Map<string, number>();
+  /** In monotonic ms. */
+  #dueAt: number;
+
+  /** @param found called if there are such segments */
+  constructor(environment: ShardEnvironment, found: () => void) {
+    const { clock, logger, tuning } = environment;
+    const intervalMs = Math.ceil(erasureDelayMs(tuning) / CHECKS_PER_DELAY);
+    this.#environment = environment;
+    this.#found = found;
+    this.#intervalMs = intervalMs;
+    this.#loop = new Loop({ name: 'erasure', intervalMs, clock, logger, round: () => this.#check() });
+    this.#dueAt = clock.monotonic() + Math.min(intervalMs, FIRST_CHECK_MS);
+  }
+
+  /** Called in each round of maintenance, so that the checks need no timer. */
+  runIfDue(): void {
+    const now = this.#environment.clock.monotonic();
+    if (now < this.#dueAt) return;
+    this.#dueAt = now + this.#intervalMs;
+    this.#loop.runFor('once');
+  }
+
+  /** A check in progress ends when its engine is closed. */
+  stop(): void {
+    void this.#loop.stop();
+  }
+
+  async #check(): Promise<void> {
+    const { engines, neighbors, logger } = this.#environment;
     for (const { name, engine } of [...engines.values()]) {
       if (engine.erasure === undefined) continue;
       try {
         engine.erasure.expedite();
         const { bytes, neighbors: ids } = await engine.erasure.pending();
-        measure(name, bytes);
+        this.#measure(name, bytes);
         if (ids.length === 0) neighbors.delete(name);
         else neighbors.set(name, new Set(ids));
       } catch (error) {
@@ -42,10 +62,18 @@ export function startErasureChecks(environment: ShardEnvironment, found: () => v
       }
     }
     for (const name of neighbors.keys()) if (!engines.has(name)) neighbors.delete(name);
-    if (neighbors.size > 0) found();
-  };
-  const intervalMs = Math.ceil(erasureDelayMs(tuning) / CHECKS_PER_DELAY);
-  const loop = new Loop({ name: 'erasure', intervalMs, clock, logger, round });
-  loop.start(Math.min(intervalMs, FIRST_CHECK_MS));
-  return () => void loop.stop();
+    if (neighbors.size > 0) this.#found();
+  }
+
+  #measure(instance: string, bytes: number): void {
+    const { engines, metrics } = this.#environment;
+    if (!this.#deletedBytes.has(instance))
+      metrics.gauge(
+        'robust_unerased_bytes',
+        'Deleted bytes that were still in the store of an engine instance at the last check, for the whole cluster',
+        () => (engines.has(instance) ? (this.#deletedBytes.get(instance) ?? 0) : 0),
+        { instance },
+      );
+    this.#deletedBytes.set(instance, bytes);
+  }
 }

@@ -295,7 +295,7 @@ class NodeStorage implements Storage {
   async deleteTopic(name: string): Promise<void> {
     const id = this.topic(name)?.id ?? '';
     await this.#changes.delete(name);
-    this.#background.runFor('sweeps', id);
+    this.#background.runFor('upkeep', id);
   }
 
   topic(name: string): Topic | undefined {
