@@ -13,6 +13,11 @@ export function offsetsIfOpen(shard: Shard): ShardOffsets | undefined {
   return shard instanceof LogShard && shard.log.isOpen ? offsetsOf(shard.log) : undefined;
 }
 
+/** Whether this node owns the shard, and has yet to open it. */
+export function isOpeningHere(shard: Shard): boolean {
+  return shard instanceof LogShard && !shard.log.isOpen && shard.owner === shard.log.environment.nodeId;
+}
+
 export function hasFailedEngine(shard: Shard): boolean {
   if (!(shard instanceof LogShard)) return false;
   return shard.log.environment.engines.get(shard.topic.settings.engine)?.health.status === 'failed';

@@ -1,4 +1,5 @@
 import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
+import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
@@ -99,7 +100,7 @@ export class LiveFeed {
     const { filter } = subscription;
     this.#tails.acquire(filter);
     const tails = this.#tails.ofFilter(filter);
-    await Promise.all(tails.map((tail) => tail.caughtUp(TRANSACTION_WAIT_MS)));
+    await this.#caughtUp(tails, TRANSACTION_WAIT_MS);
     const starts = from === undefined ? [] : await Promise.all(tails.map((tail) => startIn(tail.shard, from)));
     const before = inbox.closed ? undefined : this.#trie.set(filter, inbox, subscription);
     if (inbox.closed || before !== undefined) this.#tails.release(filter);
@@ -124,7 +125,7 @@ export class LiveFeed {
   ): Promise<void> {
     for (const { filter } of subscriptions) this.#tails.acquire(filter);
     const tails = new Set(subscriptions.flatMap(({ filter }) => this.#tails.ofFilter(filter)));
-    await Promise.all([...tails].map((reader) => reader.caughtUp()));
+    await this.#caughtUp([...tails], 0);
     if (inbox.closed) {
       for (const { filter } of subscriptions) this.#tails.release(filter);
       return;
@@ -264,6 +265,25 @@ export class LiveFeed {
     this.#reader.close();
   }
 
+  /**
+   * A subscriber of several instances does not wait long for a shard that this node is opening, since its store may
+   * hang. Until the shard is open, it commits nothing that the subscriber could miss.
+   */
+  #caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
+    const engineOf = (tail: TailReader | undefined): string | undefined => tail?.shard.topic.settings.engine;
+    const isMixed = tails.some((tail) => engineOf(tail) !== engineOf(tails[0]));
+    const unlessOpening = async (shard: Shard, caughtUp: Promise<void>): Promise<void> => {
+      await settlesWithin(this.#options.clock, OPEN_WAIT_MS, caughtUp);
+      if (!isOpeningHere(shard)) await caughtUp;
+    };
+    return Promise.all(
+      tails.map((tail) => {
+        const caughtUp = tail.caughtUp(transactionMs);
+        return isMixed && isOpeningHere(tail.shard) ? unlessOpening(tail.shard, caughtUp) : caughtUp;
+      }),
+    );
+  }
+
   async #readSkippingTrimmed(
     tail: TailReader,
     from: number,
@@ -330,6 +350,7 @@ async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
 }
 
 const RETRY_MS = 100;
+const OPEN_WAIT_MS = 800;
 /**
  * An open transaction, such as that of an MQTT will message, hides the acknowledged messages after it. A new
  * subscription waits up to this long, so that it starts after them.

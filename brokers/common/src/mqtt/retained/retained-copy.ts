@@ -1,9 +1,11 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
+import { instanceAt } from '@robustmq/core/internal';
 import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
+import { LateReads } from '../../log/late-reads.ts';
 import { ShardOutage } from '../../state/retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
 import { checkpointRecord, type KeyedRecord, messageRecord, sourceText } from './retained-records.ts';
-import { RetainedSource, type RetainedSourceOptions } from './retained-source.ts';
+import { RetainedSource, type RetainedSourceOptions, type SourceRead } from './retained-source.ts';
 import { maxRecordBytes, smallBatches } from './small-batches.ts';
 
 /** Limit of one append. A single message may be larger. */
@@ -74,6 +76,9 @@ export class RetainedCopy {
   readonly #outage: ShardOutage;
   /** The last round did not reach the end of some source. */
   #isBehind = false;
+  readonly #lateReads: LateReads<{ readonly found: SourceRead | undefined }>;
+  /** The sources that the last round left out, because a read from their instance is late. */
+  readonly #skipped = new Set<RetainedSource>();
 
   constructor(shard: Shard, index: KeyIndex, options: RetainedCopyOptions) {
     this.shard = shard;
@@ -81,6 +86,7 @@ export class RetainedCopy {
     this.#options = options;
     this.#outage = new ShardOutage(options.clock);
     this.#pace = new Pace(options.clock);
+    this.#lateReads = new LateReads(options.clock);
     void this.#run();
   }
 
@@ -197,14 +203,17 @@ export class RetainedCopy {
   /** Waits for new records, or for a change in what has to be copied. */
   async #waitForWork(): Promise<void> {
     this.#stop.signal.throwIfAborted();
-    const sources = [...this.#sources.values()];
+    const sources = [...this.#sources.values()].filter((source) => !this.#skipped.has(source));
     const readable = sources.filter(({ isFailing }) => !isFailing);
     const { signal } = this.#sleep;
     if (readable.some(({ position }) => position < 0) || this.#removals.length > 0) return;
-    await this.#options.storage.wait(
-      readable.map(({ shard, position }) => ({ shard, from: position, isolation: 'stable' })),
-      { maxWaitMs: readable.length < sources.length ? FAILING_WAIT_MS : MAX_WAIT_MS, signal },
-    );
+    const maxWaitMs = readable.length < sources.length ? FAILING_WAIT_MS : MAX_WAIT_MS;
+    const wait = (until: AbortSignal): Promise<void> =>
+      this.#options.storage.wait(
+        readable.map(({ shard, position }) => ({ shard, from: position, isolation: 'stable' })),
+        { maxWaitMs, signal: until },
+      );
+    await (this.#skipped.size > 0 ? this.#lateReads.orUntilSettled(signal, wait) : wait(signal));
     if (this.#waiting.length === 0 && !this.#isBehind) await this.#pause(LINGER_MS);
   }
 
@@ -212,10 +221,22 @@ export class RetainedCopy {
     const draft: PendingAppend = { records: new Map(), reached: new Map(), bytes: 0 };
     if (this.#removals.length > 0) await this.#remove(draft);
     this.#isBehind = false;
-    for (const source of this.#sources.values()) {
+    this.#skipped.clear();
+    const positions = [...this.#sources.values()].map((source) => {
+      const { shard, position: from } = source;
+      return { source, shard, from, instance: instanceAt(shard, from) };
+    });
+    const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
+    this.#lateReads.keepOnly(positions);
+    for (const position of positions) {
+      const { source, instance } = position;
       await this.#pace.step();
       this.#stop.signal.throwIfAborted();
-      await this.#copy(source, draft);
+      if (this.#sources.get(sourceText(source.id)) !== source) continue;
+      const start = async () => ({ found: await source.read() });
+      const read = await (isMixed ? this.#lateReads.read(instance, position, start) : start());
+      if (read === undefined) this.#skipped.add(source);
+      else if (read.found !== undefined) await this.#copy(source, read.found, draft);
     }
     await this.#append(draft);
   }
@@ -235,9 +256,7 @@ export class RetainedCopy {
   }
 
   /** Copies one read from the source. */
-  async #copy(source: RetainedSource, draft: PendingAppend): Promise<void> {
-    const found = await source.read();
-    if (found === undefined) return;
+  async #copy(source: RetainedSource, found: SourceRead, draft: PendingAppend): Promise<void> {
     if (found.hasMore) this.#isBehind = true;
     for (const message of found.messages) {
       await this.#pace.step();

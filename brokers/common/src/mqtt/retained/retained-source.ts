@@ -13,7 +13,7 @@ export const RETAINED_SINCE = 'mqtt.retained.since';
 const MAX_CLOCK_SKEW_MS = 86_400_000;
 const RETRY_MS = 200;
 
-interface SourceRead {
+export interface SourceRead {
   readonly messages: readonly FoundMessage[];
   readonly next: number;
   /** The read did not reach the end of the shard. */
