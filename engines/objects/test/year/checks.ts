@@ -4,8 +4,9 @@ import { readAll } from '../../../../core/test/storage/harness.ts';
 import { settingsOf } from '../support/settings.ts';
 import { DEFAULTS } from './cluster.ts';
 import { MAX_DOWNTIME_MS } from './faults.ts';
-import { type Ledger, type ShardLedger, valueFor } from './ledger.ts';
+import { type Entry, type Ledger, type ShardLedger, valueFor } from './ledger.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
+import { STEP_MS } from './workload.ts';
 
 const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
 /** An interrupted upload is deleted `orphanGraceMs` after its node is back. */
@@ -81,9 +82,23 @@ export class Checks {
     const oldest = shard.live.find(({ ackedAt }) => ackedAt !== undefined);
     // its segment may have been open for a while, and merged with newer ones under the longest retention
     const spanMs = Math.min(ms, settings.segment.ms) + Math.max(ms, changedAt > DAY ? 9 * DAY : 0) / 8;
-    const dueAt = Math.max(oldest?.ackedAt + ms + spanMs, changedAt);
+    const recoveredAt = this.#recoveredAt(shard, oldest, ms);
+    const dueAt = Math.max(oldest?.ackedAt + ms + spanMs, changedAt, recoveredAt === undefined ? 0 : recoveredAt + ms);
     if (this.#now - dueAt > HOUR + this.#faults.outageMsSince(dueAt - ms))
       this.#violation('erasure', `retention is late in ${shard.topic.name}`, `${shard.name} at ${oldest.offset}`);
+  }
+
+  /**
+   * A segment that a new owner recovers has its age counted from then. The owner waits five seconds first, which is a
+   * whole step here.
+   */
+  #recoveredAt(shard: ShardLedger, oldest: Entry | undefined, retentionMs: number): number | undefined {
+    const owner = this.#cluster.ownerOf(shard.topic.name, shard.index);
+    const openMs = Math.min(retentionMs, shard.topic.settings.segment.ms) + STEP_MS;
+    if (shard.owner !== undefined && shard.owner !== owner && this.#now - oldest?.ackedAt <= openMs + STEP_MS)
+      oldest.recoveredAt = this.#now + STEP_MS;
+    shard.owner = owner;
+    return oldest?.recoveredAt;
   }
 
   #followCopies(): void {

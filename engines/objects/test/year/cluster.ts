@@ -117,10 +117,14 @@ export class YearCluster {
 
   /** The shard on its owner, unless that node is down. */
   shard(topicName: string, index: number) {
-    const [{ storage: any }] = this.running;
-    const owner = any.ownerOf(any.topic(topicName), index).node;
+    const owner = this.ownerOf(topicName, index);
     const node = this.running.find(({ id }) => id === owner);
     return node && { shard: node.storage.shard(node.storage.topic(topicName), index), process: node.process };
+  }
+
+  ownerOf(topicName: string, index: number): number {
+    const [{ storage }] = this.running;
+    return storage.ownerOf(storage.topic(topicName), index).node;
   }
 
   /** Reads Meta, so that looking does not open a shard. */

@@ -16,6 +16,8 @@ export interface Entry {
   deletedAt?: number;
   /** When its newest copy in a store was first seen. */
   copiedAt?: number;
+  /** When a new owner may have sealed its segment. */
+  recoveredAt?: number;
 }
 
 export class ShardLedger {
@@ -28,6 +30,8 @@ export class ShardLedger {
   /** The process that has an append in flight. There is only one at a time, so the order is known. */
   appendingOn;
   producer;
+  /** The owner at the last check. */
+  owner: number | undefined;
 
   constructor(topic, index: number) {
     this.topic = topic;
