@@ -13,7 +13,7 @@ import { openInstanceOf, openNode } from './harness.ts';
 export const FAULTS = ['refuses', 'hangs', 'is slow'] as const;
 export const SLOW_MS = 3000;
 /** The engines for object stores retry a refused request for this long. */
-const PATIENCE_MS = 30_000;
+const RETRY_TIMEOUT_MS = 30_000;
 const FAULTY_METHODS = new Set<string | symbol>(['append', 'read', 'recover', 'openReader']);
 
 /** A node on the virtual clock with the instances `good` and `bad`. Appends, reads and recovery on `bad` can fail. */
@@ -103,7 +103,7 @@ export class TwoStores {
     if (fault === undefined) return;
     await new Promise<void>((resolve) => {
       this.#stuck.push(resolve);
-      if (fault !== 'hangs') this.clock.timer(fault === 'refuses' ? PATIENCE_MS : SLOW_MS, resolve);
+      if (fault !== 'hangs') this.clock.timer(fault === 'refuses' ? RETRY_TIMEOUT_MS : SLOW_MS, resolve);
     });
     if (this.fault === 'refuses')
       throw new StorageError('STORE_UNAVAILABLE', 'connection refused', { outcome: 'unknown' });

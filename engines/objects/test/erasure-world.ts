@@ -116,7 +116,8 @@ export class ErasureWorld {
   }
 
   async create(topics) {
-    for (const [name, overrides] of Object.entries(topics)) await this.run(this.storage.createTopic(name, { overrides }));
+    for (const [name, overrides] of Object.entries(topics))
+      await this.run(this.storage.createTopic(name, { overrides }));
   }
 
   shard(topic) {
