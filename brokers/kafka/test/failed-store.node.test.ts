@@ -183,6 +183,21 @@ describe('A slow store', () => {
   });
 });
 
+it.each([
+  ['without acknowledgements', 'apache-kafka-java', { acks: 0 }],
+  ['that may reuse sequences', 'unknown', {}],
+])('producers %s release the request memory once their store has hung for five seconds', async (_, name, fields) => {
+  world.fault = 'hangs';
+  const large = { payload: MIB / 8 };
+  for (let i = 0; i < 80; i++)
+    connect(name).send(0, 9, {
+      ...produce(['bad'], Math.floor(i / SHARDS), { ...large, index: i % SHARDS }),
+      ...fields,
+    });
+  expect(memory.waiting).toBeGreaterThan(0);
+  expect(await world.within(6 * SECOND, codes(connect(), produce(['good'], undefined, large)))).toEqual([NONE]);
+});
+
 it('a batch without a sequence is refused, and not stored, once its store has hung for five seconds', async () => {
   world.fault = 'hangs';
   connect().send(0, 9, produce(['bad']));

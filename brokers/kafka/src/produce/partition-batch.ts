@@ -86,11 +86,11 @@ export async function appendWhenReady(
   context: RequestContext,
 ): Promise<PartitionResponse> {
   const { signal, services } = context;
-  const { target, mayFailEarly } = partitionBatch;
+  const { target } = partitionBatch;
   let wait = waitForCredit(partitionBatch, context);
   // stop waiting if the client disconnects
   while (wait !== undefined && !signal.aborted && !isFailure(target)) {
-    if (mayFailEarly && delaysOtherInstances(target, context)) return refuse(partitionBatch, target, context);
+    if (delaysOtherInstances(partitionBatch, target, context)) return refuse(partitionBatch, target, context);
     const waited = new AbortController();
     let timer: Timer | undefined;
     const interrupted = new Promise<'interrupted'>((resolve) => {
@@ -132,11 +132,16 @@ function isRefused({ mayFailEarly }: PartitionBatch, target: Shard, { instances,
   return instances.hasOverdueAppend(target.topic.settings.engine) || backlogOf(services, target).isFailing(target);
 }
 
-/** A request that waits for credit blocks its connection and holds memory that all connections share. */
-function delaysOtherInstances(target: Shard, { instances, services }: RequestContext): boolean {
-  if (backlogOf(services, target).stalledMs < STORE_WAIT_MS - STALL_CHECK_MS) return false;
+/**
+ * A request that waits for credit blocks its connection and holds memory that all connections share. A batch that may
+ * not fail early is refused only for that memory, once its store counts as failing.
+ */
+function delaysOtherInstances({ mayFailEarly }: PartitionBatch, target: Shard, context: RequestContext): boolean {
+  const { instances, services } = context;
+  const backlog = backlogOf(services, target);
+  if (mayFailEarly ? backlog.stalledMs < STORE_WAIT_MS - STALL_CHECK_MS : !backlog.isFailing(target)) return false;
   const { used, limit } = services.memory;
-  return instances.isMixed || (used >= SCARCE_MEMORY * limit && hasSeveralEngines(services));
+  return (mayFailEarly && instances.isMixed) || (used >= SCARCE_MEMORY * limit && hasSeveralEngines(services));
 }
 
 /** Cached for a second, because every waiting batch asks. */
