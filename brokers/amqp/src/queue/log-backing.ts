@@ -54,6 +54,8 @@ export class LogBacking implements Backing {
   readonly #ownership: Ownership;
   readonly #writer: LogWriter;
   readonly #progressWriter: ProgressWriter;
+  /** Where each shard ended before this dispatcher took any message, unless it could not be read. */
+  readonly #initialEnds: readonly Promise<number | undefined>[];
   #changed = (): void => {};
   #tasks: Task[] = [];
   /** The dispatcher epoch, and for each shard the first offset that no earlier dispatcher can have delivered. */
@@ -80,6 +82,12 @@ export class LogBacking implements Backing {
     this.#firstShard = shared.storage.shard(topic, 0);
     this.#ownership = new Ownership(this.#firstShard, shared.clock);
     this.#writer = writer;
+    this.#initialEnds = shared.storage.shards(topic).map((shard) =>
+      shard.offsets().then(
+        ({ committed }) => committed,
+        () => undefined,
+      ),
+    );
     this.#progressWriter = new ProgressWriter(shared, spec, this.readyLists, () => this.#changed());
   }
 
@@ -280,7 +288,7 @@ export class LogBacking implements Backing {
     const { committed } = await readyList.shard.offsets();
     if (stored.next > committed) {
       // the topic was restored to an earlier state than the queue, so new records would count as finished
-      const floor = Math.min(stored.floor, committed);
+      const floor = Math.min(stored.floor, (await this.#initialEnds[readyList.shard.index]) ?? committed);
       await progress.reset(readyList.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }

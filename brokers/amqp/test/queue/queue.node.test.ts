@@ -1,6 +1,6 @@
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
 import { tablePositionsOf } from '@robustmq/core/internal';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
 import { bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn, openTestNode } from './test-node.ts';
@@ -318,8 +318,15 @@ test('a queue whose state is ahead of its topic skips no messages', async () => 
   await state.begin(shard.topic, []);
   expect(await state.advance(shard, { from: 0, next: 100, changes: [] })).toBe(100);
   await queues.release();
+  // the message is stored before the queue has read its state
+  const [prototype, stored] = [Object.getPrototypeOf(state), Promise.withResolvers()];
+  const { resume } = prototype;
+  const late = vi.spyOn(prototype, 'resume').mockImplementation(function (...args) {
+    return stored.promise.then(() => resume.apply(this, args));
+  });
+  onTestFinished(() => late.mockRestore());
   const q = await declare('q');
-  await q.put('a');
+  await q.put('a').then(stored.resolve);
   expect(await q.drain()).toEqual(['a']);
 });
 
