@@ -1,5 +1,5 @@
 import { LateReads } from '@robustmq/broker-common/internal';
-import type { Clock, ShardRead, Timer } from '@robustmq/core';
+import type { Clock, Shard, ShardRead, Timer } from '@robustmq/core';
 
 /** How long a request may wait for one store while its connection also uses others. */
 export const STORE_WAIT_MS = 800;
@@ -13,13 +13,15 @@ interface WatchedAppend {
 /**
  * The engine instances that one connection uses. Responses are sent in request order, so a request that waits for a
  * dead store also delays the later ones. Once a connection has used two instances, its requests therefore stop waiting
- * for a store early. A connection that uses one instance waits as long as that store needs.
+ * for a store early. A connection that uses one instance, or one shard, waits as long as the store needs.
  */
 export class InstanceMix {
   /** Whether the client's idempotent batches may be failed early. Set from its ApiVersions request. */
   keepsSequences = false;
   readonly #clock: Clock;
-  #first: string | undefined;
+  #first: { readonly instance: string; readonly shard: Shard } | undefined;
+  #hasOtherInstance = false;
+  #hasOtherShard = false;
   #isMixed = false;
   #lateReads: LateReads<ShardRead> | undefined;
   /** The oldest first. */
@@ -41,9 +43,12 @@ export class InstanceMix {
     return this.#lateReads;
   }
 
-  use(instance: string): void {
-    this.#first ??= instance;
-    if (this.#isMixed || instance === this.#first) return;
+  use(shard: Shard, instance: string = shard.topic.settings.engine): void {
+    if (this.#isMixed) return;
+    this.#first ??= { instance, shard };
+    this.#hasOtherInstance ||= instance !== this.#first.instance;
+    this.#hasOtherShard ||= shard !== this.#first.shard;
+    if (!this.#hasOtherInstance || !this.#hasOtherShard) return;
     this.#isMixed = true;
     this.#scheduleTimeout();
   }

@@ -152,6 +152,14 @@ describe('A slow store', () => {
     expect(counts(await world.within(SLOW_MS + 50, fetch(client, { bad: all(0) })))).toEqual([1]);
   });
 
+  it('is waited for by the reader of one partition that has changed its engine', async () => {
+    const client = connect();
+    await world.within(SLOW_MS + SECOND, world.storage.alterTopic('bad', { engine: 'good' }));
+    await world.within(SLOW_MS + SECOND, world.shards('bad')[0].append([makeBatch()]));
+    for (const from of [1, 0])
+      expect(counts(await world.within(3 * SLOW_MS, fetch(client, { bad: [from] })))).toEqual([1]);
+  });
+
   it('delivers every partition to a consumer that also reads from another', async () => {
     const client = connect();
     const bad = all(0);

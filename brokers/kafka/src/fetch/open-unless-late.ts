@@ -12,7 +12,7 @@ export function openUnlessLate({ services: { clock }, instances }: RequestContex
   const late = new Set<string>();
   return async (shard) => {
     const { engine } = shard.topic.settings;
-    instances.use(engine);
+    instances.use(shard);
     if (offsetsIfOpen(shard) !== undefined) return;
     // the request's other partitions are known only after the wait
     if (!late.has(engine) && ((await settlesWithin(clock, STORE_WAIT_MS, shard.offsets())) || !instances.isMixed))

@@ -54,7 +54,7 @@ export function partitionBatchOf(
 ): PartitionBatch {
   const target = isFailure(found) ? found : (checkHeader(records, context.version) ?? shardFor(context, found, index));
   const internal = !isFailure(target) && target.topic.internal;
-  if (!isFailure(target)) context.instances.use(target.topic.settings.engine);
+  if (!isFailure(target)) context.instances.use(target);
   return {
     index,
     mayFailEarly: acks !== 0 && (context.instances.keepsSequences || !hasSequence(records, target)),
