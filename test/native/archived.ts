@@ -27,7 +27,7 @@ export function archiveIn(cwd: string): (...words: string[]) => Promise<CommandR
   return (...words) => command(['archive', ...words, '-c', 'robust.yaml'], { cwd });
 }
 
-/** Writes the records of `audit`, waits until all are archived, and stops the node. */
+/** Writes the records of `audit`, waits until all are archived and merged, and stops the node. */
 export async function fillArchive(cwd: string, cold: EngineSettings): Promise<void> {
   await configureArchive(cwd, cold);
   const archive = archiveIn(cwd);
@@ -41,6 +41,12 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
         async () => expect(lines(await archive('cat', 'audit'))).toHaveLength(until),
         ARCHIVE_WAIT_OPTIONS,
       );
+      // the segments that a merge has replaced would otherwise stay until the next start
+      await vi.waitFor(async () => {
+        const isBusy = ({ log }) => log.rewriting || log.deleting.length + log.moves.routes().length > 0;
+        expect(node.storage.shards(node.storage.topic('audit')).some(isBusy)).toBe(false);
+        expect((await archive('verify')).out).toContain('No other objects are in the store');
+      }, ARCHIVE_WAIT_OPTIONS);
     } finally {
       await node.stop();
     }
