@@ -23,10 +23,16 @@ export function timeToStore(clock: Clock): number {
  * last in use.
  */
 export function trustedTime(clock: Clock): number {
+  if (clock.trusted !== undefined) return clock.trusted();
   // read first, so that a tick between the two readings does not look like a clock that is ahead
   const wall = clock.wall();
   const deletion = deletionTime(clock);
   return deletion < wall ? deletion : timeToStore(clock);
+}
+
+/** The system clock's time, even if the cluster has outvoted it. */
+export function machineTime(clock: Clock): number {
+  return clock.machine?.() ?? clock.wall();
 }
 
 export interface HeldDeletion {

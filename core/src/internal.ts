@@ -12,12 +12,15 @@ export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';
+export { loadClusterTime, waitForClusterTime } from './cluster/clock-start.ts';
 export { initCluster } from './cluster/cluster.ts';
+export { ClusterClock } from './cluster/cluster-clock.ts';
 export {
   admittedNodeRow,
   DISPOSABLE_IDS_KEY,
   type DisposableIds,
   disposableIdsCodec,
+  endedDisposables,
   FIRST_DISPOSABLE_ID,
   isSpentId,
   LAST_DISPOSABLE_ID,
@@ -60,6 +63,7 @@ export { INSTANCE_NAME } from './config/schema.ts';
 export { TABLES_DEFAULTS } from './config/tables-schema.ts';
 export { ambiguityHint } from './config/units.ts';
 export { findUnusableSettings } from './config/unusable.ts';
+export { machineTime } from './deletion-clock.ts';
 export { type Receiver, readDirectly } from './direct-socket.ts';
 export { errorMessage } from './error-message.ts';
 export { errorToJson } from './errors.ts';

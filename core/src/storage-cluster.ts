@@ -19,8 +19,7 @@ import type { TopicTable } from './topics/table.ts';
 
 interface StorageParts {
   readonly environment: ShardEnvironment;
-  /** Set only in a cluster. */
-  readonly clock: ClusterClock | undefined;
+  readonly clock: ClusterClock;
   readonly table: TopicTable;
   readonly shards: Shards;
   readonly background: Background;
@@ -38,7 +37,7 @@ export class StorageCluster {
   readonly #options: StorageOptions;
   readonly #parts: StorageParts;
   readonly #environment: ShardEnvironment;
-  readonly #clock: ClusterClock | undefined;
+  readonly #clock: ClusterClock;
 
   constructor(options: StorageOptions, parts: StorageParts) {
     this.#options = options;
@@ -58,11 +57,10 @@ export class StorageCluster {
       ...this.#environment,
       cluster,
       instances: () => [...this.#environment.engines.keys()],
-      clock: this.#options.clock,
+      clock: this.#clock,
       topics,
       topicById,
       onTopicChanged: (listener) => this.#parts.table.listen(({ topic }) => listener(topic.id)),
-      onWallTime: (node, at) => this.#clock?.recordTime(node, at),
       replaced: (error) => {
         this.replaced = error;
         for (const log of this.#parts.shards.logs()) log.stop(error);
@@ -81,13 +79,13 @@ export class StorageCluster {
       ...parts,
       policy,
       balancer: this.member.balancer,
-      ahead: () => this.#clock?.aheadOfMajority(String(cluster.node)) ?? new Map(),
+      ahead: () => this.#clock.aheadOfMajority(),
     });
   }
 
   warnings(): readonly StorageProblem[] {
     const { cluster, engines } = this.#environment;
-    if (cluster === undefined || this.#clock === undefined) return [];
+    if (cluster === undefined) return [];
     const own = clusterWarnings({ cluster, engines, clock: this.#clock, policy: this.sharedPolicy });
     const tooMany = nodeLimitWarnings(cluster.registered().length, this.#options.maxNodes);
     return [...own, ...tooMany, ...(this.monitor?.warnings() ?? [])];

@@ -142,9 +142,9 @@ class NodeStorage implements Storage {
   #scanTimer: Timer | undefined;
 
   constructor(options: StorageOptions, cluster: Cluster | undefined) {
-    const clock = cluster === undefined ? undefined : new ClusterClock(options.clock);
+    const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
     this.#environment = shardEnvironment(options, {
-      clock: clock ?? options.clock,
+      clock,
       cluster,
       signal: this.#stopping.signal,
       lost: (topicId, index) => {

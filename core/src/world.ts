@@ -6,8 +6,12 @@
 export interface Clock {
   /** Monotonic time in fractional milliseconds, from an arbitrary origin. */
   monotonic(): number;
-  /** Milliseconds since 1970 according to the system clock. May jump. */
+  /** Milliseconds since 1970 according to the system clock, unless the node's cluster outvotes that. May jump. */
   wall(): number;
+  /** The system clock's time, if it differs from `wall()`. For times that a library has computed from that clock. */
+  machine?(): number;
+  /** Overrides the result of `trustedTime`. Call it through that function. */
+  trusted?(): number;
   /**
    * The wall time to store with data that is later deleted by age, if it differs from `wall()`. Call it through
    * `timeToStore`.

@@ -121,7 +121,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   CLOCK_AHEAD: {
     means:
       "The machine's clock is far ahead of the time when the data was last in use (setting storage.maxClockStepMs). A wrong clock would make all data look old, so deletion by age is suspended.",
-    todo: 'If the time is correct, for example after a long downtime, run `robust-server clock accept`. Otherwise correct the clock, and deletion resumes automatically.',
+    todo: 'If the time is correct, for example after a long downtime, run `robust-server clock accept` against each node that has this warning. Otherwise correct the clock, and deletion resumes automatically.',
   },
   DATA_FOREIGN: {
     means:
@@ -581,7 +581,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   CLOCKS_DIFFER: {
     means:
-      "This node's clock differs by more than ten seconds from most other clocks in the cluster. This does not cause early deletion.",
+      "This node's clock differs by more than ten seconds from those of most other permanent members. If they are a majority, the node uses their time for retention and expiry.",
     todo: 'Synchronize the clock with NTP or chrony.',
   },
   ROLE_MISSING: {

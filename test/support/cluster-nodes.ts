@@ -126,7 +126,7 @@ export class ClusterNodes {
   }
 
   /** Starts a disposable broker that serves all four protocols. */
-  async startDisposable(ownSets: readonly string[]): Promise<void> {
+  async startDisposable(ownSets: readonly string[], clockAheadMs = 0): Promise<void> {
     const { folder, sets, startMs } = this.#options;
     // until the broker has an id, it is registered under a negative number, so that it is killed if it fails to start
     const number = -++this.#disposablesStarted;
@@ -138,6 +138,7 @@ export class ClusterNodes {
       ports,
       amqp: true,
       rocketmq: true,
+      clockAheadMs,
       data: join(folder, `broker-${kafka}`),
       logFile: join(folder, `broker${number}.log`),
       sets: ['roles=[broker]', 'node.disposable=true', `cluster.port=${cluster}`, ...sets, ...ownSets],

@@ -44,6 +44,8 @@ export interface StartOptions {
   readonly gid?: number | undefined;
   /** The server's standard error is appended to this file. */
   readonly logFile?: string;
+  /** How far the server's system clock is ahead. */
+  readonly clockAheadMs?: number;
 }
 
 interface Listener {
@@ -85,7 +87,8 @@ export class ServerProcess {
       '--json',
       ...settings.flatMap((setting) => ['--set', setting]),
     ];
-    this.#child = spawn(bin, args, { cwd, gid, stdio: ['ignore', 'pipe', 'pipe'] });
+    const env = options.clockAheadMs ? envWithClockAhead(options.clockAheadMs) : process.env;
+    this.#child = spawn(bin, args, { cwd, gid, env, stdio: ['ignore', 'pipe', 'pipe'] });
     this.#exit = once(this.#child, 'close');
     if (this.#child.stderr === null) throw new Error('no stderr');
     createInterface({ input: this.#child.stderr }).on('line', (line) => {
@@ -167,4 +170,10 @@ export class ServerProcess {
     if (this.#listeners.length === 0) throw new Error('not ready yet');
     return this.#listeners.find(matches)?.port ?? 0;
   }
+}
+
+function envWithClockAhead(ms: number): NodeJS.ProcessEnv {
+  const { NODE_OPTIONS = '' } = process.env;
+  const code = `const { now } = Date; Date.now = () => now() + ${ms};`;
+  return { ...process.env, NODE_OPTIONS: `${NODE_OPTIONS} --import=data:text/javascript,${encodeURIComponent(code)}` };
 }

@@ -1,3 +1,4 @@
+import { machineTime } from '../deletion-clock.ts';
 import type { Clock } from '../world.ts';
 import { Backoff } from './backoff.ts';
 import { settlesWithin } from './timeout.ts';
@@ -35,7 +36,7 @@ export function renewing<T>({ clock, timeoutMs, find, expiryOf }: RenewalOptions
   const load = async (attempt: number): Promise<void> => {
     const credentials = await find();
     if (current !== undefined && current.attempt > attempt) return;
-    const leftMs = (expiryOf(credentials) ?? Number.POSITIVE_INFINITY) - clock.wall();
+    const leftMs = (expiryOf(credentials) ?? Number.POSITIVE_INFINITY) - machineTime(clock);
     const freshMs = Number.isFinite(leftMs) ? Math.max(leftMs - RENEW_BEFORE_EXPIRY_MS, FIRST_RETRY_MS) : REREAD_MS;
     current = { credentials, expiresAt: clock.monotonic() + leftMs, attempt };
     renewAt = clock.monotonic() + freshMs;

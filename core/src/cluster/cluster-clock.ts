@@ -1,97 +1,169 @@
+import { deletionTime, timeToStore, trustedTime } from '../deletion-clock.ts';
 import type { Clock, Timer } from '../world.ts';
+import { type ClockTally, type ClockVote, type TimeRange, tallyVotes } from './clock-votes.ts';
+import type { RegisteredNode } from './roles.ts';
+import type { TimeReport } from './rows.ts';
 
 /** Tolerated clock skew. A heartbeat may be a few seconds old when it arrives. */
 const MAX_SKEW_MS = 10_000;
+/** How much the delays of two punctual heartbeats may differ. */
+const MAX_JITTER_MS = 1000;
 
-/** The time that a node reported in its last heartbeat. */
-interface ReportedTime {
-  /** Wall time. */
-  readonly at: number;
+export type ClockNode = Pick<RegisteredNode, 'id' | 'isUp' | 'isDisposable' | 'machine'>;
+
+/** The time in a node's last heartbeat. While that node is down, its time is extrapolated from it. */
+interface ReportedTime extends Pick<ClockVote, 'wall' | 'trusted'> {
   /** This node's monotonic time when the heartbeat arrived. */
   readonly receivedAt: number;
-  /** The first heartbeat seen is unreliable: it may date from before the node went down. */
-  readonly isFirst: boolean;
+  /** `wall` of the last heartbeat that is known to have arrived without delay. */
+  readonly punctual: number | undefined;
 }
 
 /**
- * The time that a cluster uses for timestamps and deletion. Clocks that are wrong, by a day or by years, are outvoted.
- * Timestamps are never earlier than the majority's time and deletion never uses a later time, so at worst a wrong clock
- * keeps data for too long.
+ * The time that a node's storage, engines and brokers use: that of its own clock, unless a majority of the cluster's
+ * permanent members outvotes it. Where there is no majority, segments get the later time and deletion uses the earlier
+ * one, so that a wrong clock at worst keeps records for too long. Outside a cluster it equals the node's own clock.
  */
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
-  readonly #others = new Map<string, ReportedTime>();
+  readonly #reports = new Map<number, ReportedTime>();
+  #self: ClockNode | undefined;
+  #voters: readonly ClockNode[] = [];
+  /** Counted at most once per heartbeat, because brokers read the time for every message. */
+  #counted: ClockTally | undefined;
+  #hasChanged = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Records the time that a node reported. While that node is down, its time is extrapolated from the last report. */
-  recordTime(node: string, at: number | undefined): void {
-    const before = this.#others.get(node);
-    if (at === undefined) this.#others.delete(node);
-    else {
-      const isFirst = before === undefined || (before.isFirst && before.at === at);
-      this.#others.set(node, { at, receivedAt: this.#clock.monotonic(), isFirst });
-    }
+  /** Disposable brokers have no vote: one machine can start any number of them. */
+  setNodes(self: Omit<ClockNode, 'isUp'>, registered: readonly ClockNode[]): void {
+    this.#self = { ...self, isUp: true };
+    const nodes = [...registered.filter(({ id }) => id !== self.id), this.#self];
+    this.#voters = nodes.filter(({ isDisposable }) => isDisposable !== true);
+    this.#hasChanged = true;
   }
 
-  /** How far the others are ahead of this node, by node. */
-  ahead(): Map<string, number> {
-    const [own, now] = [this.#clock.wall(), this.#clock.monotonic()];
-    return new Map([...this.#others].map(([node, { at, receivedAt }]) => [node, at + now - receivedAt - own]));
+  /** Call this for each heartbeat of any node, and with `undefined` when its row is deleted. */
+  recordTime(node: number, report: TimeReport | undefined): void {
+    this.#hasChanged = true;
+    if (report === undefined || node === this.#self?.id) this.#reports.delete(node);
+    else this.#reports.set(node, received(report, this.#clock.monotonic(), this.#reports.get(node)));
+  }
+
+  /** This node's vote, for its heartbeats. */
+  report(): TimeReport {
+    const [at, trustedAt] = [Math.floor(this.#clock.wall()), Math.floor(trustedTime(this.#clock))];
+    return Math.abs(trustedAt - at) > MAX_SKEW_MS ? { at, trustedAt } : { at };
+  }
+
+  /** The share of the votes that are current or agree with this node. The rest may date from before a downtime. */
+  knownShare(): number {
+    const own = trustedTime(this.#clock) - this.#clock.monotonic();
+    const votes = this.#votes();
+    const known = votes.filter(({ delayMs, trusted }) => delayMs !== undefined || isNear(trusted, own));
+    return known.length / Math.max(1, votes.length);
   }
 
   /**
-   * How far each node is ahead of the majority. If this node (`own`) is the one that is off, the skew is attributed to
-   * it.
+   * How far each node is ahead of this one. If this node is the one that is off, how far each is ahead of the majority.
    */
-  aheadOfMajority(own: string): Map<string, number> {
+  aheadOfMajority(): Map<string, number> {
     const skewMs = this.skewMs();
-    if (skewMs === undefined) return this.ahead();
-    return new Map([...this.ahead().set(own, 0)].map(([node, ms]) => [node, ms + skewMs]));
+    const majority = this.#clock.wall() - this.#clock.monotonic() - (skewMs ?? 0);
+    const ahead = new Map([...this.#reports].map(([node, { wall }]) => [String(node), wall - majority]));
+    return skewMs === undefined ? ahead : ahead.set(String(this.#self?.id), skewMs);
   }
 
-  /** How far this node is ahead of most others, or `undefined` if the skew is tolerable. */
+  /** How far this node is ahead of most other members, or `undefined` if the skew is tolerable. */
   skewMs(): number | undefined {
-    const known = [...this.ahead()].filter(([node]) => this.#others.get(node)?.isFirst === false).map(([, ms]) => ms);
-    const far = known.filter((ms) => Math.abs(ms) > MAX_SKEW_MS).sort((a, b) => a - b);
+    const own = this.#clock.wall() - this.#clock.monotonic();
+    const known = this.#voters.flatMap(({ id }) => this.#reports.get(id)?.punctual ?? []);
+    const far = known.filter((time) => !isNear(time, own)).sort((a, b) => a - b);
     const middle = far[Math.floor(far.length / 2)];
-    return middle !== undefined && far.length * 2 > known.length ? -middle : undefined;
+    return middle !== undefined && far.length * 2 > known.length ? own - middle : undefined;
   }
 
   monotonic(): number {
     return this.#clock.monotonic();
   }
 
-  wall(): number {
-    const own = this.#clock.wall();
-    const all = this.#votes(own);
-    return Math.max(own, all[Math.floor(all.length / 2)] ?? own);
+  machine(): number {
+    return this.#clock.wall();
   }
 
-  /**
-   * The time for timestamping records. It is never earlier than `wall()`, because a clock that is years behind after
-   * startup would make new records look old.
-   */
+  wall(): number {
+    const own = this.#clock.wall();
+    return this.#correction(own, this.#tally()?.wall) ?? own;
+  }
+
+  trusted(): number {
+    const own = trustedTime(this.#clock);
+    return this.#correction(own, this.#tally()?.trusted) ?? own;
+  }
+
   dated(): number {
-    return Math.max(this.wall(), this.#clock.dated?.() ?? 0);
+    const tally = this.#tally();
+    if (tally === undefined) return timeToStore(this.#clock);
+    return Math.max(this.wall(), this.trusted(), Math.floor(tally.dated + this.#clock.monotonic()));
   }
 
   deletion(): number {
-    const own = this.#clock.deletion?.() ?? this.#clock.wall();
-    const all = this.#votes(own);
-    return Math.min(own, all[Math.floor((all.length - 1) / 2)] ?? own);
+    const own = deletionTime(this.#clock);
+    const tally = this.#tally();
+    if (tally === undefined) return own;
+    const majority = Math.ceil(tally.deletion + this.#clock.monotonic());
+    if (own > majority - MAX_SKEW_MS) return Math.min(own, majority);
+    // Grace periods start at this time, so a clock that is behind is corrected too. A suspension of deletion stays.
+    return this.#correction(this.#clock.wall(), tally.wall) === undefined ? own : majority;
   }
 
   timer(delayMs: number, run: () => void): Timer {
     return this.#clock.timer(delayMs, run);
   }
 
-  #votes(own: number): number[] {
+  /** The majority's time, if `own` is too far from it. */
+  #correction(own: number, range: TimeRange | undefined): number | undefined {
+    if (range === undefined) return undefined;
     const now = this.#clock.monotonic();
-    return [own, ...[...this.#others.values()].map(({ at, receivedAt }) => at + now - receivedAt)].sort(
-      (a, b) => a - b,
-    );
+    const nearest = Math.min(Math.max(own, range.from + now), range.to + now);
+    return isNear(nearest, own) ? undefined : Math.floor(nearest);
   }
+
+  #tally(): ClockTally | undefined {
+    if (!this.#hasChanged) return this.#counted;
+    this.#hasChanged = false;
+    this.#counted = this.#voters.some(({ id }) => this.#reports.has(id)) ? tallyVotes(this.#votes()) : undefined;
+    return this.#counted;
+  }
+
+  /** The members of one machine share a clock, and so a vote. */
+  #votes(): ClockVote[] {
+    const own = received(this.report(), this.#clock.monotonic(), undefined);
+    const byMachine = new Map<string | number, ClockVote>();
+    for (const { id, machine = id, isUp } of this.#voters) {
+      const report = id === this.#self?.id ? { ...own, punctual: own.wall } : this.#reports.get(id);
+      if (report === undefined || (!isUp && byMachine.has(machine))) continue;
+      const { wall, trusted, punctual } = report;
+      const delayMs = punctual === undefined ? undefined : Math.max(0, punctual - wall);
+      byMachine.set(machine, { wall, trusted, delayMs, isUp });
+    }
+    return [...byMachine.values()];
+  }
+}
+
+/**
+ * A heartbeat is punctual if it follows the previous one at the interval at which they were sent. That excludes the
+ * rows found at startup and the backlog after a pause or a partition, which would look like clocks that are behind.
+ */
+function received({ at, trustedAt = at }: TimeReport, now: number, before: ReportedTime | undefined): ReportedTime {
+  const wall = at - now;
+  const isPunctual =
+    before !== undefined && Math.abs(wall - before.wall) < Math.min(MAX_JITTER_MS, (now - before.receivedAt) / 2);
+  return { wall, trusted: trustedAt - now, receivedAt: now, punctual: isPunctual ? wall : before?.punctual };
+}
+
+function isNear(time: number, other: number): boolean {
+  return Math.abs(time - other) <= MAX_SKEW_MS;
 }

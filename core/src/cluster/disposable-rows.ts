@@ -64,6 +64,16 @@ export function admittedNodeRow(node: number): NonNullable<MetaMutation['puts']>
   return { key: `${NODES}${node}`, value: nodeCodec.encode(row) };
 }
 
+/** The disposable brokers that have started and are now down. Their rows only wait for removal. */
+export async function endedDisposables(meta: Meta): Promise<Set<number>> {
+  const ended = new Set<number>();
+  for await (const { key, value } of rowsOf(meta, NODES)) {
+    const { isDisposable, state, session } = nodeCodec.decode(value, key);
+    if (isDisposable === true && state !== 'up' && session !== '') ended.add(Number(key.slice(NODES.length)));
+  }
+  return ended;
+}
+
 /**
  * Removes a disposable broker permanently.
  * @param isDue called with its current row; the broker stays if this returns false

@@ -6,6 +6,7 @@ import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { Balancer } from './balancer.ts';
+import type { ClusterClock } from './cluster-clock.ts';
 import { Controller } from './controller.ts';
 import { Disposal } from './disposal.ts';
 import { NODE_FEATURES } from './features.ts';
@@ -31,6 +32,7 @@ export interface MemberOptions extends NodeHealthOptions {
   readonly removeAfterMs?: number;
   /** The names of this node's engine instances. */
   instances(): readonly string[];
+  readonly clock: ClusterClock;
   readonly meta: Meta;
   readonly random: Random;
   readonly logger: Logger;
@@ -39,8 +41,6 @@ export interface MemberOptions extends NodeHealthOptions {
   topicById(id: string): Topic | undefined;
   /** Registers a listener for topics that are created or altered. */
   onTopicChanged(listener: (topicId: string) => void): void;
-  /** Called when a node reports its wall time. `undefined`: it will never report again. */
-  onWallTime(node: string, at: number | undefined): void;
   /** Called when another process runs with this node's id. This process must stop serving. */
   replaced(error: StorageError): void;
 }
@@ -99,7 +99,12 @@ export class Member {
 
   /** @throws INVALID_ARGUMENT: the node was removed */
   static async join(options: MemberOptions): Promise<Member> {
-    const { meta, clock, random, logger } = options;
+    const { cluster, traits, meta, clock, random, logger } = options;
+    const updateVoters = (): void => clock.setNodes({ ...traits, id: cluster.node }, cluster.registered());
+    updateVoters();
+    cluster.listen((topicId) => {
+      if (topicId === undefined) updateVoters();
+    });
     const health = new NodeHealth(options);
     const heartbeats = await FollowedRows.open({
       meta,
@@ -110,7 +115,7 @@ export class Member {
       codec: heartbeatCodec,
       took: (node, known) => {
         health.onHeartbeat(Number(node), known?.row);
-        if (Number(node) !== options.cluster.node) options.onWallTime(node, known?.row.at);
+        clock.recordTime(Number(node), known?.row);
       },
     });
     const member = new Member(options, heartbeats, health);
@@ -208,7 +213,7 @@ export class Member {
 
   #nextHeartbeat(): { readonly key: string; readonly value: Uint8Array } {
     const { cluster, clock } = this.#options;
-    const row = { count: this.#heartbeatCount + 1, at: Math.floor(clock.wall()), ...this.health.report() };
+    const row = { count: this.#heartbeatCount + 1, ...clock.report(), ...this.health.report() };
     return { key: `${HEARTBEATS}${cluster.node}`, value: heartbeatCodec.encode(row) };
   }
 

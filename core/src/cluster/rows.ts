@@ -81,10 +81,15 @@ export interface HealthReport {
   readonly unreachable?: readonly number[];
 }
 
-export interface HeartbeatRow extends HealthReport {
-  readonly count: number;
-  /** Wall time of the node. */
+export interface TimeReport {
+  /** The time of the node's system clock. */
   readonly at: number;
+  /** The time that the node trusts instead, if its clock has jumped. Earlier releases omit this. */
+  readonly trustedAt?: number;
+}
+
+export interface HeartbeatRow extends HealthReport, TimeReport {
+  readonly count: number;
 }
 
 export const HEARTBEATS = 'beat/';
@@ -93,9 +98,10 @@ export const HEARTBEAT_INTERVAL_MS = 500;
 export const heartbeatCodec: RowCodec<HeartbeatRow> = rowCodec(
   'B',
   1,
-  ({ count, at, timeoutMs, diskMs, unreachable }) => ({
+  ({ count, at, trustedAt, timeoutMs, diskMs, unreachable }) => ({
     count: requireInteger(count),
     at: requireInteger(at),
+    ...(trustedAt !== undefined && { trustedAt: requireInteger(trustedAt) }),
     ...(timeoutMs !== undefined && { timeoutMs: requireInteger(timeoutMs) }),
     ...(diskMs !== undefined && { diskMs: requireInteger(diskMs) }),
     ...(Array.isArray(unreachable) && { unreachable: unreachable.map(requireInteger) }),

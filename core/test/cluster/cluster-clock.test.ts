@@ -1,7 +1,42 @@
 import { VirtualClock } from '@robustmq/core/testing';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { waitForClusterTime } from '../../src/cluster/clock-start.ts';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';
-import { DeletionClock, timeToStore } from '../../src/deletion-clock.ts';
+import { DeletionClock, timeToStore, trustedTime } from '../../src/deletion-clock.ts';
+
+const DAY = 86_400_000;
+const RIGHT = { wall: 0, trusted: 0, dated: 0, deletion: 0 };
+
+/** The clock of the first node. Each node's own clock is `days` ahead. It has seen one heartbeat of each. */
+function cluster(...given) {
+  const time = new VirtualClock();
+  const nodes = given.map((traits, id) => {
+    const node = { id, days: 0, isUp: true, ...traits };
+    const wall = () => time.wall() + node.days * DAY;
+    const machine = { wall, monotonic: () => time.monotonic(), timer: (ms, run) => time.timer(ms, run) };
+    node.own = new DeletionClock(machine, { lastSeen: undefined, maxStepMs: DAY });
+    node.clock = new ClusterClock(node.own);
+    return node;
+  });
+  const [{ clock }] = nodes;
+  clock.setNodes(nodes[0], nodes);
+  const hear = (node) => clock.recordTime(node.id, node.clock.report());
+  nodes.forEach(hear);
+  const beat = async () => {
+    for (let count = 0; count < 2; count++) {
+      await time.advance(500);
+      nodes.filter(({ isUp }) => isUp).forEach(hear);
+    }
+  };
+  const days = (at) => (at - time.wall()) / DAY;
+  const errors = () => ({
+    wall: days(clock.wall()),
+    trusted: days(trustedTime(clock)),
+    dated: days(clock.dated()),
+    deletion: days(clock.deletion()),
+  });
+  return { time, nodes, clock, beat, errors };
+}
 
 it("a node whose clock is years behind and that has no peers timestamps new records with its data's last-seen time", () => {
   const lastSeen = Date.UTC(2026, 0, 1);
@@ -10,22 +45,89 @@ it("a node whose clock is years behind and that has no peers timestamps new reco
   expect(timeToStore(clock)).toBe(lastSeen);
 });
 
-it('only the node with the skewed clock reports skew', () => {
-  const HOUR = 3_600_000;
-  const times = [0, 1000, 2 * HOUR];
-  const skews = times.map((own, node) => {
-    const clock = new ClusterClock(Object.assign(new VirtualClock(), { wall: () => own }));
-    for (const before of [1, 0])
-      for (const [other, at] of times.entries()) if (other !== node) clock.recordTime(`${other}`, at - before);
-    const skewedNodes = [...clock.aheadOfMajority(`${node}`)].filter(([, ms]) => Math.abs(ms) > 1000);
-    expect(skewedNodes).toEqual([['2', expect.closeTo(2 * HOUR, -4)]]);
-    return clock.skewMs();
+describe.each([30, -30])('a clock that is off by %i days', (days) => {
+  it.each([
+    ['a member', [{ days }, {}, {}]],
+    ['another member', [{}, { days }, {}]],
+    ['many disposable brokers', [...Array(4).fill({ days, isDisposable: true }), {}]],
+    ['most members, which share a machine', [...Array(3).fill({ days, machine: 'a' }), {}, {}]],
+  ])('is outvoted on %s, also after it is corrected', async (_name, given) => {
+    const { nodes, beat, errors } = cluster(...given);
+    await beat();
+    expect(errors()).toEqual(RIGHT);
+    for (const node of nodes) node.days = 0;
+    await beat();
+    // a large correction forward suspends deletion on that node
+    expect(errors()).toEqual({ ...RIGHT, deletion: Math.min(0, given[0].days ?? 0) });
   });
-  expect(skews).toEqual([undefined, undefined, 2 * HOUR - 1000]);
+
+  it('is outvoted as soon as it jumps, even if the other members are down', async () => {
+    const { nodes, clock, beat, errors } = cluster({}, {}, {});
+    await beat();
+    for (const node of nodes.slice(1)) node.isUp = false;
+    clock.setNodes(nodes[0], nodes);
+    expect(errors()).toEqual(RIGHT);
+    nodes[0].days = days;
+    expect(errors()).toEqual(RIGHT);
+    await beat();
+    expect(errors()).toEqual(RIGHT);
+  });
+
+  it('only makes the other one of two members keep records longer', async () => {
+    const { beat, errors } = cluster({}, { days });
+    await beat();
+    expect(errors()).toEqual({ ...RIGHT, dated: Math.max(0, days), deletion: Math.min(0, days) });
+  });
 });
 
-it('a stale timestamp from a departed node is not treated as clock skew', () => {
-  const clock = new ClusterClock(new VirtualClock());
-  clock.recordTime('2', clock.wall() - 3_600_000);
+it('a new broker deletes nothing while most members have not accepted a jump of their clocks', async () => {
+  const { nodes, beat, errors } = cluster({ days: 30, isDisposable: true }, {}, {}, {});
+  for (const node of nodes) node.days = 30;
+  await beat();
+  expect(errors()).toMatchObject({ trusted: 0, deletion: 0 });
+  for (const node of nodes.slice(2)) node.own.accept();
+  await beat();
+  expect(errors()).toMatchObject({ trusted: 30, deletion: 30 });
+});
+
+it('heartbeats from before a downtime delay deletion, and neither set the clock back nor count as skew', () => {
+  const { clock, errors } = cluster({}, { days: -3 }, { days: -3 });
+  expect(errors()).toEqual({ ...RIGHT, deletion: -3 });
   expect(clock.skewMs()).toBeUndefined();
+});
+
+it('the backlog of heartbeats after a pause does not set the clock back', async () => {
+  const { time, clock, beat, errors } = cluster({}, {}, {});
+  await beat();
+  const pausedAt = time.wall();
+  await time.advance(60_000);
+  for (let at = pausedAt + 500; at < time.wall(); at += 500) {
+    await time.advance(1);
+    for (const node of [1, 2]) clock.recordTime(node, { at });
+    expect(errors()).toMatchObject({ wall: 0, trusted: 0, dated: 0 });
+  }
+});
+
+it.each([
+  ['a node that agrees with the stored heartbeats starts at once', { isDisposable: true }, 0],
+  ['a member that is ahead of them waits for new ones, but not for long', { days: 1 }, 5000],
+  ['a disposable broker that is ahead of them waits until new ones arrive', { days: 1, isDisposable: true }, 60_550],
+])('%s', async (_name, self, expectedMs) => {
+  const { time, clock, beat } = cluster(self, {}, {});
+  const waited = waitForClusterTime(clock, new AbortController().signal).then(() => time.monotonic());
+  await time.advance(0);
+  await time.advance(60_000);
+  await beat();
+  expect(await waited).toBe(expectedMs);
+});
+
+it.each([
+  [[{ days: 1 }, {}, {}], DAY, '0'],
+  [[{}, { days: 1 }, {}], undefined, '1'],
+  [[{}, { days: 1, isDisposable: true }], undefined, '1'],
+])('skew is attributed to the node with the wrong clock: %j', async (given, skewMs, wrong) => {
+  const { clock, beat } = cluster(...given);
+  await beat();
+  expect(clock.skewMs()).toBe(skewMs);
+  expect([...clock.aheadOfMajority()].filter(([, ms]) => ms !== 0)).toEqual([[wrong, DAY]]);
 });

@@ -22,6 +22,15 @@ describe('Nodes that count as cut off', () => {
     expect(cutOffNodes(given)).toEqual(expected);
   });
 
+  it.each([
+    ['reach no member', [1, 2, 3], [4, 5, 6, 7]],
+    ['reach one member', [1, 2], [4, 5, 6, 7]],
+    ['reach all members but one', [1], [1]],
+  ])('when disposable brokers outnumber the members and %s', (_name, unreachable, expected) => {
+    const all = nodes([], [], [], ...Array(4).fill(unreachable));
+    expect(cutOffNodes(all.map((one) => ({ ...one, isDisposable: one.node > 3 })))).toEqual(expected);
+  });
+
   it('include the end of a broken link that is already impaired or serves no clients', () => {
     const [first, ...rest] = nodes([2], [1], []);
     expect(cutOffNodes([{ ...first, isImpaired: true }, ...rest])).toEqual([1]);

@@ -67,13 +67,8 @@ export const MUTANTS = [
     changes: [
       {
         file: 'cluster/cluster-clock.ts',
-        from: 'return Math.min(own, all[Math.floor((all.length - 1) / 2)] ?? own);',
-        to: 'return own;',
-      },
-      {
-        file: 'cluster/cluster-clock.ts',
-        from: 'return Math.max(own, all[Math.floor(all.length / 2)] ?? own);',
-        to: 'return own;',
+        from: 'tallyVotes(this.#votes())',
+        to: 'undefined',
       },
     ],
   },

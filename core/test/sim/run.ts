@@ -3,7 +3,7 @@
 //   --from N      the first seed
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
-//   --only NAME   `nodes`, `operators`, `half-dead`, `members`, `meta`, `founding` or `journal`
+//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `members`, `meta`, `founding` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
@@ -15,8 +15,9 @@ import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.t
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
 import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
 import { seed as defaultSeed } from '../../../test/support/seeds.ts';
+import { ClockWorld } from './cluster/clock-world.ts';
 import { HalfDeadWorld } from './cluster/half-dead-world.ts';
-import { HALF_DEAD_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
+import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
 import { OperatorWorld } from './cluster/operator-world.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
@@ -40,6 +41,12 @@ const WORLDS = [
     what: 'nodes with a bad disk, a broken link or too much load',
     run: async (seed, core) => runWorld(new HalfDeadWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: HALF_DEAD_MUTANTS },
+  },
+  {
+    name: 'clocks',
+    what: 'a machine with a wrong clock, whose nodes crash and are replaced',
+    run: async (seed, core) => runWorld(new ClockWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: CLOCK_MUTANTS },
   },
   {
     name: 'members',

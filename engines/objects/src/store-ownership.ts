@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError } from '@robustmq/core';
-import { Backoff, settlesWithin } from '@robustmq/core/internal';
+import { Backoff, machineTime, settlesWithin } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';
@@ -168,7 +168,7 @@ export class StoreOwnership {
     await this.confirmed();
     const { clock } = this.#options;
     const { monotonic, wall } = this.#checkedAt;
-    const age = Math.max(clock.monotonic() - monotonic, Math.abs(clock.wall() - wall));
+    const age = Math.max(clock.monotonic() - monotonic, Math.abs(machineTime(clock) - wall));
     if (age > withinMs) {
       this.#rechecking ??= this.#recheck().finally(() => {
         this.#rechecking = undefined;
@@ -180,7 +180,7 @@ export class StoreOwnership {
 
   async #recheck(): Promise<void> {
     const { names, clock, onError } = this.#options;
-    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
+    const startedAt = { monotonic: clock.monotonic(), wall: machineTime(clock) };
     const { row } = await this.#loadRow();
     const mark = await this.#readMarker(names.keyOf(MARKER_OBJECT), row, { priority: 'upkeep' });
     this.#checkedAt = startedAt;
@@ -226,7 +226,7 @@ export class StoreOwnership {
 
   async #check(options: RetryingOptions = {}): Promise<void> {
     const { meta, store, names, random, place, clock } = this.#options;
-    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
+    const startedAt = { monotonic: clock.monotonic(), wall: machineTime(clock) };
     const { row, revision } = await this.#loadRow();
     const key = names.keyOf(MARKER_OBJECT);
     const mark = await this.#readMarkerOrCreate(key, row, options);

@@ -14,6 +14,7 @@ import {
   unpackError,
 } from '@robustmq/core';
 import {
+  endedDisposables,
   FIRST_DISPOSABLE_ID,
   isSpentId,
   readDisposableIds,
@@ -76,6 +77,7 @@ export async function admit(
     if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
     return { refused: disposablesUnsupported(error.message) };
   }
+  const ended = Number.isFinite(maxNodes) ? await endedDisposables(meta) : new Set<number>();
   for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     // read the counter first: the guard on it then covers every disposable broker that the list may lack
     const ids = await readDisposableIds(meta);
@@ -84,7 +86,7 @@ export async function admit(
       [...members].filter(([, row]) => isInRaft(row)).map(([id, row]) => [id, row.address]),
     );
     const [known] = [...members].find(([, row]) => row.disk === disk) ?? [];
-    const count = [...members.values()].filter(({ isRemoved }) => isRemoved !== true).length;
+    const count = [...members].filter(([id, { isRemoved }]) => isRemoved !== true && !ended.has(id)).length;
     const isNew = known === undefined && !members.has(request.id ?? 0);
     if (isNew && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
     // a disposable broker is at least of a633bc55, and has no vote; it stops at startup if it lacks a feature

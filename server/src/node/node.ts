@@ -1,5 +1,6 @@
 import { founderOf } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
+import { loadClusterTime, waitForClusterTime } from '@robustmq/core/internal';
 import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
@@ -18,6 +19,8 @@ import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
 import { type StartedMeta, startMeta, startSchemas, startUsers } from './start-meta.ts';
 import { type StartedStorage, serveStorage, startEngines, startLinks, startStorage } from './start-storage.ts';
+
+const CLOCKS_STEP = 'the clocks of the other nodes';
 
 /**
  * Assembles a node in this order: data directory, Admin API, Meta, engines (including the journal), storage, brokers.
@@ -63,8 +66,11 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const isStandalone = (await steps.run('the cluster in meta', () => founderOf(meta))) === undefined;
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
-  if (!isStandalone) await steps.run('the releases of the other nodes', () => fence.watchNodes());
-  if (!isStandalone) await startLinks(parts, context);
+  if (!isStandalone) {
+    await steps.run('the releases of the other nodes', () => fence.watchNodes());
+    await steps.run(CLOCKS_STEP, () => loadClusterTime(local.clock, meta, { ...parts.traits, id: parts.nodeId }));
+    await startLinks(parts, context);
+  }
   const rows = await steps.run('added engine instances', () => followAddedEngines(common));
   parts.shutdown.addStorageClient('the watch of added engine instances', () => rows.close());
   const settleClashes = (given: Config): Promise<Config> =>
@@ -113,6 +119,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   await serveStorage(parts, storage, admin);
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
+  if (!isStandalone) await steps.run(CLOCKS_STEP, () => waitForClusterTime(local.clock, expedite.signal));
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
   await steps.run('tables', () => startTables(parts, { common, storage, schemas, engines }));
 

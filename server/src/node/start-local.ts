@@ -2,6 +2,7 @@
 
 import type { Access } from '@robustmq/broker-common';
 import { type ConnectedClients, type ConsumerGroups, hasRole, MemoryShare } from '@robustmq/core';
+import { ClusterClock } from '@robustmq/core/internal';
 import { accessOf } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
 import { adminNames } from '../admin/browser-guard.ts';
@@ -28,8 +29,8 @@ const DAY_MS = 86_400_000;
 export interface LocalParts {
   readonly data: DataDirectory;
   readonly deletion: DeletionWatch;
-  /** The machine's clock, wrapped by `deletion` to detect large jumps forward. */
-  readonly clock: DeletionWatch['clock'];
+  /** The machine's clock, wrapped by `deletion` to detect large jumps forward. A cluster can outvote it. */
+  readonly clock: ClusterClock;
   readonly memory: MemoryShare;
   readonly access: Access;
 }
@@ -46,7 +47,7 @@ export async function startLocal(parts: NodeParts): Promise<LocalParts> {
     logger,
     maxStepMs: config.storage.maxClockStepMs ?? DAY_MS,
   });
-  const { clock } = deletion;
+  const clock = new ClusterClock(deletion.clock);
   readiness.deletion = deletion;
   readiness.listeners = () => parts.listeners();
   shutdown.add('clock mark', () => deletion.close());

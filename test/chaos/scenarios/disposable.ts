@@ -5,6 +5,7 @@ import { ROCKET_SETTINGS, ROCKET_TOPIC, RocketLoad } from '../../crash/rocketmq.
 import { until } from '../../support/wait.ts';
 import { pick, type ScenarioContext, type Scenarios, sleepUpTo } from '../scenario.ts';
 
+const DAY_MS = 86_400_000;
 const BROKER_SETTINGS = [...ROCKET_SETTINGS, 'node.removeAfterMs=5000'];
 
 export const DISPOSABLE_BROKERS: Scenarios = {
@@ -29,7 +30,43 @@ export const DISPOSABLE_BROKERS: Scenarios = {
         for (const engine of ['journal', 's3']) await workload.readAgain(engine);
       }),
   },
+  'wrong-clock': {
+    what: 'a disposable broker whose clock is 30 days ahead crashes three times and then serves; then one that is behind',
+    run: async (stage) => {
+      await serveWithWrongClock(stage, 30 * DAY_MS, 3);
+      await serveWithWrongClock(stage, -30 * DAY_MS, 0);
+    },
+  },
 };
+
+/** The topics keep their records for the default of 7 days. */
+async function serveWithWrongClock(
+  { nodes, workload, random }: ScenarioContext,
+  aheadMs: number,
+  crashes: number,
+): Promise<void> {
+  const start = async (): Promise<number> => {
+    await nodes.startDisposable([], aheadMs);
+    return pick(random, nodes.disposables);
+  };
+  const crashed: number[] = [];
+  while (crashed.length < crashes) {
+    const id = await start();
+    await nodes.endDisposable(id, 'kill');
+    crashed.push(id);
+  }
+  const broker = await start();
+  await workload.moveTo('journal', broker);
+  await workload.waitUntilServed();
+  await until('a warning about the clock', async () =>
+    (await nodes.admin(broker, 'GET', '/readyz')).includes('CLOCKS_DIFFER'),
+  );
+  await workload.waitUntilDelivered('replicated');
+  await nodes.endDisposable(broker, 'stop');
+  for (const id of crashed) await nodes.remove(id);
+  await workload.waitUntilServed();
+  await workload.readAgain('journal');
+}
 
 async function scaleUpAndDown(stage: ScenarioContext, othersServed: () => Promise<void>): Promise<void> {
   const { nodes, workload } = stage;

@@ -1,3 +1,4 @@
+import { machineTime } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { Filter } from '../model/port.ts';
 import type { CallContext } from './admission.ts';
@@ -29,7 +30,7 @@ const MIXED_RESULTS = status('MULTIPLE_RESULTS', 'see the status of each entry')
 export interface Poll {
   /** Aborted when the client disconnects or the node stops. */
   readonly signal: AbortSignal;
-  /** The call's deadline as a wall time. It may be infinite. */
+  /** The call's deadline by the system clock. It may be infinite. */
   readonly deadline: number;
 }
 
@@ -57,7 +58,7 @@ export async function receiveMessage(
     filter: filterOf(request.filterExpression),
     max: Math.min(batchSize, MAX_BATCH, autoRenew ? session.leases.nextBatch() : MAX_BATCH),
     invisibleMs: autoRenew ? LEASE_MS : invisibleDuration === null ? 0 : msOf(invisibleDuration),
-    maxWaitMs: Math.max(0, Math.min(requestedMs, MAX_POLL_MS, deadline - clock.wall() - RESPONSE_MARGIN_MS)),
+    maxWaitMs: Math.max(0, Math.min(requestedMs, MAX_POLL_MS, deadline - machineTime(clock) - RESPONSE_MARGIN_MS)),
   });
   if (signal.aborted) {
     // release the messages, because nobody will process them and their message groups would be blocked

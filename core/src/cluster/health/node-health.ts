@@ -117,6 +117,7 @@ export class NodeHealth {
       unreachable,
       isBroker: cluster.isUpAs(node, 'broker'),
       isImpaired: cluster.impairmentOf(node) !== undefined,
+      isDisposable: cluster.isDisposable(node),
     }));
     this.#cutOff.observe(cutOffNodes(connectivity).includes(cluster.node));
     this.#stale.observe(!this.#hasMeta && this.#othersMayHaveMeta());
@@ -137,8 +138,9 @@ export class NodeHealth {
   #othersMayHaveMeta(): boolean {
     const links = [...(this.#links?.links() ?? [])];
     const unreachable = this.#unreachable();
+    const members = links.filter(([node]) => !this.#options.cluster.isDisposable(node));
     return (
-      2 * unreachable.length > links.length ||
+      2 * members.filter(([node]) => unreachable.includes(node)).length > members.length ||
       links.some(([node, { hasMeta }]) => hasMeta && !unreachable.includes(node))
     );
   }

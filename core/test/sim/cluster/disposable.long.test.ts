@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { admit } from '../../../../meta/src/raft/join.ts';
 import { batch, readAll } from '../../storage/harness.ts';
 import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
@@ -33,6 +34,29 @@ it.each([12, 1000])('each new broker has its share of %i shards within 10 s', (c
     }
   }),
 );
+
+it('a member that is partitioned off together with most disposable brokers knows that it is isolated', () =>
+  simulate(async ({ cluster, brokers }) => {
+    while (brokers.ids.length < 3) await brokers.join();
+    await cluster.pause(2000);
+    for (const node of [3, ...brokers.ids]) {
+      cluster.machines.get(node).isCutOffFromMeta = true;
+      for (const other of [1, 2]) cluster.network.cuts.add(`${node}>${other}`).add(`${other}>${node}`);
+    }
+    await cluster.pause(15_000);
+    expect(cluster.ids.map((node) => cluster.machines.get(node).storage.isIsolated())).toEqual([false, false, true]);
+  }));
+
+it('a crashed broker does not count towards the limit of nodes', () =>
+  simulate(async ({ cluster, brokers }) => {
+    const broker = await brokers.join();
+    // the simulated members have no membership rows, so the broker is the only node that counts
+    const join = () => admit(cluster.meta, cluster.random, { id: 4, disk: 'new', address: 'new:9646' }, 1);
+    expect(await join()).toHaveProperty('refused');
+    brokers.kill(broker);
+    await cluster.within(10_000, async () => (await cluster.nodeStatus(broker, 1)).state === 'down');
+    expect(await join()).toMatchObject({ id: 4 });
+  }));
 
 it('a stopping broker hands its shards over without a failover', () =>
   simulate(async ({ cluster, brokers, admin, shards }) => {

@@ -37,6 +37,17 @@ export const OPERATOR_MUTANTS = [
   },
 ];
 
+export const CLOCK_MUTANTS = [
+  mutant('disposable brokers vote on the time', 'cluster-clock.ts', 'isDisposable !== true', 'true'),
+  mutant('dead members overrule the running ones', 'clock-votes.ts', '[votes, up]', '[votes]'),
+  mutant(
+    'a node dates segments by its own clock',
+    'cluster-clock.ts',
+    'if (tally === undefined) return timeToStore',
+    'return timeToStore',
+  ),
+];
+
 export const HALF_DEAD_MUTANTS = [
   mutant('a slow disk goes unnoticed', 'health/node-health.ts', 'this.#disk?.isSlow(peersMs) === true', 'false'),
   mutant(

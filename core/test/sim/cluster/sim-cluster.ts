@@ -29,6 +29,8 @@ export class SimCluster {
   readonly machines = new Map();
   /** Further engines that all nodes share, as `{ name, engine, wrap }`. Add them before the first node starts. */
   readonly buckets = [];
+  /** How far a node's clock is ahead. */
+  skewOf = (_node) => 0;
   readonly #meta = new MemoryMeta();
   readonly #metaFaults;
   readonly #core;
@@ -124,7 +126,7 @@ export class SimCluster {
     process.hasMeta = () => !machine.isCutOffFromMeta && this.#hasMajority();
     this.say(`node ${node} starts`);
     const { random } = this;
-    const clock = process.clock(this.clock, 0);
+    const clock = { ...process.clock(this.clock, 0), wall: () => this.clock.wall() + this.skewOf(node) };
     const nodes = this.network.of(node, process);
     const world = {
       clock,

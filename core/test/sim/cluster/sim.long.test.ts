@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
+import { CLOCK_FAULTS, ClockWorld } from './clock-world.ts';
 import { HalfDeadWorld, SCENARIOS } from './half-dead-world.ts';
 import { OperatorWorld } from './operator-world.ts';
 
@@ -12,6 +13,13 @@ it.each(Object.keys(SCENARIOS).map((name, seed) => [name, seed]))(
   'nothing is lost and the cluster stays available when %s',
   async (_name, seed) => {
     expect(await new HalfDeadWorld(seed).run(), `npm run sim -- --only half-dead --seed ${seed}`).toEqual([]);
+  },
+);
+
+it.each(CLOCK_FAULTS.map(({ name, days }, seed) => [days, name, seed]))(
+  'retention deletes only expired records with a clock that is off by %i days on %s',
+  async (_days, _name, seed) => {
+    expect(await new ClockWorld(seed).run(), `npm run sim -- --only clocks --seed ${seed}`).toEqual([]);
   },
 );
 

@@ -1,0 +1,58 @@
+/** How the clocks of a cluster's permanent members are counted. Times are relative to this node's monotonic time. */
+
+/** Fewer members cannot outvote one of them. */
+const MIN_VOTERS = 3;
+
+export interface ClockVote {
+  /** The member's clock shows at least this time: its heartbeat may have been old when it arrived. */
+  readonly wall: number;
+  /** Its `trustedTime`, which differs from `wall` after a jump. */
+  readonly trusted: number;
+  /** How late the heartbeat may have been. `undefined` if that is unknown, as for one that was found at startup. */
+  readonly delayMs: number | undefined;
+  readonly isUp: boolean;
+}
+
+/** A majority of the clocks has reached `from`, and a majority has not passed `to`. */
+export interface TimeRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+export interface ClockTally {
+  readonly wall: TimeRange;
+  readonly trusted: TimeRange;
+  /** A majority would delete by this time. */
+  readonly deletion: number;
+  /** At least half of the clocks have reached this time. */
+  readonly dated: number;
+}
+
+/**
+ * Members that are down keep their vote, so that failures do not leave the decision to a wrong clock. They cannot
+ * overrule the running members either, because they may be former nodes of one machine: both counts must agree.
+ */
+export function tallyVotes(votes: readonly ClockVote[]): ClockTally {
+  const up = votes.filter(({ isUp }) => isUp);
+  const groups = up.length >= MIN_VOTERS ? [votes, up] : [votes];
+  const reached = (timeOf: (vote: ClockVote) => number): number =>
+    Math.min(...groups.map((group) => median(group.map(timeOf), Math.floor)));
+  const notPassed = (timeOf: (vote: ClockVote) => number | []): number =>
+    Math.max(...groups.map((group) => median(group.flatMap(timeOf), Math.ceil)));
+  const range = (kind: 'wall' | 'trusted'): TimeRange => {
+    const from = reached((vote) => vote[kind]);
+    const to = notPassed((vote) => (vote.delayMs === undefined ? [] : vote[kind] + vote.delayMs));
+    return { from, to: Math.max(from, to) };
+  };
+  return {
+    wall: range('wall'),
+    trusted: range('trusted'),
+    deletion: reached(({ wall, trusted }) => Math.min(wall, trusted)),
+    dated: notPassed(({ wall }) => wall),
+  };
+}
+
+/** `round` chooses between the two middle values of an even count. */
+function median(times: readonly number[], round: (index: number) => number): number {
+  return times.toSorted((a, b) => a - b)[round((times.length - 1) / 2)] ?? Number.POSITIVE_INFINITY;
+}
