@@ -53,4 +53,5 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
+export { usesSeveralInstances } from './topics/several-instances.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -15,7 +15,13 @@ import {
   TopicRouter,
   topicInTenant,
 } from '@robustmq/broker-common';
-import { ConnectionGate, ConnectionSet, TickBudget, watchIsolation } from '@robustmq/broker-common/internal';
+import {
+  ConnectionGate,
+  ConnectionSet,
+  TickBudget,
+  usesSeveralInstances,
+  watchIsolation,
+} from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
@@ -101,6 +107,7 @@ export class MqttBroker implements Broker {
       metrics,
       maxPendingBytes: MAX_PENDING_BYTES,
       retryForMs: settings.publishRetryMs,
+      mayDrop: () => usesSeveralInstances(storage),
     });
     const unroutable = metrics.counter(
       'robust_mqtt_unroutable_total',

@@ -8,6 +8,7 @@ import {
   type Peer,
   type ShardOffset,
 } from '@robustmq/broker-common';
+import { usesSeveralInstances } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -54,6 +55,8 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
+/** The same with several instances, where the wait also delays the client's use of healthy stores. */
+const MIXED_PUBLISH_TIMEOUT_MS = 500;
 
 export interface ConnectionServices extends MqttServices {
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
@@ -455,10 +458,11 @@ export class Connection implements SessionPort, TransportOwner {
     codes: readonly number[],
   ): Promise<void> {
     if (this.#shards !== undefined) {
-      const { publishing, clock } = this.#services;
+      const { publishing, clock, storage } = this.#services;
       const stored = Promise.all([publishing.settled(this.#shards), this.#qos2?.allStored()]);
       this.#shards = undefined;
-      await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS, stored);
+      if (!(await settlesWithin(clock, MIXED_PUBLISH_TIMEOUT_MS, stored)) && !usesSeveralInstances(storage))
+        await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS - MIXED_PUBLISH_TIMEOUT_MS, stored);
       if (this.#ended) return;
     }
     const answers = await this.#subscriber.subscribe(requests, codes);

@@ -113,9 +113,8 @@ export class Publishing {
   }
 
   /** Queues what {@link prepare} returned. No later message may be published until this resolves. */
-  store({ shard, record }: Publish, from: PublishSink, token: number, name: string): Promise<void> {
-    const sink = token === 0 ? undefined : from;
-    return this.#whenReserved(Promise.resolve(), shard, record, sizeBound(record), sink, token, name);
+  async store({ shard, record }: Publish, from: PublishSink, token: number, name: string): Promise<void> {
+    await this.#enqueue(shard, record, sizeBound(record), token === 0 ? undefined : from, token, name);
   }
 
   /** A delayed message is routed and checked now, as if it were not delayed. */
@@ -178,11 +177,7 @@ export class Publishing {
       return undefined;
     }
     sender.shards?.add(shard);
-    const sink = token === 0 ? undefined : from;
-    const waiting = this.#publisher.reserve(shard, bytes);
-    if (waiting !== undefined) return this.#whenReserved(waiting, shard, record, bytes, sink, token, message.topic);
-    this.#publisher.publish(shard, record, bytes, sink, token, message.topic);
-    return undefined;
+    return this.#enqueue(shard, record, bytes, token === 0 ? undefined : from, token, message.topic);
   }
 
   async #sendChecked(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> {
@@ -197,23 +192,30 @@ export class Publishing {
     await this.store(checked, from, token, message.topic);
   }
 
-  async #whenReserved(
-    waiting: Promise<void>,
+  /** Returns a promise if the record has to wait for capacity. */
+  #enqueue(
     shard: Shard,
     record: RecordToWrite,
     bytes: number,
     sink: PublishSink | undefined,
     token: number,
     name: string,
-  ): Promise<void> {
-    for (
-      let more: Promise<void> | undefined = waiting;
-      more !== undefined;
-      more = this.#publisher.reserve(shard, bytes)
-    )
-      await more;
-    this.#publisher.publish(shard, record, bytes, sink, token, name);
+  ): Promise<void> | undefined {
+    const publisher = this.#publisher;
+    const attempt = (): Promise<void> | undefined => {
+      if (sink === undefined && publisher.drops(shard)) return undefined;
+      const capacity = publisher.reserve(shard, bytes);
+      if (capacity !== undefined) return sink === undefined ? publisher.waitUnlessFailing(shard, capacity) : capacity;
+      publisher.publish(shard, record, bytes, sink, token, name);
+      return undefined;
+    };
+    const waiting = attempt();
+    return waiting && repeatAfter(waiting, attempt);
   }
+}
+
+async function repeatAfter(first: Promise<void>, attempt: () => Promise<void> | undefined): Promise<void> {
+  for (let waiting: Promise<void> | undefined = first; waiting !== undefined; waiting = attempt()) await waiting;
 }
 
 /**

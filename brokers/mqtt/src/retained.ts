@@ -1,5 +1,4 @@
 import {
-  type Filterable,
   Lazy,
   type Message,
   type RetainedMessage,
@@ -37,12 +36,8 @@ export class Retained {
   }
 
   /** See {@link RetainedMessages.find}. */
-  async *find(
-    filter: string,
-    keeps?: (record: Filterable) => boolean,
-    after?: string,
-  ): AsyncGenerator<readonly RetainedMessage[]> {
-    if (this.isUsed) yield* (await this.#messages.get()).find(filter, keeps, after);
+  async *find(...query: Parameters<RetainedMessages['find']>): AsyncGenerator<readonly RetainedMessage[]> {
+    if (this.isUsed) yield* (await this.#messages.get()).find(...query);
   }
 
   /** See {@link RetainedMessages.children}. */

@@ -20,7 +20,13 @@ import type { MqttServices } from './services.ts';
 import type { ResumedSession } from './session/commands.ts';
 import { shownSubscriptions } from './session/listing.ts';
 import type { Outbound } from './session/outbox.ts';
-import { shardAt, storedFilter, toStoredPositions, unacknowledgedQos1Messages } from './session/persistent-session.ts';
+import {
+  shardAt,
+  storedFilter,
+  toStoredPositions,
+  unacknowledgedQos1Messages,
+  withoutKnownShards,
+} from './session/persistent-session.ts';
 import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
 import type { Positions, StoredFilter, StoredShardOffset } from './session/records.ts';
@@ -111,8 +117,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     return shownSubscriptions(this.count, this.inbox.subscriptions.keys(), this.#shared.keys(), this.#sys.keys());
   }
 
-  hasRoom(): boolean {
-    return this.#retained?.isBusy !== true && this.#hasCapacityForRetained();
+  hasRoom(shard?: Shard): boolean {
+    return this.#retained?.holdsBack(shard) !== true && this.#hasCapacityForRetained();
   }
 
   take(delivery: Delivery | Outbound): void {
@@ -197,7 +203,12 @@ export class Subscriber implements DeliverySink, GroupMember {
       const starts = [...(this.#starts.get(written) ?? [])];
       const ahead = new Map(starts.filter(([shard, start]) => start > (next.get(shard) ?? start)));
       if (ahead.size === 0) this.#starts.delete(written);
-      return { ...storedFilter(written, subscription), ...(ahead.size > 0 && { since: toStoredPositions(ahead, []) }) };
+      const startEpochs = this.#shared.get(written)?.group.startEpochs ?? this.inbox.startEpochs(written);
+      return {
+        ...storedFilter(written, subscription),
+        ...(startEpochs && { startEpochs }),
+        ...(ahead.size > 0 && { since: toStoredPositions(ahead, []) }),
+      };
     });
   }
 
@@ -227,9 +238,11 @@ export class Subscriber implements DeliverySink, GroupMember {
       const subscription = { noLocal: false, retainAsPublished: false, identifier: undefined, ...options, filter };
       if (subscription.noLocal) this.#session.isNoLocal = true;
       if (name === undefined) this.#readCheck.subscribed(filter);
-      if (name !== undefined)
-        await this.#joinGroup(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
-      else if (SysTopics.isIn(filter)) {
+      if (name !== undefined) {
+        const places = resumeFrom.groups?.[written] ?? [];
+        const startEpochs = options.startEpochs && withoutKnownShards(options.startEpochs, places);
+        await this.#joinGroup(written, name, { ...subscription, startEpochs }, this.#positions(places));
+      } else if (SysTopics.isIn(filter)) {
         this.#sys = withEntry(this.#sys, filter, subscription);
         if (!this.inbox.closed) sys.subscribe(this, subscription);
         void this.#watchEvents(subscription);

@@ -1,7 +1,11 @@
 import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { backlogOf } from './instance-backlog.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';
+
+/** How often a QoS 0 message that waits for capacity checks whether its store is failing. */
+const FAILING_CHECK_MS = 250;
 
 export interface PublisherOptions {
   /** The metrics label. */
@@ -13,6 +17,8 @@ export interface PublisherOptions {
   readonly maxPendingBytes: number;
   /** How long to retry an append that was temporarily refused. */
   readonly retryForMs: number;
+  /** Whether QoS 0 messages for a failing store may be dropped. By default they wait. */
+  readonly mayDrop?: () => boolean;
 }
 
 /**
@@ -23,6 +29,8 @@ export interface PublisherOptions {
 export class Publisher {
   readonly #options: PublisherOptions;
   readonly #shards = new Map<Shard, ShardPublisher>();
+  /** Shards whose store is failing, and that have no capacity. */
+  readonly #overflowing = new Set<Shard>();
   readonly #dropped: Counter;
 
   constructor(options: PublisherOptions) {
@@ -62,6 +70,26 @@ export class Publisher {
     const full = (publisher?.backlog ?? backlogOf(this.#options, shard)).waitForCapacity();
     if (full !== undefined) return full;
     return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.waitForCapacity(bytes);
+  }
+
+  /** Call before {@link reserve} for a QoS 0 message. @returns true if it is dropped, which is counted */
+  drops(shard: Shard): boolean {
+    if (!this.#overflowing.has(shard)) return false;
+    this.#dropped.value++;
+    return true;
+  }
+
+  /**
+   * For a QoS 0 message: awaits the promise from {@link reserve}, unless the shard's store is failing. Its QoS 0
+   * messages are then dropped until there is capacity, so that their connections can continue with other stores.
+   */
+  async waitUnlessFailing(shard: Shard, capacity: Promise<void>): Promise<void> {
+    const { clock, mayDrop } = this.#options;
+    while (!backlogOf(this.#options, shard).isFailing(shard))
+      if (await settlesWithin(clock, FAILING_CHECK_MS, capacity)) return;
+    if (mayDrop?.() !== true) return capacity;
+    this.#overflowing.add(shard);
+    void capacity.then(() => this.#overflowing.delete(shard));
   }
 
   /**

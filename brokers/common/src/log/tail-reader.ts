@@ -8,8 +8,9 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
 import { ShardOutage } from '../state/retry-until.ts';
+import { startOfEpoch } from './epoch-start.ts';
 import { offsetAfterTrim } from './read-shard.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
@@ -143,9 +144,10 @@ export class TailReader {
     const { clock } = this.#options;
     const began = clock.monotonic();
     let from: number | undefined = start === 'end' ? undefined : start;
+    let epoch: number | undefined;
     while (!signal.aborted) {
       try {
-        from ??= (await this.shard.offsets()).lastStable;
+        from ??= epoch === undefined ? (await this.shard.offsets()).lastStable : await startOfEpoch(this.shard, epoch);
         if (!this.hasBegun) this.#begin(from);
         started();
         const read = await this.shard.read(this.#position, {
@@ -166,6 +168,9 @@ export class TailReader {
         this.#wake(false);
       } catch (error) {
         if (signal.aborted) break;
+        // a publisher may open the shard and append to it before the next attempt
+        const { loadedEpoch } = this.shard;
+        if (loadedEpoch !== undefined && isOpeningHere(this.shard)) epoch ??= loadedEpoch + 1;
         const next = offsetAfterTrim(error);
         if (next !== undefined) {
           this.#options.skipping?.(this, next);

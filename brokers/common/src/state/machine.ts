@@ -67,6 +67,11 @@ export interface Machine<State, Command, Out> {
    * the machine receives the rest as commands.
    */
   readonly isShared?: boolean;
+  /**
+   * Each publication goes to one topic, and publications for different engine instances may be stored in any order. A
+   * store that is down then delays only its own.
+   */
+  readonly publishesPerInstance?: boolean;
   create(): State;
   /** The only method that changes stored state. Replay uses it too. */
   apply(state: State, record: StateRecord): void;

@@ -18,6 +18,7 @@ import {
 } from '@robustmq/core';
 import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal';
 import { coordinatorLoadingError, whereOf } from './errors.ts';
+import { InstancePublishers } from './instance-publishers.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
@@ -53,7 +54,7 @@ export interface ShardMachineOptions<State, Command, Out> {
 interface ServingState<State, Out> {
   readonly state: State;
   readonly steps: StepQueue<Out>;
-  readonly across: TransactionalPublisher<Out>;
+  readonly across: TransactionalPublisher<Out> | InstancePublishers<Out>;
 }
 
 export class ShardMachine<State, Command, Out> {
@@ -252,7 +253,8 @@ export class ShardMachine<State, Command, Out> {
       },
       failed: (error) => this.#discardAndReload(serving, error),
     });
-    const publisher: TransactionalPublisher<Out> = new TransactionalPublisher(
+    const Publisher = machine.publishesPerInstance === true ? InstancePublishers<Out> : TransactionalPublisher<Out>;
+    const publisher: ServingState<State, Out>['across'] = new Publisher(
       {
         ...this.#options,
         store: (records) => store(serving, { records, out: [] }, now()),

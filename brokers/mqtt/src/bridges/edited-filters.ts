@@ -14,7 +14,7 @@ export function keptFilters(stored: readonly StoredFilter[], configured: Filters
       const filter = intersection(old.filter, other);
       if (filter === undefined) continue;
       // without `since`, it starts at the session's position, which is the earliest
-      const { since: _, ...fromEarliest } = old;
+      const { since: _, startEpochs: __, ...fromEarliest } = old;
       kept.set(filter, { ...(kept.has(filter) ? fromEarliest : old), filter, qos: configured.get(filter) ?? qos });
     }
   }

@@ -113,7 +113,8 @@ function subscribe(
     if (
       filters.length < MAX_INLINE_FILTERS &&
       filter.filter.length <= MAX_INLINE_FILTER_LENGTH &&
-      filter.since === undefined
+      filter.since === undefined &&
+      filter.startEpochs === undefined
     )
       filters.push(filter);
     else context.records.push(filterRecord(client, filter.filter, filter));

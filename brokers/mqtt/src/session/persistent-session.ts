@@ -113,6 +113,17 @@ export function toStoredPositions(
   return [...next].map(([shard, offset]) => toStoredOffset(shard, offset));
 }
 
+/** A group's known position overrides its start epoch, because a returning member may have added an older backlog. */
+export function withoutKnownShards(
+  epochs: Readonly<Record<string, number>>,
+  positions: readonly StoredShardOffset[],
+): Record<string, number> {
+  const known = new Set(
+    positions.filter(([, , offset]) => offset > 0).map(([topicId, shard]) => `${topicId}/${shard}`),
+  );
+  return Object.fromEntries(Object.entries(epochs).filter(([shard]) => !known.has(shard)));
+}
+
 /** The unacknowledged QoS 1 messages. */
 export function unacknowledgedQos1Messages(inFlight: Iterable<InFlight>): Positions['sent'] {
   const sent: { packetId: number }[] = [];

@@ -10,7 +10,7 @@
  *     d client              the positions up to which QoS 2 messages were sent to the client
  */
 
-import type { RetainedMessage, StateRecord } from '@robustmq/broker-common';
+import type { RetainedMessage, StateRecord, Subscription } from '@robustmq/broker-common';
 import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type Principal, type RowCodec, rowCodec } from '@robustmq/core';
 
@@ -51,6 +51,8 @@ export interface StoredFilter {
   readonly where?: string;
   /** The subscription's start positions in the shards where the client had a backlog when it subscribed. */
   readonly since?: readonly StoredShardOffset[];
+  /** Its start in the shards that were not open when it was made. The session's position there may be lower. */
+  readonly startEpochs?: Subscription['startEpochs'];
 }
 
 /** Where an in-flight message is stored: at a position in a topic, or by name among the retained messages. */
@@ -69,6 +71,8 @@ export interface Positions {
   readonly groups?: Readonly<Record<string, readonly StoredShardOffset[]>> | undefined;
   /** Filters whose retained messages have not all been sent. */
   readonly retainedOwed?: readonly string[] | undefined;
+  /** For those of the filters that are owed only the messages of some topics: the ids of these topics. */
+  readonly retainedTopics?: readonly (readonly [filter: string, topicIds: readonly string[]])[] | undefined;
   /** Retained messages are sent in the order of their names: this filter's were sent up to and including this name. */
   readonly retainedSent?: { readonly filter: string; readonly name: string } | undefined;
   /** Sent with QoS 1 and not acknowledged, in order. */
@@ -115,8 +119,8 @@ export interface StoredFlight extends StoredSource {
 }
 
 /** Picks only the position fields. Spread over a stored session, the result also clears those that no longer apply. */
-export function positionsIn({ next, sent, groups, retainedOwed, retainedSent }: Positions): Positions {
-  return { next, sent, groups, retainedOwed, retainedSent };
+export function positionsIn({ next, sent, groups, retainedOwed, retainedTopics, retainedSent }: Positions): Positions {
+  return { next, sent, groups, retainedOwed, retainedTopics, retainedSent };
 }
 
 export function sessionRecord(client: string, session: StoredSession | null): StateRecord {

@@ -1,6 +1,6 @@
 import { type Filterable, Match, type RetainedMessage, type Subscription } from '@robustmq/broker-common';
-import { subscriptionWants } from '@robustmq/broker-common/internal';
-import { Pace } from '@robustmq/core';
+import { EMPTY_SET, type LazySet, subscriptionWants, withMember } from '@robustmq/broker-common/internal';
+import { Pace, type Shard, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
@@ -13,6 +13,7 @@ import type { Session } from './session.ts';
  */
 const MAX_UNFINISHED_LENGTH = 65_536;
 const TIME_SLICE_MS = 2;
+const LATE_POLL_MS = 250;
 /** How long a SUBACK waits for the lookup of retained messages, which stalls during a failover. */
 const LOOKUP_TIMEOUT_MS = 500;
 
@@ -37,10 +38,14 @@ interface Job {
   sent: string | undefined;
   /** How many of the job's messages are in the client's queue. */
   queued: number;
-  /** All its messages have been read. */
+  /** All its messages have been read, except those of `late` topics. */
   isRead: boolean;
+  /** If set, only the messages of the topics with these ids are still to be sent. */
+  topicIds?: ReadonlySet<string> | undefined;
+  /** The topics that the lookup left out because their store is slow, by id, and whether each is ready now. */
+  late?: Map<string, () => boolean>;
   /** Set if the lookup began before the SUBACK. */
-  lookup?: { readonly first: Promise<IteratorResult<readonly RetainedMessage[]>>; readonly rest: Pieces };
+  lookup?: { readonly first: Promise<IteratorResult<readonly RetainedMessage[]>>; readonly rest: Pieces } | undefined;
 }
 
 /**
@@ -54,6 +59,9 @@ export class RetainedSender {
   readonly #waiting: Job[] = [];
   /** The unfinished jobs of a persistent session, by filter, in sending order. */
   readonly #unfinishedJobs = new Map<string, Job>();
+  /** The jobs that have late topics. */
+  #lateJobs: LazySet<Job> = EMPTY_SET;
+  #latePoll: Timer | undefined;
   #isSending = false;
 
   constructor(session: Session, services: Pick<MqttServices, 'retained' | 'clock' | 'logger'>, sink: RetainedSink) {
@@ -62,8 +70,14 @@ export class RetainedSender {
     this.#sink = sink;
   }
 
-  /** While this is true, live messages stay in the log. */
-  get isBusy(): boolean {
+  /** Whether live messages stay in the log, because they must follow the retained ones. */
+  holdsBack(shard: Shard | undefined): boolean {
+    if (shard !== undefined && this.#lateJobs.size > 0)
+      for (const { late } of this.#lateJobs) if (late?.has(shard.topic.id)) return true;
+    return this.#isBusy;
+  }
+
+  get #isBusy(): boolean {
     return this.#isSending || this.#waiting.length > 0;
   }
 
@@ -76,7 +90,7 @@ export class RetainedSender {
     const isPersistent = subscription.qos > 0 && this.#session.client.expiry > 0;
     const sent = isPersistent ? '' : undefined;
     const job: Job = { subscription, inFlight: undefined, sent, queued: 0, isRead: false };
-    const isFirst = !this.isBusy;
+    const isFirst = !this.#isBusy;
     this.#add(job);
     if (!isFirst) return;
     const rest = this.#find(job);
@@ -88,48 +102,67 @@ export class RetainedSender {
 
   /** Ends a lookup whose messages will not be sent. */
   close(): void {
+    this.#latePoll?.cancel();
+    this.#lateJobs = EMPTY_SET;
     for (const { lookup } of this.#waiting) lookup?.rest.return(undefined).catch(() => {});
   }
 
   /** Continues where an earlier connection stopped. */
-  resume({ retainedOwed = [], retainedSent }: Positions, subscriptions: ReadonlyMap<string, Subscription>): void {
+  resume(
+    { retainedOwed = [], retainedTopics, retainedSent }: Positions,
+    subscriptions: ReadonlyMap<string, Subscription>,
+  ): void {
     if (retainedOwed.length === 0) return;
     const inFlight = new Set([...this.#session.outbox.inFlight()].map(({ retained }) => retained));
+    const topicsByFilter = new Map(retainedTopics?.map(([filter, ids]) => [filter, new Set(ids)]));
     for (const filter of retainedOwed) {
+      const topicIds = topicsByFilter.get(filter);
       const subscription = subscriptions.get(filter);
       const sent = retainedSent?.filter === filter ? retainedSent.name : '';
-      if (subscription !== undefined) this.#add({ subscription, inFlight, sent, queued: 0, isRead: false });
+      if (subscription !== undefined) this.#add({ subscription, inFlight, sent, topicIds, queued: 0, isRead: false });
     }
   }
 
   unsubscribed(filter: string): void {
     this.#unfinishedJobs.delete(filter);
+    if (this.#dropLateJob(filter)) queueMicrotask(() => this.#session.closed || this.#session.pump());
   }
 
   start(): void {
     if (!this.#isSending && this.#waiting.length > 0) void this.#run();
   }
 
-  /** The progress that a persistent session stores. Only the first filter can be partly sent. */
-  progress(): Pick<Positions, 'retainedOwed' | 'retainedSent'> | undefined {
-    const [first] = this.#unfinishedJobs.values();
-    if (first === undefined) return undefined;
+  /** The progress that a persistent session stores. Only one filter is recorded as partly sent. */
+  progress(): Pick<Positions, 'retainedOwed' | 'retainedTopics' | 'retainedSent'> | undefined {
+    if (this.#unfinishedJobs.size === 0) return undefined;
     let length = 0;
-    const retainedOwed = [...this.#unfinishedJobs.keys()].filter((filter) => {
-      length += filter.length;
+    const fits = (text: string): boolean => {
+      length += text.length;
       return length <= MAX_UNFINISHED_LENGTH;
-    });
+    };
+    const retainedOwed = [...this.#unfinishedJobs.keys()].filter(fits);
+    const retainedTopics = [...this.#unfinishedJobs]
+      .flatMap(([filter, { topicIds }]) => (topicIds === undefined ? [] : [[filter, [...topicIds]] as const]))
+      .filter((entry) => fits(entry.join()));
+    const first = [...this.#unfinishedJobs.values()].find(({ sent }) => sent);
     return {
       retainedOwed,
-      ...(first.sent && { retainedSent: { filter: first.subscription.filter, name: first.sent } }),
+      ...(retainedTopics.length > 0 && { retainedTopics }),
+      ...(first?.sent && { retainedSent: { filter: first.subscription.filter, name: first.sent } }),
     };
   }
 
   #add(job: Job): void {
     const { filter } = job.subscription;
     this.#waiting.push(job);
+    this.#dropLateJob(filter);
     this.#unfinishedJobs.delete(filter);
     if (job.sent !== undefined) this.#unfinishedJobs.set(filter, job);
+  }
+
+  #dropLateJob(filter: string): boolean {
+    for (const job of this.#lateJobs) if (job.subscription.filter === filter) return this.#lateJobs.delete(job);
+    return false;
   }
 
   async #run(): Promise<void> {
@@ -146,6 +179,7 @@ export class RetainedSender {
       logger.warn({ err, client: this.#session.clientId }, 'retained messages could not be sent');
       this.#waiting.length = 0; // or live messages would wait for ever
       this.#unfinishedJobs.clear();
+      this.#lateJobs = EMPTY_SET;
     } finally {
       this.#isSending = false;
       if (!this.#session.closed) this.#session.pump();
@@ -162,6 +196,7 @@ export class RetainedSender {
         this.#queue(job, message);
       }
     job.isRead = true;
+    job.lookup = undefined;
     this.#settle(job);
     return !this.#session.closed;
   }
@@ -177,10 +212,33 @@ export class RetainedSender {
     }
   }
 
-  #find({ subscription, sent }: Job): Pieces {
+  #find(job: Job): Pieces {
+    const { subscription, sent, topicIds, late } = job;
     const { filter, where } = subscription;
     const keeps = where === undefined ? undefined : (record: Filterable) => subscriptionWants(subscription, record);
-    return this.#services.retained.find(filter, keeps, sent);
+    const { retained } = this.#services;
+    if (late === undefined)
+      return retained.find(filter, keeps, sent, { topicIds, late: (id, isReady) => this.#defer(job, id, isReady) });
+    const ready = new Set([...late.keys()].filter((id) => late.get(id)?.()));
+    for (const id of ready) late.delete(id);
+    if (late.size === 0) this.#lateJobs.delete(job);
+    return retained.find(filter, keeps, sent, { topicIds: ready, late: undefined });
+  }
+
+  #defer(job: Job, topicId: string, isReady: () => boolean): void {
+    job.late ??= new Map();
+    job.late.set(topicId, isReady);
+    if (this.#session.closed) return;
+    this.#lateJobs = withMember(this.#lateJobs, job);
+    this.#pollLateJobs();
+  }
+
+  #pollLateJobs(): void {
+    this.#latePoll ??= this.#services.clock.timer(LATE_POLL_MS, () => {
+      this.#latePoll = undefined;
+      for (const job of this.#lateJobs) this.#settle(job);
+      if (this.#lateJobs.size > 0) this.#pollLateJobs();
+    });
   }
 
   #queue(job: Job, message: RetainedMessage): void {
@@ -191,7 +249,8 @@ export class RetainedSender {
     }
     const { topic } = message;
     const onSent = (): void => {
-      job.sent = topic;
+      // a late topic may have earlier names
+      if (!job.late?.size) job.sent = topic;
       job.queued--;
       this.#settle(job);
     };
@@ -199,8 +258,18 @@ export class RetainedSender {
     if (!this.#sink.take({ ...outbound, onSent })) job.queued--;
   }
 
+  /** Once its messages have left the queue, a job ends or continues with the late topics that are ready. */
   #settle(job: Job): void {
     const { filter } = job.subscription;
-    if (job.isRead && job.queued === 0 && this.#unfinishedJobs.get(filter) === job) this.#unfinishedJobs.delete(filter);
+    if (!job.isRead || job.queued > 0) return;
+    if (job.late === undefined || job.late.size === 0) {
+      if (this.#unfinishedJobs.get(filter) === job) this.#unfinishedJobs.delete(filter);
+      return;
+    }
+    job.topicIds = new Set(job.late.keys());
+    if (!this.#lateJobs.has(job) || ![...job.late.values()].some((isReady) => isReady())) return;
+    job.isRead = false;
+    // jobs that are already waiting start after their SUBACK
+    if (this.#waiting.push(job) === 1) this.start();
   }
 }

@@ -34,7 +34,7 @@ import {
   type ShardOffset,
   type SharedGroups,
 } from './shared-groups.ts';
-import type { Subscription } from './subscription.ts';
+import type { StartEpochs, Subscription } from './subscription.ts';
 
 /** Maximum messages that a member requests in one poll. */
 const POLL_MAX_MESSAGES = 32;
@@ -146,6 +146,7 @@ interface MembershipOptions extends Omit<ClusterGroupsOptions, 'service'> {
 /** A member's side of its group membership. */
 class Membership implements GroupMembership {
   subscription: Subscription;
+  startEpochs: StartEpochs | undefined;
   /** Resolves when the group's host knows the member. */
   readonly started: Promise<void>;
   readonly #id: string;
@@ -171,6 +172,7 @@ class Membership implements GroupMembership {
     this.#member = member;
     this.subscription = subscription;
     this.#positions = positions;
+    this.startEpochs = subscription.startEpochs;
     this.#options = options;
     let started = (): void => {};
     this.started = new Promise((resolve) => {
@@ -232,7 +234,7 @@ class Membership implements GroupMembership {
   #takeRequest(capacity: number): TakeRequest {
     return {
       name: this.#name,
-      subscription: this.subscription,
+      subscription: { ...this.subscription, startEpochs: this.startEpochs },
       seat: this.#id,
       number: this.#sequence + 1,
       room: capacity,
@@ -242,11 +244,12 @@ class Membership implements GroupMembership {
     };
   }
 
-  #handleResponse({ messages, positions, since }: TakeResponse): void {
+  #handleResponse({ messages, positions, since, startEpochs }: TakeResponse): void {
     const { storage, logger } = this.#options;
     if (positions !== undefined) {
       this.#positions = positionsIn(unpackShardOffsets(storage, positions));
       this.#since = since;
+      this.startEpochs = startEpochs;
     }
     for (const { place, ...message } of messages) {
       const [at] = unpackShardOffsets(storage, [place]);

@@ -1,7 +1,7 @@
 /** Messages between the members of a shared subscription and the node that hosts their group. */
 import type { Shard, StorageAdapter } from '@robustmq/core';
 import type { ShardOffset, SharedDelivery } from './shared-groups.ts';
-import type { Subscription } from './subscription.ts';
+import type { StartEpochs, Subscription } from './subscription.ts';
 
 export type PackedShardOffset = readonly [topicId: string, shard: number, offset: number, hasFailed?: true];
 
@@ -32,6 +32,8 @@ export interface TakeResponse {
   readonly positions?: readonly PackedShardOffset[];
   /** Sent with `positions`: the wall time in ms since which the group has missed no messages. */
   readonly since?: number;
+  /** Sent with `positions`, except by a node of an earlier release. */
+  readonly startEpochs?: StartEpochs | undefined;
 }
 
 export interface LeaveRequest extends Pick<TakeRequest, 'name' | 'seat' | 'held'> {

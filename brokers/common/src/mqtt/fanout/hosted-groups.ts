@@ -82,7 +82,8 @@ export class HostedGroups {
       const lastPositions = positions && positionsIn(unpackShardOffsets(storage, positions));
       member.group = await groups.join(name, member, subscription, lastPositions);
       // the first member to join may not have known the group's positions
-      if (isNew && lastPositions !== undefined && since !== undefined) member.group.continueFrom(lastPositions, since);
+      if (isNew && lastPositions !== undefined && since !== undefined)
+        member.group.continueFrom(lastPositions, since, subscription.startEpochs);
       member.group.since = Math.min(member.group.since, this.#options.clock.wall());
     } else member.group?.pump();
     if (!isNew && room > 0) await member.waitForMessages();
@@ -177,7 +178,7 @@ class RemoteMember implements GroupMember {
     this.#capacity = room;
   }
 
-  updateSubscription(subscription: TakeRequest['subscription']): boolean {
+  updateSubscription({ startEpochs: _, ...subscription }: TakeRequest['subscription']): boolean {
     const text = JSON.stringify(subscription);
     const updateSubscription = text !== this.#subscription;
     this.#subscription = text;
@@ -212,7 +213,7 @@ class RemoteMember implements GroupMember {
         ...message,
         place: packShardOffset({ shard, offset }),
       })),
-      ...(positions && this.group && { positions, since: this.group.since }),
+      ...(positions && this.group && { positions, since: this.group.since, startEpochs: this.group.startEpochs }),
     };
   }
 

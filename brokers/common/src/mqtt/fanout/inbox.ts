@@ -6,14 +6,21 @@ import { filterMatches } from '../mapping/names.ts';
 import type { Message } from '../message/message.ts';
 import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
-import { type Delivery, Match, type Subscription, subscriptionWants } from './subscription.ts';
+import {
+  type Delivery,
+  Match,
+  type StartEpochs,
+  type Subscription,
+  shardKey,
+  subscriptionWants,
+} from './subscription.ts';
 
 /** The consumer of an inbox: a protocol's session with a bounded queue. */
 export interface DeliverySink {
   /** The client id, for no-local. */
   readonly clientId: string;
-  /** Whether the queue has capacity. Called before each {@link take}. */
-  hasRoom(): boolean;
+  /** Whether the queue has capacity. Called before each {@link take}, with the shard of the message. */
+  hasRoom(shard?: Shard): boolean;
   take(delivery: Delivery): void;
 }
 
@@ -22,6 +29,8 @@ export interface InboxFeed {
   readonly fellBehind: Counter;
   scan(tail: TailReader): InboxScan;
   recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined>;
+  /** The lowest offset that each filter which reads the tail may receive. Retries while `isWanted`. Never rejects. */
+  resolveStarts?(inbox: Inbox, tail: TailReader, isWanted: () => boolean): Promise<ReadonlyMap<string, number>>;
 }
 
 /** The part of a shard's shared scan that an inbox uses. */
@@ -43,6 +52,8 @@ export class Inbox {
   readonly subscriptions: Map<string, Subscription> = new Map();
   readonly #feed: InboxFeed;
   #cursors: LazyMap<TailReader, CatchUpCursor> = EMPTY_MAP;
+  /** By filter. */
+  #startEpochs: LazyMap<string, StartEpochs> = EMPTY_MAP;
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -75,6 +86,16 @@ export class Inbox {
     return this.#cursors.get(tail)?.since.get(subscription) ?? liveFrom(tail);
   }
 
+  /** Where a subscription starts in the shards whose end was not known when it was made. */
+  startEpochs(filter: string): StartEpochs | undefined {
+    return this.#startEpochs.get(filter);
+  }
+
+  setStartEpochs(filter: string, epochs: StartEpochs | undefined): void {
+    if (epochs === undefined) this.#startEpochs.delete(filter);
+    else this.#startEpochs = withEntry(this.#startEpochs, filter, epochs);
+  }
+
   /**
    * Adds a subscription. It does not receive the backlog behind the tail, unless it replaces a subscription that does
    * [MQTT-3.8.4-3].
@@ -93,6 +114,7 @@ export class Inbox {
 
   left(filter: string): void {
     this.subscriptions.delete(filter);
+    this.#startEpochs.delete(filter);
     for (const tail of this.#cursors.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
     this.#forgetStopped();
   }
@@ -145,7 +167,7 @@ export class Inbox {
       if (!behind.ahead || offset < behind.cursor) return; // delivered from the log instead
       this.caughtUp(tail);
     }
-    if (this.sink.hasRoom()) {
+    if (this.sink.hasRoom(tail.shard)) {
       this.sink.take(delivery);
       return;
     }
@@ -193,6 +215,28 @@ export class Inbox {
     // nothing is read for the subscriber until the tail has started
     const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
     this.#cursors = withEntry(this.#cursors, tail, behind);
+    if (!behind.ahead && !behind.full && this.#hasStartEpoch(tail)) void this.#joinAtStartEpochs(tail, behind);
+    else this.#feed.scan(tail).join(this, behind);
+  }
+
+  #hasStartEpoch({ shard }: TailReader): boolean {
+    return [...this.#startEpochs.values()].some((epochs) => shardKey(shard) in epochs);
+  }
+
+  /** Nothing is read for the subscriber until the epochs have been converted to offsets. */
+  async #joinAtStartEpochs(tail: TailReader, behind: CatchUpCursor): Promise<void> {
+    const isCurrent = (): boolean => this.#cursors.get(tail) === behind && !tail.stopped;
+    const starts = await this.#feed.resolveStarts?.(this, tail, isCurrent);
+    if (!isCurrent()) return;
+    let lowest: number | undefined;
+    for (const [filter, start] of starts ?? []) {
+      const subscription = this.subscriptions.get(filter);
+      if (subscription !== undefined)
+        behind.since.set(subscription, Math.max(start, behind.since.get(subscription) ?? 0));
+      lowest = Math.min(lowest ?? start, start);
+    }
+    behind.detach(Math.max(behind.cursor, lowest ?? 0));
+    behind.ahead = behind.cursor >= tail.position;
     this.#feed.scan(tail).join(this, behind);
   }
 

@@ -1,8 +1,10 @@
 import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
 import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
+import { startOfEpoch } from '../../log/epoch-start.ts';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
+import { usesSeveralInstances } from '../../topics/several-instances.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';
@@ -10,7 +12,7 @@ import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
 import { SharedScan } from './shared-scan.ts';
-import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
+import { Match, NO_FIELDS, type StartEpochs, type Subscription, shardKey, subscriptionWants } from './subscription.ts';
 
 /** Where a subscription starts to read existing messages: an offset in each shard, or a wall time in ms. */
 export type HistoryStart = { readonly offset: number } | { readonly timestamp: number };
@@ -30,6 +32,8 @@ export class LiveFeed {
   readonly #skipListeners = new Map<Inbox, (shard: Shard, from: number, to: number) => void>();
   readonly #matches = new MatchCache(this.#trie);
   readonly #tails: FeedTails;
+  /** Tails whose shard did not open in time. Later subscriptions do not wait for it again. */
+  readonly #lateTails = new WeakSet<TailReader>();
   readonly #reader: FeedReader;
   readonly #stop = new AbortController();
 
@@ -106,6 +110,8 @@ export class LiveFeed {
     if (inbox.closed || before !== undefined) this.#tails.release(filter);
     if (inbox.closed) return false;
     inbox.joined(subscription);
+    if (from !== undefined) inbox.setStartEpochs(filter, undefined);
+    else if (before === undefined) inbox.setStartEpochs(filter, this.#epochsOfUnstarted(tails));
     for (const [at, start] of starts.entries()) {
       const tail = tails[at];
       if (tail !== undefined && !tail.stopped) inbox.rewind(tail, start, subscription);
@@ -133,6 +139,7 @@ export class LiveFeed {
     for (const subscription of subscriptions) {
       this.#trie.set(subscription.filter, inbox, subscription);
       inbox.joined(subscription);
+      inbox.setStartEpochs(subscription.filter, subscription.startEpochs);
     }
     for (const reader of tails) inbox.resume(reader, positionOf(reader.shard) ?? 0);
     for (const subscription of subscriptions)
@@ -152,8 +159,27 @@ export class LiveFeed {
     return found;
   }
 
-  /** Delivers, or redelivers, the messages from these positions on. */
-  rewind(inbox: Inbox, positions: ReadonlyMap<Shard, number>): void {
+  /** The offset at which live delivery from a shard began. Infinity until the shard has responded. */
+  firstOffset(shard: Shard): number {
+    const tail = this.#tails.ofShard(shard);
+    return tail?.hasBegun ? tail.first : Number.POSITIVE_INFINITY;
+  }
+
+  /** Called by an inbox to convert its start epochs in one shard to offsets, by filter. */
+  async resolveStarts(inbox: Inbox, tail: TailReader, isWanted: () => boolean): Promise<Map<string, number>> {
+    const starts = new Map<string, number>();
+    for (const filter of inbox.subscriptions.keys())
+      while (!starts.has(filter) && this.#tails.isReadBy(filter, tail) && isWanted())
+        await startOfEpoch(tail.shard, inbox.startEpochs(filter)?.[shardKey(tail.shard)] ?? 0).then(
+          (start) => starts.set(filter, start),
+          () => this.pause(),
+        );
+    return starts;
+  }
+
+  /** Delivers, or redelivers, the messages from these positions on, but none from before `epochs`. */
+  rewind(inbox: Inbox, positions: ReadonlyMap<Shard, number>, epochs?: StartEpochs): void {
+    for (const filter of inbox.subscriptions.keys()) inbox.setStartEpochs(filter, epochs);
     for (const [filter, subscription] of inbox.subscriptions)
       for (const reader of this.#tails.ofFilter(filter)) {
         const from = positions.get(reader.shard) ?? 0;
@@ -266,22 +292,31 @@ export class LiveFeed {
   }
 
   /**
-   * A subscriber of several instances does not wait long for a shard that this node is opening, since its store may
+   * With several instances, a subscriber does not wait long for a shard that this node is opening, since its store may
    * hang. Until the shard is open, it commits nothing that the subscriber could miss.
    */
   #caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
-    const engineOf = (tail: TailReader | undefined): string | undefined => tail?.shard.topic.settings.engine;
-    const isMixed = tails.some((tail) => engineOf(tail) !== engineOf(tails[0]));
-    const unlessOpening = async (shard: Shard, caughtUp: Promise<void>): Promise<void> => {
-      await settlesWithin(this.#options.clock, OPEN_WAIT_MS, caughtUp);
-      if (!isOpeningHere(shard)) await caughtUp;
+    const { clock, storage } = this.#options;
+    let isMixed: boolean | undefined;
+    const unlessOpening = async (tail: TailReader): Promise<void> => {
+      if (this.#lateTails.has(tail)) return;
+      const caughtUp = tail.caughtUp(transactionMs);
+      if (await settlesWithin(clock, OPEN_WAIT_MS, caughtUp)) return;
+      isMixed ??= usesSeveralInstances(storage);
+      if (isMixed && isOpeningHere(tail.shard)) this.#lateTails.add(tail);
+      else await caughtUp;
     };
     return Promise.all(
-      tails.map((tail) => {
-        const caughtUp = tail.caughtUp(transactionMs);
-        return isMixed && isOpeningHere(tail.shard) ? unlessOpening(tail.shard, caughtUp) : caughtUp;
-      }),
+      tails.map((tail) => (isOpeningHere(tail.shard) ? unlessOpening(tail) : tail.caughtUp(transactionMs))),
     );
+  }
+
+  /** Whatever is published from now on has at least the shard's current epoch. */
+  #epochsOfUnstarted(tails: readonly TailReader[]): StartEpochs | undefined {
+    const epochs = tails
+      .filter((tail) => !tail.hasBegun && !tail.stopped)
+      .map(({ shard }) => [shardKey(shard), this.#options.storage.ownerOf(shard.topic, shard.index).epoch]);
+    return epochs.length === 0 ? undefined : Object.fromEntries(epochs);
   }
 
   async #readSkippingTrimmed(
@@ -350,7 +385,7 @@ async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
 }
 
 const RETRY_MS = 100;
-const OPEN_WAIT_MS = 800;
+const OPEN_WAIT_MS = 500;
 /**
  * An open transaction, such as that of an MQTT will message, hides the acknowledged messages after it. A new
  * subscription waits up to this long, so that it starts after them.

@@ -2,7 +2,7 @@ import type { Clock, Shard } from '@robustmq/core';
 import type { Queues } from '../../queue/queues.ts';
 import { type DeliverySink, Inbox } from './inbox.ts';
 import type { LiveFeed } from './live-feed.ts';
-import { type Delivery, Match, type Subscription } from './subscription.ts';
+import { type Delivery, Match, type StartEpochs, type Subscription } from './subscription.ts';
 
 /** A message for a group member. For a redelivered message, `tail` only identifies the shard. */
 export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonly shard: Shard } };
@@ -31,6 +31,8 @@ export interface GroupMembership {
    * {@link positions} does not already account for such messages.
    */
   floor?(): Map<Shard, number>;
+  /** The group's start in the shards that were not open when it began. */
+  readonly startEpochs?: StartEpochs | undefined;
 }
 
 export interface ShardOffset {
@@ -88,6 +90,11 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     return this.#members.length;
   }
 
+  get startEpochs(): StartEpochs | undefined {
+    const [filter = ''] = this.inbox.subscriptions.keys();
+    return this.inbox.startEpochs(filter);
+  }
+
   hasRoom(): boolean {
     return this.#members.some(({ member }) => member.hasRoom());
   }
@@ -104,13 +111,17 @@ export class SharedGroup implements DeliverySink, GroupMembership {
    * Called when a member returns with its last known `positions`. If they are before the group's start offsets on this
    * node, the group rewinds to deliver the messages in between.
    */
-  addBacklog(positions: ReadonlyMap<Shard, number>): void {
-    const began = this.#startOffsets;
-    if (began === undefined || ![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
+  addBacklog(positions: ReadonlyMap<Shard, number>, epochs?: StartEpochs): void {
+    if (this.#startOffsets === undefined) return;
+    // the offset is 0 for a shard that was not open yet
+    const began = new Map(
+      [...this.#startOffsets].map(([shard, from]) => [shard, from || this.#feed.firstOffset(shard)]),
+    );
+    if (![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
     this.#startOffsets = undefined;
     const reached = this.#feed.positions(this.inbox);
     for (const [shard, to] of reached) this.#deliveredRanges.set(shard, { from: began.get(shard) ?? 0, to });
-    this.#feed.rewind(this.inbox, positions);
+    this.#feed.rewind(this.inbox, positions, epochs);
   }
 
   positions(): Map<Shard, number> {
@@ -121,10 +132,10 @@ export class SharedGroup implements DeliverySink, GroupMembership {
    * Applies positions that a member learned from the node that previously hosted the group. The group rewinds to them
    * if their `since` is earlier than its own.
    */
-  continueFrom(positions: ReadonlyMap<Shard, number>, since: number): void {
+  continueFrom(positions: ReadonlyMap<Shard, number>, since: number, epochs?: StartEpochs): void {
     if (since >= this.since) return;
     this.since = since;
-    this.#feed.rewind(this.inbox, positions);
+    this.#feed.rewind(this.inbox, positions, epochs);
   }
 
   /**
@@ -273,7 +284,8 @@ export class SharedGroups {
             typeof positions === 'function' ? positions : (shard) => positions.get(shard),
           );
     await group.started;
-    if (positions !== undefined && typeof positions !== 'function') group.addBacklog(positions);
+    if (positions !== undefined && typeof positions !== 'function')
+      group.addBacklog(positions, subscription.startEpochs);
     return group;
   }
 

@@ -320,7 +320,7 @@ export class SharedScan {
     const delivery = match.delivery(this.#tail, offset, message);
     if (delivery.qos === 0 && this.#shouldDrop(behind, offset, message)) return;
     try {
-      if (inbox.sink.hasRoom()) inbox.sink.take(delivery);
+      if (inbox.sink.hasRoom(this.#tail.shard)) inbox.sink.take(delivery);
       else {
         behind.full = true;
         this.#detach(reader, inbox, offset);

@@ -1,3 +1,4 @@
+import type { Shard } from '@robustmq/core';
 import { type Filterable, RecordFilter } from '../../filter/record-filter.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import type { Message, QoS } from '../message/message.ts';
@@ -15,6 +16,15 @@ export interface Subscription {
    * and sent between nodes.
    */
   readonly where?: string;
+  /** For a subscription that is resumed: its start in the shards that were not open when it was made. */
+  readonly startEpochs?: StartEpochs | undefined;
+}
+
+/** By {@link shardKey}: the first epoch whose records a subscription receives. */
+export type StartEpochs = Readonly<Record<string, number>>;
+
+export function shardKey({ topic, index }: Shard): string {
+  return `${topic.id}/${index}`;
 }
 
 /** Whether the subscription wants a record whose name it matches. */

@@ -103,6 +103,15 @@ export class RetainedCopy {
     this.#wake();
   }
 
+  /** Called when a topic's shards have opened, so that callers wait for them again. */
+  retry(topicId: string): void {
+    for (const source of this.#sources.values())
+      if (source.id.topicId === topicId && source.isFailing) {
+        source.isFailing = false;
+        this.#wake();
+      }
+  }
+
   /** Stops copying from a deleted topic. */
   drop(topicId: string): void {
     for (const [key, source] of this.#sources) {

@@ -26,6 +26,7 @@ import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { toRecord } from '../message/record.ts';
+import { LateTopics, type LookupScope } from './late-topics.ts';
 import { type CopyWaitRequest, RemoteCopies } from './remote-copies.ts';
 import { RetainedCopy } from './retained-copy.ts';
 import {
@@ -87,6 +88,7 @@ export class RetainedMessages {
   readonly #remote: RemoteCopies | undefined;
   /** Enrolled topics, by id. */
   readonly #topics = new Map<string, Topic>();
+  readonly #lateTopics: LateTopics;
   readonly #enrolling = new Map<string, Promise<void>>();
   /** By topic id: the running and the next check that the index has caught up. */
   readonly #checks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
@@ -113,6 +115,13 @@ export class RetainedMessages {
       'Retained messages refused because too many topic names have one',
     );
     this.#index = new KeyIndex(storage.shards(topic), { ...options, about: (record) => this.#indexRecord(record) });
+    this.#lateTopics = new LateTopics({
+      ...options,
+      indexed: (topicId) => this.#waitForTopicIndexed(topicId),
+      opened: (topicId) => {
+        for (const copy of this.#copies.values()) copy.retry(topicId);
+      },
+    });
     const { cluster } = options;
     this.#remote =
       cluster &&
@@ -179,9 +188,11 @@ export class RetainedMessages {
     filter: string,
     keeps?: (record: Filterable) => boolean,
     after?: string,
+    scope?: LookupScope,
   ): AsyncGenerator<readonly RetainedMessage[]> {
     const { mapping, storage, clock } = this.#options;
-    await this.#waitUntilIndexed((topic) => mapping.mayHold(topic, filter));
+    const topics = [...this.#topics.values()].filter((topic) => mapping.mayHold(topic, filter));
+    const isIncluded = await this.#lateTopics.wait(topics, scope);
     const pace = new Pace(clock);
     // most records come from the same source as the one before
     let last = { topicId: '', shard: 0, home: 0 };
@@ -199,7 +210,7 @@ export class RetainedMessages {
         if (turn !== undefined) await turn;
         const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
-        if (found === undefined || topic === undefined) continue;
+        if (found === undefined || topic === undefined || !isIncluded(topic.id)) continue;
         const message = withExpiry(found.message, record, topic.settings);
         // the copy has a different key from the original record
         const original = () =>

@@ -1,0 +1,225 @@
+import type { Socket } from 'node:net';
+import { connectAsync, type IClientOptions, connect as mqttConnect } from 'mqtt';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { TwoStores } from '../../../core/test/storage/two-stores.ts';
+import { type StartedBroker, startOn } from './start-broker.ts';
+
+const mappings = ['bad', 'good'].map((topic) => ({ match: `${topic}/#`, topic }));
+const OPTIONS = { keepalive: 0, reconnectPeriod: 0 };
+const PERSISTENT = { clientId: 'device', clean: false };
+
+let world: TwoStores;
+let node: StartedBroker<TwoStores['storage']>;
+beforeEach(async () => {
+  world = await new TwoStores().start();
+  await world.topic('bad');
+  await world.topic('good');
+  await startBroker();
+});
+afterEach(async () => {
+  world.heal();
+  await run(node.broker.close());
+  await world.close();
+});
+
+/** Virtual time runs for as long as the work takes. */
+const run = <T>(work: Promise<T>): Promise<T> => world.within(120_000, work);
+
+async function startBroker() {
+  node = await run(startOn(world.storage, { mappings }, { clock: world.clock, outsideTest: true }));
+}
+
+async function restart(fault: TwoStores['fault']) {
+  await run(node.broker.close());
+  world.fault = fault;
+  await world.start();
+  await startBroker();
+}
+
+async function publish(name: string, value: string, retain = false) {
+  const client = await run(connectAsync(node.url, OPTIONS));
+  await run(client.publishAsync(name, value, { qos: 1, retain }));
+  await run(client.endAsync());
+}
+
+async function connect(options: IClientOptions = {}) {
+  const client = mqttConnect(node.url, { ...OPTIONS, ...options });
+  // Nagle's algorithm delays packets in real time, while the virtual clock runs on
+  (client.stream as Socket).setNoDelay(true);
+  const messages: string[] = [];
+  client.on('message', (name, value) => messages.push(`${name} ${value}`)).on('error', () => {});
+  await run(new Promise((resolve) => client.once('connect', resolve)));
+  /** Resolves to all messages so far once this one has arrived. */
+  const until = async (last: string) => {
+    while (!messages.includes(last)) await new Promise((resolve) => client.once('message', resolve));
+    return messages;
+  };
+  const ping = () =>
+    new Promise<void>((resolve) => {
+      client.on('packetreceive', ({ cmd }) => cmd === 'pingresp' && resolve());
+      client.sendPing();
+    });
+  const subscribe = (filter: string | string[]) => client.subscribeAsync(filter, { qos: 1 });
+  return { client, until, ping, subscribe, leave: () => run(ping().then(() => client.endAsync())) };
+}
+
+describe('retained messages while a store hangs after a crash', () => {
+  beforeEach(async () => {
+    await publish('good/a', 'retained', true);
+    await publish('bad/a', 'replaced', true);
+    await world.pass(100);
+    await publish('bad/a', 'retained', true);
+    await restart('hangs');
+  });
+
+  test.each([[['#']], [['bad/#', 'bad/b', 'good/#']]])('%j gets the healthy ones within a second', async (filters) => {
+    const { client, subscribe, until } = await connect();
+    const live = subscribe(filters).then(() => client.publishAsync('good/a', 'live'));
+    await world.within(1000, Promise.all([live, until('good/a live')]));
+    client.publish('bad/a', 'live');
+    await world.pass(2000);
+    world.heal();
+    expect(await run(until('bad/a live'))).toEqual(['good/a retained', 'good/a live', 'bad/a retained', 'bad/a live']);
+  });
+
+  test('a session that returns gets only those that it is still owed', async () => {
+    const first = await connect(PERSISTENT);
+    await run(Promise.all([first.subscribe('#'), first.until('good/a retained')]));
+    await first.leave();
+    const { until } = await connect(PERSISTENT);
+    await publish('good/a', 'live');
+    await run(until('good/a live'));
+    world.heal();
+    await publish('bad/a', 'live');
+    expect(await run(until('bad/a live'))).toEqual(['good/a live', 'bad/a retained', 'bad/a live']);
+  });
+
+  test('none follow an UNSUBSCRIBE', async () => {
+    const { client, subscribe, until } = await connect();
+    await run(subscribe(['#', 'bad/b']));
+    await run(client.unsubscribeAsync('#'));
+    world.heal();
+    await publish('bad/b', 'live');
+    expect(await run(until('bad/b live'))).toEqual(['good/a retained', 'bad/b live']);
+  });
+});
+
+test('a retained message that was not copied before the crash arrives after a long outage', async () => {
+  await publish('bad/a', 'replaced', true);
+  await world.pass(100);
+  const { client } = await connect();
+  // the copy waits for the clock
+  await client.publishAsync('bad/a', 'retained', { qos: 1, retain: true });
+  await restart('refuses');
+  const { subscribe, until } = await connect();
+  await run(subscribe('#'));
+  await world.pass(45_000);
+  world.heal();
+  await publish('bad/a', 'live');
+  expect(await run(until('bad/a live'))).toEqual(['bad/a retained', 'bad/a live']);
+});
+
+describe('a subscription made while a shard cannot open gets exactly the later messages', () => {
+  const returns = {
+    'to the same process': async () => {},
+    'after a restart': () => restart(undefined),
+    'while the store hangs again': () => restart('hangs'),
+  };
+  describe.each(['#', '$share/group/#'])('%s', (filter) => {
+    test.each(Object.entries(returns))('if its session returns %s', async (_, beforeReturn) => {
+      await publish('bad/a', 'before');
+      await restart('hangs');
+      const first = await connect(PERSISTENT);
+      await run(first.subscribe(filter));
+      await first.leave();
+      const second = await connect(PERSISTENT);
+      await run(second.subscribe(filter));
+      await second.leave();
+      world.heal();
+      await publish('bad/a', 'after');
+      await beforeReturn();
+      const { until, ping } = await connect(PERSISTENT);
+      await run(ping());
+      world.heal();
+      await publish('bad/a', 'live');
+      expect(await run(until('bad/a live'))).toEqual(['bad/a after', 'bad/a live']);
+    });
+  });
+
+  test('and an older subscription keeps its backlog', async () => {
+    const first = await connect(PERSISTENT);
+    await run(first.subscribe(['bad/a', 'good/a']));
+    await first.leave();
+    for (const name of ['bad/a', 'bad/b']) await publish(name, 'before');
+    await restart('hangs');
+    const second = await connect(PERSISTENT);
+    await run(second.subscribe('+/b'));
+    await second.leave();
+    world.heal();
+    await publish('bad/b', 'after');
+    const { until } = await connect(PERSISTENT);
+    expect(await run(until('bad/b after'))).toEqual(['bad/a before', 'bad/b after']);
+  });
+
+  test('and a group that a new member restarts keeps the backlog of an older one', async () => {
+    await publish('bad/a', 'before');
+    const old = await connect(PERSISTENT);
+    await run(old.subscribe('$share/group/#'));
+    await old.leave();
+    await publish('bad/a', 'backlog');
+    await restart('hangs');
+    const added = await connect();
+    await run(added.subscribe('$share/group/#'));
+    const { until, ping } = await connect(PERSISTENT);
+    await run(ping());
+    await added.leave();
+    world.heal();
+    await publish('bad/a', 'live');
+    expect(await run(until('bad/a live'))).toEqual(['bad/a backlog', 'bad/a live']);
+  });
+
+  test('if a publisher is the first to open the shard', async () => {
+    await publish('bad/a', 'before');
+    await restart('refuses');
+    const { client, subscribe, until } = await connect();
+    await run(subscribe('#'));
+    while (world.shards('bad')[0]?.unavailable === undefined) await world.clock.advance(10);
+    world.heal();
+    await world.clock.advance(60);
+    await client.publishAsync('bad/a', 'after', { qos: 1 });
+    await world.pass(1000);
+    await publish('bad/a', 'live');
+    expect(await run(until('bad/a live'))).toEqual(['bad/a after', 'bad/a live']);
+  });
+});
+
+describe.each(['hangs', 'refuses'] as const)('a connection that also publishes to a store that %s', (fault) => {
+  test.each([
+    [0, {}],
+    [1, {}],
+    [2, {}],
+    [2, PERSISTENT],
+  ] as const)('keeps publishing, subscribing and pinging at QoS %i %j', async (qos, options) => {
+    const { client, subscribe, until, ping } = await connect(options);
+    await run(subscribe('good/a'));
+    world.fault = fault;
+    const acks = ['bad/a', 'good/a'].map((name) => client.publishAsync(name, 'one', { qos }));
+    await world.within(1000, Promise.all([until('good/a one'), ping()]));
+    await world.within(1000, subscribe('bad/a'));
+    world.heal();
+    await run(Promise.all(acks));
+    expect(await run(until('bad/a one'))).toEqual(['good/a one', 'bad/a one']);
+  });
+
+  test('drops the QoS 0 messages that exceed the backlog', async () => {
+    const { client, subscribe, until } = await connect();
+    await run(subscribe('good/a'));
+    world.fault = fault;
+    for (let i = 0; i < 20; i++) client.publish('bad/a', Buffer.alloc(500_000));
+    client.publish('good/a', 'one');
+    await expect.poll(() => node.metric('robust_publish_pending_bytes'), { timeout: 20_000 }).toBeGreaterThan(8e6);
+    await world.pass(5000);
+    await until('good/a one');
+    expect(node.metric('robust_publish_dropped_total')).toBe(4);
+  });
+});
