@@ -10,8 +10,8 @@ export interface LookupScope {
   /** Limits the lookup to the topics with these ids. */
   readonly topicIds: ReadonlySet<string> | undefined;
   /**
-   * Called for each topic that is left out. Look it up again, without `late`, once `isReady` returns true. It is polled,
-   * because a promise would keep every client that disconnects during an outage in memory.
+   * Called for each topic that is left out. Look it up again, without `late`, once `isReady` returns true. It is
+   * polled, because a promise would keep every client that disconnects during an outage in memory.
    */
   readonly late: ((topicId: string, isReady: () => boolean) => void) | undefined;
 }
@@ -63,7 +63,7 @@ export class LateTopics {
       isReady = true;
     };
     return () => {
-      if (!this.#isOpening(topic)) check ??= this.#options.indexed(topic.id).then(done, done);
+      if (check === undefined && !this.#isOpening(topic)) check = this.#options.indexed(topic.id).then(done, done);
       return isReady;
     };
   }
