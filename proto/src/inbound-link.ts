@@ -39,7 +39,7 @@ export class InboundLink {
   readonly #connection: Connection;
   readonly #peer: string;
   readonly #calls = new Map<number, IncomingCall>();
-  readonly #responseCredit = new Credit(CREDIT_BYTES);
+  readonly #responseCredits = new Map<string, Credit>();
   readonly #handshakeTimer: Timer;
   #hello: Hello | undefined;
   /** The peer's hello and the expected proof, until the peer has proven that it knows the secret. */
@@ -127,18 +127,23 @@ export class InboundLink {
     let answer: Body;
     try {
       const { service, timeoutMs, body } = decodeRequest(bytes);
-      call = new IncomingCall(session, timeoutMs, clock, this.#responseCredit);
+      call = new IncomingCall(session, timeoutMs, clock, this.#creditOf);
       this.#calls.set(correlation, call);
       answer = await services.answer(service, body, node, call);
     } catch (error) {
       kind = KIND.failure;
       answer = encodeError(error);
     }
-    const held = call?.finish() ?? 0;
+    const flushed = call?.finish();
     this.#calls.delete(correlation);
-    const flushed = (): void => this.#responseCredit.give(held);
-    this.#connection.send({ kind, correlation, body: answer, ...(held > 0 && { flushed }) });
+    this.#connection.send({ kind, correlation, body: answer, ...(flushed && { flushed }) });
   }
+
+  readonly #creditOf = (instance: string): Credit => {
+    const credit = this.#responseCredits.get(instance) ?? new Credit(CREDIT_BYTES);
+    this.#responseCredits.set(instance, credit);
+    return credit;
+  };
 
   #closed(why: Error): void {
     const { refused } = this.#options;
@@ -146,7 +151,7 @@ export class InboundLink {
     // do not report port probes, which send nothing
     if (this.#hello === undefined && this.#connection.hasReceived) refused(this.#peer, why);
     for (const call of this.#calls.values()) call.abort();
-    this.#responseCredit.end(new StorageError('ABORTED', why.message));
+    for (const credit of this.#responseCredits.values()) credit.end(new StorageError('ABORTED', why.message));
   }
 }
 

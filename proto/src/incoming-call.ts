@@ -2,7 +2,7 @@ import { type Clock, type Credit, StorageError, type Timer } from '@robustmq/cor
 import { MAX_MESSAGE_BYTES } from './connection.ts';
 import type { Call } from './services.ts';
 
-/** Per-connection limit on the bytes of requests in progress, and on the bytes of responses being sent. */
+/** Per-connection limit on the bytes of requests in progress, and on those of each engine instance's responses. */
 export const CREDIT_BYTES: number = MAX_MESSAGE_BYTES;
 
 /**
@@ -12,16 +12,17 @@ export const CREDIT_BYTES: number = MAX_MESSAGE_BYTES;
 export class IncomingCall implements Call {
   readonly session: string;
   readonly #clock: Clock;
-  readonly #responseCredit: Credit;
+  readonly #creditOf: (instance: string) => Credit;
   readonly #deadline: number;
   #abortController: AbortController | undefined;
   #deadlineTimer: Timer | undefined;
+  #responseCredit: Credit | undefined;
   #held = 0;
 
-  constructor(session: string, timeoutMs: number, clock: Clock, answers: Credit) {
+  constructor(session: string, timeoutMs: number, clock: Clock, creditOf: (instance: string) => Credit) {
     this.session = session;
     this.#clock = clock;
-    this.#responseCredit = answers;
+    this.#creditOf = creditOf;
     this.#deadline = clock.monotonic() + timeoutMs;
   }
 
@@ -35,9 +36,10 @@ export class IncomingCall implements Call {
     return this.#abortController.signal;
   }
 
-  readonly room = async (wanted: number): Promise<void> => {
+  readonly room = async (wanted: number, instance = ''): Promise<void> => {
     const room = Math.min(wanted, CREDIT_BYTES - this.#held);
     if (this.signal.aborted) throw new StorageError('ABORTED', 'the caller no longer waits for the response');
+    this.#responseCredit ??= this.#creditOf(instance);
     for (let wait = this.#responseCredit.wait(room); wait !== undefined; wait = this.#responseCredit.wait(room))
       await wait;
     this.#responseCredit.take(room);
@@ -49,9 +51,9 @@ export class IncomingCall implements Call {
     this.#abortController.abort();
   }
 
-  /** Call when the response is ready. @returns the credit that the call holds until the response is flushed */
-  finish(): number {
+  /** Call when the response is ready. @returns a function that releases its credit, if it holds any */
+  finish(): (() => void) | undefined {
     this.#deadlineTimer?.cancel();
-    return this.#held;
+    return this.#held === 0 ? undefined : () => this.#responseCredit?.give(this.#held);
   }
 }

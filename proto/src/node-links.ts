@@ -52,6 +52,11 @@ export interface LinkCallOptions extends CallOptions {
    * KiB.
    */
   readonly bulk?: boolean;
+  /**
+   * The engine instance that the request waits for. It gets its own connection, so that requests to a store that hangs
+   * use up no other request's credit.
+   */
+  readonly instance?: string;
 }
 
 /** This node's connections to the rest of the cluster, for making and serving calls. It can run in any thread. */
@@ -137,7 +142,8 @@ export class NodeLinks implements Nodes {
   call(node: number, service: string, request: Body, options: LinkCallOptions = {}): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(new StorageError('CLOSED', 'the node is stopping', { where: service }));
     if (node === this.#options.self.node) return this.#callLocal(service, request, options);
-    return this.#link(node, laneOf(options.bulk ?? bytesOf(request) > SMALL_BYTES)).call(service, request, options);
+    const lane = laneOf(options.bulk ?? bytesOf(request) > SMALL_BYTES, options.instance);
+    return this.#link(node, lane).call(service, request, options);
   }
 
   callWithParts(
@@ -191,8 +197,12 @@ export class NodeLinks implements Nodes {
    * Returns `undefined` if a request of this size would be sent or rejected immediately. Otherwise wait for the promise
    * and check again.
    */
-  ready(node: number, bytes: number, options: { readonly bulk?: boolean } = {}): Promise<void> | undefined {
-    return this.#links.get(nameOf(node, laneOf(options.bulk)))?.ready(bytes);
+  ready(
+    node: number,
+    bytes: number,
+    options: { readonly bulk?: boolean; readonly instance?: string } = {},
+  ): Promise<void> | undefined {
+    return this.#links.get(nameOf(node, laneOf(options.bulk, options.instance)))?.ready(bytes);
   }
 
   /** Why the last connection to a node failed, until there is a new one. */
@@ -295,9 +305,10 @@ export class NodeLinks implements Nodes {
 }
 
 /** The traffic classes. Each has its own connection to each node. */
-type Lane = 'main' | 'bulk' | 'pings';
+type Lane = 'main' | 'bulk' | 'pings' | `instance ${string}`;
 
-function laneOf(bulk = false): Lane {
+function laneOf(bulk = false, instance?: string): Lane {
+  if (instance !== undefined) return `instance ${instance}`;
   return bulk ? 'bulk' : 'main';
 }
 

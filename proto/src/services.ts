@@ -9,8 +9,9 @@ export interface Call {
   readonly signal: AbortSignal;
   /**
    * Reserves credit for a response of this size, waiting if necessary. Call it before reading large data into memory.
+   * @param instance the engine instance to read from. Each has its own credit, since its store may hang
    */
-  room(bytes: number): Promise<void>;
+  room(bytes: number, instance?: string): Promise<void>;
 }
 
 export type Handler = (request: Uint8Array, from: number, call: Call) => Promise<Body>;

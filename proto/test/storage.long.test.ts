@@ -3,8 +3,10 @@ import { connect, createServer } from 'node:net';
 import { SeededRandom } from '@robustmq/core/testing';
 import { RemotePeer, serveStorage } from '@robustmq/proto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Nodes } from '../../core/test/cluster/nodes.ts';
+import { Nodes, openEngine } from '../../core/test/cluster/nodes.ts';
+import { durableMemoryEngine } from '../../core/test/storage/durable-memory-engine.ts';
 import { batch, readAll } from '../../core/test/storage/harness.ts';
+import { TwoStores } from '../../core/test/storage/two-stores.ts';
 import { LinkedNodes } from './cluster.ts';
 
 let nodes = new Nodes();
@@ -21,10 +23,11 @@ afterEach(async () => {
 const eventually = (query) => expect.poll(query, { timeout: 20_000 });
 
 /** A node whose storage reaches the others over sockets. */
-async function start(id) {
+async function start(id, more = []) {
   const links = await linked.start(id);
   const peers = new Map();
   const { storage } = await nodes.start(id, {
+    more,
     tuning: { recoverTimeoutMs: 600_000 },
     peers: (node) => {
       if (!linked.addresses.has(node)) return undefined;
@@ -207,5 +210,68 @@ describe('A shard that another node owns', () => {
     expect(await reader.offsetForTimestamp(500)).toBe(0);
     expect(await reader.offsetForTimestamp(5000)).toBeUndefined();
     expect((await reader.state()).length).toBeGreaterThanOrEqual(0);
+  });
+});
+
+describe('While one store hangs', () => {
+  const MIB = 1024 * 1024;
+  let stores: TwoStores;
+  afterEach(() => stores.heal());
+
+  /** Starts three nodes. @returns node 1's view of the shards that node 3 owns, each with one record */
+  async function startThree() {
+    stores = new TwoStores();
+    const bucket = durableMemoryEngine({ durability: 'object-store', placement: 'cluster' });
+    const more = [['bad', await openEngine({ ...stores.withFaults(bucket), name: 'bad' }, nodes.meta)]];
+    const [{ storage }, , third] = [await start(1, more), await start(2, more), await start(3, more)];
+    const shardsOn = async (engine: string) => {
+      const overrides = { engine, shards: 30, maxMessageBytes: 5 * MIB, segment: { bytes: 64 * MIB } };
+      const topic = await third.storage.createTopic(engine, { overrides });
+      await eventually(() => storage.topic(engine)).toBeDefined();
+      const owned = () => storage.shards(topic).filter(({ owner }) => owner === 3);
+      await eventually(owned).toHaveLength(10);
+      await Promise.all(owned().map((shard) => shard.append([batch(['a'])])));
+      return owned();
+    };
+    return { storage, third, bad: await shardsOn('bad'), good: await shardsOn('bucket') };
+  }
+
+  it('forwarded appends and reads for another store pass, also through a failover', async () => {
+    const { third, bad, good } = await startThree();
+    stores.fault = 'hangs';
+    // each kind of call exceeds a connection's credit
+    const large = batch(['x'.repeat(3.5 * MIB)]);
+    const appends = Promise.all(bad.map((shard) => shard.append([large])));
+    const read = () => Promise.allSettled(bad.map((shard) => shard.read(0, { maxBytes: 16 * MIB })));
+    const useGood = async (value: string, expected: string[]) => {
+      await Promise.all(good.map((shard) => shard.append([batch([value])])));
+      for (const shard of good) expect(await readAll(shard)).toEqual(expected);
+    };
+    void read();
+    await eventually(() => stores.reads).toBeGreaterThan(1);
+    await useGood('b', ['0:a', '1:b']);
+
+    await third.links.close();
+    // its shutdown waits for the store
+    const killed = nodes.kill(3);
+    await eventually(() => [...bad, ...good].some(({ owner }) => owner === 3)).toBe(false);
+    for (const shards of [bad, good]) expect(shards.map(({ owner }) => owner)).toContain(2);
+    void read();
+    await useGood('c', ['0:a', '1:b', '2:c']);
+
+    stores.heal();
+    await Promise.all([appends, killed]);
+    for (const shard of bad) expect((await shard.offsets()).committed).toBe(2);
+  });
+
+  it("a forwarded read of new records passes the reads of the same topic's archive", async () => {
+    const { third, storage, bad } = await startThree();
+    await third.storage.alterTopic('bad', { engine: 'bucket', archive: { to: 'bad', after: 3_600_000 } });
+    await eventually(() => storage.topic('bad').settings.engine).toBe('bucket');
+    await bad[0].append([batch(['b'])]);
+    stores.fault = 'hangs';
+    void Promise.allSettled(bad.map((shard) => shard.read(0, { maxBytes: 16 * MIB })));
+    await eventually(() => stores.reads).toBeGreaterThan(1);
+    expect(await readAll(bad[0], 1)).toEqual(['1:b']);
   });
 });

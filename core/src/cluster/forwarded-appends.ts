@@ -45,6 +45,8 @@ export interface ForwardedAppendsOptions {
   /** How long an append is retried. */
   readonly timeoutMs: number;
   route(): Route;
+  /** The engine instance that takes the shard's appends. */
+  instance(): string;
   allocateProducerId(): Promise<number>;
 }
 
@@ -88,6 +90,8 @@ export class ForwardedAppends {
   /** Kept in append order, as are the failed entries. */
   #inFlight: PendingAppend[] = [];
   #failed: FailedAppend[] = [];
+  /** The instance for which the appends in flight were sent. */
+  #instance = '';
   #isBusy = false;
   #producer: Producer | undefined;
   /**
@@ -173,6 +177,9 @@ export class ForwardedAppends {
         (next.sequencedBy === 'nobody' || last.sequencedBy === 'nobody' || last.bytes > MAX_PIPELINED_BYTES)
       )
         return;
+      // each instance has its own connection, so this append could overtake the others
+      if (last !== undefined && this.#instance !== this.#options.instance()) return;
+      this.#instance = this.#options.instance();
       if (next.sequencedBy === 'us' && next.producer === undefined) this.#assignSequence(next);
       this.#waiting.shift();
       this.#inFlight.push(next);

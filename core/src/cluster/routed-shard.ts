@@ -88,6 +88,7 @@ export class RoutedShard extends LogShard {
       signal,
       timeoutMs: tuning.recoverTimeoutMs,
       route: () => this.#route(),
+      instance: () => this.topic.settings.engine,
       allocateProducerId: this.#allocateProducerId,
     });
     return this.#appends.append(batches, options?.signal);

@@ -31,13 +31,16 @@ export class TwoStores {
   async start(): Promise<this> {
     if (this.#engines.size > 0) await this.close();
     const sound = durableMemoryEngine();
-    const faulty: EngineDefinition = { ...sound, open: async (ctx) => this.#faulty(await sound.open(ctx)) };
-    for (const [name, definition] of Object.entries({ good: sound, bad: faulty }))
+    for (const [name, definition] of Object.entries({ good: sound, bad: this.withFaults(sound) }))
       if (!this.#engines.has(name))
         this.#engines.set(name, await openInstanceOf(definition, name, this.#meta, undefined, this.clock));
     const parts = { meta: this.#meta, engines: this.#engines, clock: this.clock };
     ({ storage: this.storage } = await openNode({ ...parts, defaults: { engine: 'good' } }));
     return this;
+  }
+
+  withFaults(sound: EngineDefinition): EngineDefinition {
+    return { ...sound, open: async (ctx) => this.#faulty(await sound.open(ctx)) };
   }
 
   /** Creates a topic that is named after its instance. */

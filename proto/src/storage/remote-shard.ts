@@ -49,7 +49,7 @@ export class RemoteShard implements Shard {
     const lengths = batches.map(({ length }) => length);
     const { json } = await this.#call(APPEND, encodeNodeMessage({ ...this.name, lengths }, batches), {
       ...options,
-      bulk: true,
+      instance: this.topic.settings.engine,
     });
     return json as unknown as AppendResult; // the peer uses the same protocol version
   }
@@ -57,7 +57,7 @@ export class RemoteShard implements Shard {
   /** Requests are sent as far as the other node's credit allows, and wait here otherwise. */
   ready(bytes: number): Promise<void> | undefined {
     // the append itself reports connection errors
-    return this.#links.ready(this.owner, bytes, { bulk: true })?.catch(() => {});
+    return this.#links.ready(this.owner, bytes, { instance: this.topic.settings.engine })?.catch(() => {});
   }
 
   async read(from: number, { maxBytes, maxWaitMs = 0, isolation, signal }: ReadOptions): Promise<ShardRead> {

@@ -7,6 +7,7 @@ import {
   StorageError,
   type TransactionEnd,
 } from '@robustmq/core';
+import { instanceAt } from '@robustmq/core/internal';
 import type { Body } from '../frame.ts';
 import type { NodeLinks } from '../node-links.ts';
 import type { Call } from '../services.ts';
@@ -57,10 +58,11 @@ async function read(storage: Storage, shard: Shard, json: Json, { signal, room }
   const maxBytes = Math.min(numberIn(json, 'maxBytes'), MAX_READ_BYTES);
   const maxWaitMs = waitIn(json);
   const isolation = isolationIn(json);
+  // this opens the shard, after which the instance to read from is known
+  const { committed } = await shard.offsets();
   // wait before reserving memory, since thousands of reads may be waiting
-  if (maxWaitMs > 0 && from <= (await shard.offsets()).committed)
-    await storage.wait([{ shard, from, ...isolation }], { maxWaitMs, signal });
-  await room(maxBytes);
+  if (maxWaitMs > 0 && from <= committed) await storage.wait([{ shard, from, ...isolation }], { maxWaitMs, signal });
+  await room(maxBytes, instanceAt(shard, from));
   const { chunks, next, offsets, aborted } = await shard.read(from, { maxBytes, signal, ...isolation });
   return encodeNodeMessage({ next, offsets, aborted }, chunks);
 }
@@ -100,7 +102,7 @@ function serveSegments(links: Pick<NodeLinks, 'serve'>, storage: Storage): void 
   links.serve(SEGMENT_READ, async (request, _from, { signal, room }) => {
     const { json } = decodeMessage(request);
     const maxBytes = Math.min(numberIn(json, 'maxBytes'), MAX_READ_BYTES);
-    await room(maxBytes);
+    await room(maxBytes, textIn(json, 'instance'));
     return withReader(json, async (reader) => {
       const { bytes, next } = await reader.read(numberIn(json, 'from'), { maxBytes, signal });
       return encodeNodeMessage({ next }, [bytes]);
