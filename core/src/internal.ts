@@ -89,7 +89,14 @@ export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './
 export { Service } from './rpc/service.ts';
 export { segmentIdPrefix } from './shard/chain.ts';
 export { maxRunLength } from './shard/grouping.ts';
-export { hasFailedEngine, instanceAt, isOpeningHere, offsetsIfOpen } from './shard/peek.ts';
+export {
+  endWhenOpened,
+  hasFailedEngine,
+  instanceAt,
+  isOpeningHere,
+  logStartIfOpening,
+  offsetsIfOpen,
+} from './shard/peek.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
 export { acceptHeldRules, enginesChanged, erasureOf, tablePositionsOf, waitForEngine } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';

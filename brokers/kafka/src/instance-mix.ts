@@ -1,8 +1,5 @@
-import { LateReads } from '@robustmq/broker-common/internal';
+import { LateReads, STORE_WAIT_MS } from '@robustmq/broker-common/internal';
 import type { Clock, Shard, ShardRead, Timer } from '@robustmq/core';
-
-/** How long a request may wait for one store while its connection also uses others. */
-export const STORE_WAIT_MS = 800;
 
 interface WatchedAppend {
   readonly instance: string;
@@ -22,7 +19,6 @@ export class InstanceMix {
   #first: { readonly instance: string; readonly shard: Shard } | undefined;
   #hasOtherInstance = false;
   #hasOtherShard = false;
-  #isMixed = false;
   #lateReads: LateReads<ShardRead> | undefined;
   /** The oldest first. */
   #watched: Set<WatchedAppend> | undefined;
@@ -35,7 +31,7 @@ export class InstanceMix {
   }
 
   get isMixed(): boolean {
-    return this.#isMixed;
+    return this.#hasOtherInstance && this.#hasOtherShard;
   }
 
   get lateReads(): LateReads<ShardRead> {
@@ -44,12 +40,10 @@ export class InstanceMix {
   }
 
   use(shard: Shard, instance: string = shard.topic.settings.engine): void {
-    if (this.#isMixed) return;
+    if (this.isMixed) return;
     this.#first ??= { instance, shard };
     this.#hasOtherInstance ||= instance !== this.#first.instance;
     this.#hasOtherShard ||= shard !== this.#first.shard;
-    if (!this.#hasOtherInstance || !this.#hasOtherShard) return;
-    this.#isMixed = true;
     this.#scheduleTimeout();
   }
 
@@ -80,7 +74,7 @@ export class InstanceMix {
   }
 
   #scheduleTimeout(): void {
-    if (!this.#isMixed || this.#timer !== undefined) return;
+    if (!this.isMixed || this.#timer !== undefined) return;
     const [oldest] = this.#watched ?? [];
     if (oldest !== undefined)
       this.#timer = this.#clock.timer(oldest.since + STORE_WAIT_MS - this.#clock.monotonic(), () => this.#timeOut());

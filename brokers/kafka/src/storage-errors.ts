@@ -84,6 +84,14 @@ export function failureOf(error: unknown, logger: Logger): KafkaFailure {
   return failure('UNKNOWN_SERVER_ERROR', 'internal error, see the log of the server');
 }
 
+/**
+ * Whether a store has not answered. Such errors are kept out of responses that also serve other stores, because clients
+ * such as kafkajs discard the whole response if one partition has an error.
+ */
+export function isStoreDown(error: unknown): boolean {
+  return isStorageError(error, 'STORE_UNAVAILABLE', 'TIMEOUT');
+}
+
 /** Producers retry these, but in a Fetch response they make the Java consumer throw from `poll()`. */
 const UNKNOWN_TO_CONSUMERS: readonly ErrorName[] = ['LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS'];
 

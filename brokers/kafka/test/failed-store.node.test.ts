@@ -1,5 +1,5 @@
-import { MemoryShare, type Storage } from '@robustmq/core';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { MemoryShare, type Storage, StorageError } from '@robustmq/core';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { FAULTS, SLOW_MS, TwoStores } from '../../../core/test/storage/two-stores.ts';
 import { ERRORS } from '../src/error-codes.ts';
 import { makeBatch } from './support/batch.ts';
@@ -214,4 +214,47 @@ it('a batch without a sequence is refused, and not stored, once its store has hu
   world.heal();
   await world.clock.advance(SECOND);
   expect(await endOf('bad')).toBe(2);
+});
+
+// kafkajs discards a whole response if one partition has an error
+describe.each(['hangs', 'refuses'] as const)('After a crash, while one store %s', (fault) => {
+  beforeEach(async () => {
+    await world.shards('bad')[0].trim(1);
+    world.fault = fault;
+    await world.start();
+  });
+
+  it('a consumer that starts at the beginning gets the other records within a second, and never an error', async () => {
+    const client = connect();
+    const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, timestamp: -2 }));
+    const request = { replicaId: -1, isolationLevel: 0, topics: ['bad', 'good'].map((name) => ({ name, partitions })) };
+    const at = (...offsets: number[]) => ({ partitions: offsets.map((offset) => ({ errorCode: NONE, offset })) });
+    const start = async (): Promise<Partition[][]> => {
+      expect(await client.call(3, 1, { topics: [{ name: 'bad' }] })).toMatchObject({
+        topics: [{ partitions: Array(SHARDS).fill({ errorCode: NONE, leaderId: 1 }) }],
+      });
+      expect(await client.call(2, 3, request)).toMatchObject({ topics: [at(1, 0), at(0, 0)] });
+      return fetch(client, { bad: [1, 0], good: [0, 0] });
+    };
+    // the second round follows the failure of the first attempt to open the shards
+    for (const until of [world.clock.monotonic() + 30 * SECOND, 0]) {
+      const topics = await world.within(0.8 * SECOND, start());
+      expect(counts(topics)).toEqual([0, 2]);
+      expect(topics.flat()).toMatchObject(Array(4).fill({ errorCode: NONE }));
+      await world.clock.advance(Math.max(0, until - world.clock.monotonic()));
+    }
+    world.heal();
+    await world.pass(SECOND);
+    expect(counts(await world.within(SECOND, fetch(client, { bad: [1, 0], good: [1, 1] })))).toEqual([1, 0]);
+  });
+});
+
+it('a fetch that has only failed reads to report waits, so that its client does not spin', async () => {
+  const error = new StorageError('STORE_UNAVAILABLE', 'connection refused');
+  vi.spyOn(world.shards('bad')[0], 'read').mockRejectedValue(error);
+  const fetched = fetch(connect(), { bad: [0], good: [1] });
+  await expect(world.within(400, fetched)).rejects.toThrow('not done');
+  expect((await world.within(SECOND, fetched)).flat()).toMatchObject(Array(2).fill({ errorCode: NONE }));
+  const [alone] = await world.within(0, fetch(connect(), { bad: [0] }));
+  expect(alone).toMatchObject([{ errorCode: NOT_LEADER_OR_FOLLOWER }]);
 });

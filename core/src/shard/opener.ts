@@ -14,12 +14,13 @@ const MAX_OPEN_RETRY_MS = 30_000;
 
 /** Loads a shard's chain, and takes the shard over when something must be sealed or appended. */
 export class Opener {
+  /** The shard's end offset when it was opened. Undefined while it is not open. */
+  openedEnd: number | undefined;
   readonly #log: PhaseHost;
   readonly #state: LogState;
   readonly #chain: ChainRows;
   readonly #dispatcher: Dispatcher;
   #loaded: Promise<void> | undefined;
-  #isOpen = false;
   #loadedEpoch: number | undefined;
   /** The operator has accepted the loss of what cannot be recovered. */
   #acceptLoss = false;
@@ -35,7 +36,7 @@ export class Opener {
   }
 
   get isOpen(): boolean {
-    return this.#isOpen;
+    return this.openedEnd !== undefined;
   }
 
   /** The epoch that the shard had when it was first loaded. */
@@ -84,7 +85,7 @@ export class Opener {
   reset(): void {
     this.#state.enter('new');
     this.#loaded = undefined;
-    this.#isOpen = false;
+    this.openedEnd = undefined;
   }
 
   /** Advances to a phase in which the waiting appends can be served. */
@@ -124,7 +125,7 @@ export class Opener {
         this.#log.lostOwnership(error);
       throw error;
     }
-    this.#isOpen = true;
+    this.openedEnd = this.#log.committed;
     this.#dispatcher.pump();
     this.#state.notifyChange();
   }

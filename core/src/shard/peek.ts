@@ -13,6 +13,17 @@ export function offsetsIfOpen(shard: Shard): ShardOffsets | undefined {
   return shard instanceof LogShard && shard.log.isOpen ? offsetsOf(shard.log) : undefined;
 }
 
+/** The log start that Meta has for a shard that this node has loaded, but not opened yet. */
+export function logStartIfOpening(shard: Shard): number | undefined {
+  const isLoaded = shard instanceof LogShard && isOpeningHere(shard) && shard.log.loadedEpoch !== undefined;
+  return isLoaded ? shard.log.logStart : undefined;
+}
+
+/** Where the shard ended when this node opened it. */
+export function endWhenOpened(shard: Shard): number | undefined {
+  return shard instanceof LogShard && shard.owner === shard.log.environment.nodeId ? shard.log.openedEnd : undefined;
+}
+
 /** Whether this node owns the shard, and has yet to open it. */
 export function isOpeningHere(shard: Shard): boolean {
   return shard instanceof LogShard && !shard.log.isOpen && shard.owner === shard.log.environment.nodeId;

@@ -1,6 +1,8 @@
 import type { Clock, Shard, Timer } from '@robustmq/core';
 import { offsetsIfOpen, settlesWithin } from '@robustmq/core/internal';
 
+/** How long a client may wait for one store while it also uses others. */
+export const STORE_WAIT_MS = 800;
 /** How long a read may delay the reads from other instances. */
 const READ_WAIT_MS = 250;
 /** How long a result is kept for a consumer that does not come back. */

@@ -13,7 +13,7 @@ import { isView } from '../filtered/topic-view.ts';
 import { listedTopics, OFFSETS_TOPIC } from '../offsets-topic/offsets-topic.ts';
 import type { metadataResponse } from '../schema/metadata.ts';
 import { type Encodable, type List, listOf } from '../schema/table.ts';
-import { failureOf, type KafkaFailure } from '../storage-errors.ts';
+import { failureOf, isStoreDown, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
 import { NominalReplicas } from './nominal-replicas.ts';
 
@@ -96,7 +96,9 @@ function describePartition(
   const owner = services.storage.ownerOf(topic, partitionIndex);
   const replicaNodes = replicas.of(partitionIndex, owner.node);
   const rest = { partitionIndex, leaderEpoch: owner.epoch, replicaNodes };
-  return owner.unavailable === undefined || staysWithOtherNode(topic, owner.node, services)
+  return owner.unavailable === undefined ||
+    isStoreDown(owner.unavailable) ||
+    staysWithOtherNode(topic, owner.node, services)
     ? {
         errorCode: ERRORS.NONE,
         leaderId: owner.node,

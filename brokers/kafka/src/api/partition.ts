@@ -1,9 +1,10 @@
 import { filteredName } from '@robustmq/broker-common';
 import type { Operation, Pace, Shard, Topic } from '@robustmq/core';
+import { isOpeningHere } from '@robustmq/core/internal';
 import { isFiltered } from '../filtered/filtered-topics.ts';
 import { isView } from '../filtered/topic-view.ts';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
-import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
+import { failure, failureOf, isStoreDown, type KafkaFailure } from '../storage-errors.ts';
 import { clientName, findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import type { RequestContext } from './api.ts';
@@ -49,7 +50,7 @@ export function authorizeRead({ services, principal }: RequestContext, found: To
 }
 
 /** Returns the partition's shard if this node can serve it now. */
-export function shardFor(context: RequestContext, topic: Topic, index: number): Shard | KafkaFailure {
+export function shardFor(context: RequestContext, topic: Topic, index: number, use?: 'read'): Shard | KafkaFailure {
   const { services, logger } = context;
   if (index < 0 || index >= topic.shards)
     return failure(
@@ -67,7 +68,10 @@ export function shardFor(context: RequestContext, topic: Topic, index: number): 
     // the topic was deleted after the lookup, which can happen while a large request yields
     return failureOf(error, logger);
   }
-  if (shard.unavailable !== undefined) return failureOf(shard.unavailable, logger);
+  const { unavailable } = shard;
+  // a reader gets the same error from the shard, when it knows whether the connection also uses other stores
+  if (unavailable !== undefined && !(use === 'read' && isStoreDown(unavailable) && isOpeningHere(shard)))
+    return failureOf(unavailable, logger);
   if (shard.owner !== services.node.id)
     return failure('NOT_LEADER_OR_FOLLOWER', `node ${shard.owner} leads ${topic.name}-${index}`);
   return shard;

@@ -1,4 +1,5 @@
 import type { Shard } from '@robustmq/core';
+import { logStartIfOpening } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { byPartition, isFailure, shardFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -54,12 +55,15 @@ export const listOffsets: Api = defineApi({
       answer(requested: Partition, found) {
         const target = isFailure(found)
           ? found
-          : (checkTimestamp(requested, context) ?? shardFor(context, found, requested.partitionIndex));
+          : (checkTimestamp(requested, context) ?? shardFor(context, found, requested.partitionIndex, 'read'));
         return partitionResult(
           requested,
           isFailure(target)
             ? target
-            : open(target).then(() => find(target, requested, request.isolationLevel, offsetsOf)),
+            : open(target).then(
+                () => find(target, requested, request.isolationLevel, offsetsOf),
+                (error: unknown) => findUnopened(target, requested, context) ?? Promise.reject(error),
+              ),
           context,
         );
       },
@@ -120,6 +124,15 @@ async function find(
     default:
       return atOrAfter(shard, requested.timestamp, end);
   }
+}
+
+/**
+ * Only the start of the log is known without the store. Clients such as kafkajs read no partition until they have an
+ * offset for each.
+ */
+function findUnopened(shard: Shard, { timestamp }: Partition, { instances }: RequestContext): OffsetResult | undefined {
+  const offset = timestamp === EARLIEST && instances.isMixed ? logStartIfOpening(shard) : undefined;
+  return offset === undefined ? undefined : { offset, timestamp: -1, leaderEpoch: -1 };
 }
 
 async function atOrAfter(shard: Shard, timestamp: number, end: number): Promise<OffsetResult> {

@@ -1,4 +1,4 @@
-import { backlogOf } from '@robustmq/broker-common/internal';
+import { backlogOf, STORE_WAIT_MS } from '@robustmq/broker-common/internal';
 import {
   isLogAppendTime,
   isStorageError,
@@ -10,7 +10,6 @@ import {
 } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
-import { STORE_WAIT_MS } from '../instance-mix.ts';
 import { failure, failureOf, type KafkaFailure, produceFailure } from '../storage-errors.ts';
 import { checkHeader } from './check-header.ts';
 import type { SchemaFailure } from './check-schema.ts';
