@@ -5,7 +5,7 @@
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
 import type { QueueCounters } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff, endWhenOpened } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';
@@ -286,9 +286,10 @@ export class LogBacking implements Backing {
     let stored = await progress.resume(readyList.shard);
     if (stored === null) throw queueMovedError(this.#spec);
     const { committed } = await readyList.shard.offsets();
-    if (stored.next > committed) {
+    const initialEnd = (await this.#initialEnds[readyList.shard.index]) ?? endWhenOpened(readyList.shard) ?? committed;
+    if (stored.next > Math.min(initialEnd, committed)) {
       // the topic was restored to an earlier state than the queue, so new records would count as finished
-      const floor = Math.min(stored.floor, (await this.#initialEnds[readyList.shard.index]) ?? committed);
+      const floor = Math.min(stored.floor, initialEnd, committed);
       await progress.reset(readyList.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }

@@ -310,7 +310,11 @@ test('adjacent messages in the log keep their own properties and bodies', async 
   await expect.poll(() => got.map((one) => [bodyOf(one), one.message.properties])).toEqual(sent);
 });
 
-test('a queue whose state is ahead of its topic skips no messages', async () => {
+test.each([
+  ['one message arrives', 1, false],
+  ['enough messages arrive to pass it', 150, false],
+  ['its shard is unavailable at first', 150, true],
+])('a queue whose state is ahead of its topic skips nothing if %s', async (_, count, isUnavailable) => {
   const { declare, storage } = await openTestNode();
   (await declare('q')).queue.close();
   const queues = Queues.acquire({ storage });
@@ -318,16 +322,17 @@ test('a queue whose state is ahead of its topic skips no messages', async () => 
   await state.begin(shard.topic, []);
   expect(await state.advance(shard, { from: 0, next: 100, changes: [] })).toBe(100);
   await queues.release();
-  // the message is stored before the queue has read its state
+  // the messages are stored before the queue has read its state
   const [prototype, stored] = [Object.getPrototypeOf(state), Promise.withResolvers()];
   const { resume } = prototype;
   const late = vi.spyOn(prototype, 'resume').mockImplementation(function (...args) {
     return stored.promise.then(() => resume.apply(this, args));
   });
   onTestFinished(() => late.mockRestore());
+  if (isUnavailable) vi.spyOn(shard, 'offsets').mockRejectedValueOnce(new Error('the store is down'));
   const q = await declare('q');
-  await q.put('a').then(stored.resolve);
-  expect(await q.drain()).toEqual(['a']);
+  await q.putAll(numbers(count)).then(stored.resolve);
+  expect(await q.drain()).toEqual(numbers(count));
 });
 
 test('each stream consumer starts at its own x-stream-offset', async () => {
