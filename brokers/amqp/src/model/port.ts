@@ -17,6 +17,8 @@ export interface VirtualHosts {
 
 /** One connection's session in a virtual host. It owns the exclusive queues that it declares. */
 export interface HostSession {
+  /** Whether it has used queues on several engine instances. */
+  readonly usesSeveralInstances?: boolean;
   declareExchange(exchange: ExchangeDeclaration): Promise<void>;
   /** A passive declaration. @throws NOT_FOUND */
   checkExchange(name: string): Promise<void>;
@@ -51,6 +53,8 @@ export interface PublishSink {
    * nack. An error closes the channel.
    */
   published(token: number, outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): void;
+  /** Whether the client would be told that this message was refused. */
+  confirms?(token: number): boolean;
 }
 
 export interface ExchangeDeclaration {

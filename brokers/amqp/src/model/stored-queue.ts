@@ -37,6 +37,8 @@ export interface QueueStore {
   restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean>;
   /** Counts and logs a message that was routed to no queue. */
   unroutable(vhost: string, exchange: string): void;
+  /** Counts and logs a message that was refused before it reached its queue. */
+  refused(queue: QueueIdentity): void;
   /** Creates the queue's storage. Idempotent. */
   create(queue: QueueIdentity): Promise<void>;
   /**

@@ -91,6 +91,10 @@ class Store implements QueueStore {
     this.#shared.losses.unroutable(vhost, exchange);
   }
 
+  refused(identity: QueueIdentity): void {
+    this.#shared.losses.refused(identity);
+  }
+
   async create(identity: QueueIdentity): Promise<void> {
     if (identity.node !== undefined) return;
     await this.#withRetries(() => createTopic(this.#shared, this.#specOf(identity)));

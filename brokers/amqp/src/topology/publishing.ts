@@ -1,7 +1,6 @@
 import { hasSchema } from '@robustmq/broker-common';
 import { type Steps, TimeBudget } from '@robustmq/broker-common/internal';
 import { isStorageError, SchemaMismatch } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_CC_KEYS, MAX_HEADERS, STEPS_PER_YIELD } from '../limits.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
@@ -12,6 +11,7 @@ import type { ClientContext } from './client-context.ts';
 import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
 import type { DirectReplies } from './direct-replies.ts';
 import { integerOf, textOf } from './fields.ts';
+import { InstanceFlow } from './instance-flow.ts';
 import { asAmqpError, describeResource, notFound } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
@@ -27,8 +27,6 @@ const MAX_TOPOLOGY_AGE_MS = 1000;
 /** Limits on the messages waiting for a check, or queued behind one, before the connection is paused. */
 const MAX_WAITING = 512;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** Limit on the in-flight copies of one connection's messages that go to several queues. */
-const MAX_COPY_BYTES = 8 * 1024 * 1024;
 /** Memory overhead of a copy, in addition to the message. */
 const COPY_OVERHEAD_BYTES = 1024;
 /**
@@ -46,8 +44,8 @@ export class Publishing {
   readonly #budget: TimeBudget;
   /** True while routing the last message spans more than one event loop iteration. */
   #isRouting = false;
-  #copyBytes = 0;
-  readonly #copiesStored = new Condition();
+  /** By engine instance. In-memory queues have none. */
+  readonly #flows = new Map<string | undefined, InstanceFlow>();
   #waiting = 0;
   #waitingBytes = 0;
   #syncedAt = Number.NEGATIVE_INFINITY;
@@ -57,6 +55,22 @@ export class Publishing {
     this.#client = client;
     this.#replies = replies;
     this.#budget = new TimeBudget(client.ctx.clock);
+  }
+
+  get usesSeveralInstances(): boolean {
+    return this.#flows.size > (this.#flows.has(undefined) ? 2 : 1);
+  }
+
+  /** Records that the connection uses the queue's instance. */
+  use({ identity, resource }: KnownQueue): InstanceFlow {
+    const { storage, clock } = this.#client.ctx;
+    const instance = identity.node === undefined ? storage.topic(resource.name)?.settings.engine : undefined;
+    let flow = this.#flows.get(instance);
+    if (flow === undefined) {
+      flow = new InstanceFlow(clock);
+      this.#flows.set(instance, flow);
+    }
+    return flow;
   }
 
   publish(given: Message, sink: PublishSink, token: number): Promise<void> | undefined {
@@ -226,23 +240,22 @@ export class Publishing {
 
   async #enqueueWithMqtt({ toMqtt, ...routed }: RoutedMessage, sink: PublishSink, token: number): Promise<void> {
     if (routed.queues.length === 0) return toMqtt?.(sink, token);
-    const both = new FanOutSink(sink, 2, () => {});
+    const both = new FanOutSink(sink, 2);
     await toMqtt?.(both, token);
     await this.#enqueue(routed, both, token);
   }
 
   *#fanOut(routed: RoutedMessage, sink: PublishSink, token: number): Steps<undefined> {
     const bytes = COPY_OVERHEAD_BYTES + sizeInMemory(routed.message);
-    const each = new FanOutSink(sink, routed.queues.length, () => {
-      this.#copyBytes -= bytes;
-      if (this.#copyBytes <= MAX_COPY_BYTES / 2) this.#copiesStored.notifyAll();
-    });
+    const each = new FanOutSink(sink, routed.queues.length);
     const fullQueues: Promise<void>[] = [];
     let count = 0;
     for (const known of routed.queues) {
-      if (this.#copyBytes >= MAX_COPY_BYTES) yield this.#copiesStored.wait();
-      this.#copyBytes += bytes;
-      const full = this.#enqueueIn(known, routed, each, token);
+      const flow = this.use(known);
+      const copies = flow.waitForCopies();
+      if (copies !== undefined)
+        yield routed.delayMs <= 0 && this.#mayRefuse(sink, token) ? flow.waitBriefly(copies) : copies;
+      const full = this.#enqueueIn(known, routed, flow.addCopy(bytes, each), token);
       if (full !== undefined) fullQueues.push(full);
       if (++count % QUEUES_PER_MICROTASK === 0) yield Promise.resolve();
       yield;
@@ -258,7 +271,18 @@ export class Publishing {
   ): Promise<void> | undefined {
     const { topology, principal } = this.#client;
     if (delayMs > 0) return topology.delays.enqueue(known, message, delayMs, principal, sink, token);
-    return known.queue.enqueue(message, sink, token);
+    const flow = this.use(known);
+    if (flow.isOverdue && this.#mayRefuse(sink, token)) {
+      topology.store.refused(known.identity);
+      return void sink.published(token, 'refused');
+    }
+    const full = known.queue.enqueue(message, sink, token);
+    return full !== undefined && this.#mayRefuse(sink, token) ? flow.waitBriefly(full) : full;
+  }
+
+  /** Pausing the connection for one store would also stop its messages and acknowledgements for the others. */
+  #mayRefuse(sink: PublishSink, token: number): boolean {
+    return this.usesSeveralInstances && sink.confirms?.(token) === true;
   }
 }
 
@@ -267,18 +291,19 @@ export class Publishing {
  */
 class FanOutSink implements PublishSink {
   readonly #sink: PublishSink;
-  readonly #onEach: () => void;
   #remaining: number;
   #worst: Outcome = 'unroutable';
 
-  constructor(sink: PublishSink, queues: number, onEach: () => void) {
-    this.#onEach = onEach;
+  constructor(sink: PublishSink, queues: number) {
     this.#sink = sink;
     this.#remaining = queues;
   }
 
+  confirms(token: number): boolean {
+    return this.#sink.confirms?.(token) === true;
+  }
+
   published(token: number, outcome: Outcome): void {
-    this.#onEach();
     if (severityOf(outcome) > severityOf(this.#worst)) this.#worst = outcome;
     if (--this.#remaining === 0) this.#sink.published(token, this.#worst);
   }

@@ -138,6 +138,7 @@ export class Session implements HostSession {
     this.#checkOwner(known);
     checkSameQueue(client.vhost, declared, { ...known.identity, arguments: known.arguments });
     await this.#takeOverDeadLetters(known);
+    this.#publishing.use(known);
     return known;
   }
 
@@ -194,6 +195,7 @@ export class Session implements HostSession {
     const known = await this.#findQueue(name);
     if (known === undefined) throw notFound('queue', name, this.#client.vhost);
     if (!isOpenToAll) this.#checkOwner(known);
+    this.#publishing.use(known);
     return known.queue;
   }
 
@@ -220,6 +222,10 @@ export class Session implements HostSession {
 
   renew(principal: Principal): void {
     this.#client.principal = principal;
+  }
+
+  get usesSeveralInstances(): boolean {
+    return this.#publishing.usesSeveralInstances;
   }
 
   publish(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {

@@ -48,6 +48,10 @@ export class PublishTracker implements PublishSink {
     this.#channel.port.publish(message, this, token);
   }
 
+  confirms(token: number): boolean {
+    return token > this.#confirmsFrom;
+  }
+
   published(token: number, outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): void {
     const channel = this.#channel;
     const returned = outcome === 'unroutable' ? this.#pending.get(token) : undefined;
@@ -61,7 +65,7 @@ export class PublishTracker implements PublishSink {
       );
     }
     if (outcome instanceof AmqpError) channel.fail(outcome, 'basic.publish');
-    else if (token > this.#confirmsFrom && this.#done.push(outcome === 'refused' ? -token : token) === 1)
+    else if (this.confirms(token) && this.#done.push(outcome === 'refused' ? -token : token) === 1)
       channel.port.flushSoon(channel);
     if (this.#pending.size === 0) this.#allAnswered.notifyAll();
   }

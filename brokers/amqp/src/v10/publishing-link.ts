@@ -126,9 +126,13 @@ export class PublishingLink implements Link, PublishSink {
     return this.#publish(token, partial.format, partial.bytes.subarray(0, partial.length));
   }
 
+  confirms(token: number): boolean {
+    return token < PRESETTLED_FLAG;
+  }
+
   published(token: number, outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): void {
     this.#inFlight--;
-    if (token < PRESETTLED_FLAG) this.#session.confirm(token, stateOf(outcome), this.#settlesFirst);
+    if (this.confirms(token)) this.#session.confirm(token, stateOf(outcome), this.#settlesFirst);
     // detaching is the only way to report an error to a sender that presettles
     else if (outcome instanceof AmqpError) this.#detach(outcome);
     this.#grantCredit();
@@ -183,7 +187,11 @@ export class PublishingLink implements Link, PublishSink {
       if (error instanceof AmqpError) return undefined;
       throw error;
     }
-    return this.#transport.host.publish(message, this, token);
+    const { host } = this.#transport;
+    const backpressure = host.publish(message, this, token);
+    // Messages that wait for one store must not use up the credit for the others. The queues limit their memory.
+    if (host.usesSeveralInstances && this.#target?.kind !== 'queue' && this.confirms(token)) this.#grantCredit(0);
+    return backpressure;
   }
 
   #readAndAddress(bytes: Buffer): Message {
@@ -201,9 +209,9 @@ export class PublishingLink implements Link, PublishSink {
     return { exchange: address.exchange, routingKey, ...content };
   }
 
-  #grantCredit(): void {
-    if (this.#isClosed || this.#partial !== undefined || this.#credit + this.#inFlight > MAX_CREDIT / 2) return;
-    this.#credit = MAX_CREDIT - this.#inFlight;
+  #grantCredit(inFlight = this.#inFlight): void {
+    if (this.#isClosed || this.#partial !== undefined || this.#credit + inFlight > MAX_CREDIT / 2) return;
+    this.#credit = MAX_CREDIT - inFlight;
     this.#sendCredit();
   }
 

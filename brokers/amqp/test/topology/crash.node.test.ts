@@ -29,6 +29,7 @@ async function open(meta, topics, step = (write) => write()) {
     logger: silentLogger,
     metrics: noopMetrics,
     node: { id: 1 },
+    storage: { topic: () => undefined },
     authorizer: { authorize: () => true },
     meta: {
       ...Object.fromEntries(['get', 'list', 'watch'].map((name) => [name, meta[name].bind(meta)])),

@@ -1,0 +1,142 @@
+import { once } from 'node:events';
+import { type Broker, MemoryShare, noopMetrics, silentLogger, systemRandom } from '@robustmq/core';
+import { MemoryMeta } from '@robustmq/core/testing';
+import amqplib from 'amqplib';
+import rhea from 'rhea';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { TwoStores } from '../../../core/test/storage/two-stores.ts';
+import amqp from '../src/index.ts';
+import { SETTINGS } from './v091/peer.ts';
+
+const MIB = 1024 * 1024;
+/** Together these exceed a queue's backlog of 8 MiB, and the credit of a link. */
+const COUNT = 1500;
+const BODY = Buffer.alloc(7000);
+
+let world: TwoStores;
+let memory: MemoryShare;
+let broker: Broker;
+let port: number;
+let disconnect: () => unknown;
+
+beforeEach(async () => {
+  world = await new TwoStores().start();
+  await world.topic('bad');
+  await world.topic('good');
+  memory = new MemoryShare('requests', 64 * MIB);
+  broker = await amqp.open({
+    instance: 'amqp',
+    config: { ...SETTINGS, connectTimeoutMs: 600_000, listeners: [{ host: '127.0.0.1', port: 0 }] },
+    node: { id: 1, clusterId: 'test' },
+    storage: world.storage,
+    meta: new MemoryMeta(),
+    authorizer: { authorize: () => true },
+    memory,
+    clock: world.clock,
+    random: systemRandom,
+    logger: silentLogger,
+    metrics: noopMetrics,
+    signal: new AbortController().signal,
+  });
+  [{ port }] = broker.listeners();
+});
+
+afterEach(async () => {
+  world.heal();
+  await disconnect();
+  await world.within(20_000, broker.close());
+  await world.close();
+});
+
+/** Waits for socket traffic, and advances the broker's clock meanwhile. */
+async function until(isDone: () => boolean): Promise<void> {
+  await expect.poll(() => world.clock.advance(10).then(isDone), { interval: 1 }).toBe(true);
+}
+
+async function done<T>(work: Promise<T>): Promise<T> {
+  let isDone = false;
+  void Promise.allSettled([work]).then(() => (isDone = true));
+  await until(() => isDone);
+  return work;
+}
+
+/** Opens a 0-9-1 channel that has declared these queues, and bound them to `amq.fanout`. */
+async function openChannel(queues: string[], hasConfirms = true) {
+  const connection = await amqplib.connect(`amqp://127.0.0.1:${port}?heartbeat=0`);
+  disconnect = () => done(connection.close());
+  const channel = await (hasConfirms ? connection.createConfirmChannel() : connection.createChannel());
+  for (const queue of queues) {
+    await channel.assertQueue(queue);
+    await channel.bindQueue(queue, 'amq.fanout', '');
+  }
+  return channel;
+}
+
+const storedIn = async (name: string): Promise<number> => (await world.shards(name)[0].offsets()).committed;
+
+/** Lets the store come back, and checks that it has exactly the messages that were not refused. */
+async function expectNoLoss(outcomes: boolean[]): Promise<void> {
+  expect(memory.used).toBeLessThan(9 * MIB);
+  expect(new Set(outcomes)).toEqual(new Set([false]));
+  world.heal();
+  await until(() => outcomes.length === COUNT);
+  expect(await storedIn('bad')).toBe(outcomes.filter(Boolean).length);
+}
+
+describe('While one store hangs', () => {
+  it.each([
+    ['its queue', ''],
+    ['a fanout to both stores', 'amq.fanout'],
+  ])('a 0-9-1 channel that floods %s still publishes to the other queue, and consumes it', async (_, exchange) => {
+    const channel = await done(openChannel(['bad', 'good']));
+    const [outcomes, healthy, received, blocked] = [[], [], [], []];
+    // this is sent after a wait of one second
+    channel.connection.on('blocked', (reason) => blocked.push(reason));
+    await done(channel.prefetch(100));
+    await done(channel.consume('good', (message) => received.push(channel.ack(message))));
+    world.fault = 'hangs';
+    for (let i = 0; i < COUNT; i++) channel.publish(exchange, 'bad', BODY, {}, (error) => outcomes.push(!error));
+    for (let i = 0; i < 200; i++) channel.sendToQueue('good', BODY, {}, (error) => healthy.push(!error));
+    await until(() => healthy.length === 200);
+    expect(blocked).toEqual([]);
+    expect(healthy).not.toContain(false);
+    await until(() => received.length === (exchange === '' ? 200 : 200 + COUNT));
+    await expectNoLoss(outcomes);
+    channel.sendToQueue('bad', BODY);
+    await done(channel.waitForConfirms());
+  });
+
+  it('a 1.0 link that floods its queue still publishes to the other', async () => {
+    await done(openChannel(['bad', 'good']));
+    await disconnect();
+    const connection = rhea.create_container().connect({ host: '127.0.0.1', port, reconnect: false });
+    disconnect = () => {
+      connection.close();
+      return done(once(connection, 'connection_close'));
+    };
+    const sender = connection.open_sender({ target: {} });
+    await done(once(sender, 'sendable'));
+    const outcomes = { bad: [], good: [] };
+    const queues = ['good', ...Array(COUNT).fill('bad'), 'good'];
+    for (const event of ['accepted', 'rejected'])
+      sender.on(event, ({ delivery }) => outcomes[queues[delivery.id]].push(event === 'accepted'));
+    world.fault = 'hangs';
+    for (const queue of queues) sender.send({ to: `/queues/${queue}`, body: rhea.message.data_section(BODY) });
+    await until(() => outcomes.good.length === 2);
+    expect(outcomes.good).toEqual([true, true]);
+    await expectNoLoss(outcomes.bad);
+  });
+
+  it.each([
+    ['has no confirms', ['bad', 'good'], false],
+    ['uses no other store', ['bad'], true],
+  ])('a publisher that %s is blocked, and loses nothing', async (_, queues, hasConfirms) => {
+    const channel = await done(openChannel(queues, hasConfirms));
+    world.fault = 'hangs';
+    const blocked = once(channel.connection, 'blocked');
+    for (let i = 0; i < COUNT; i++) channel.sendToQueue('bad', BODY);
+    await done(blocked);
+    world.heal();
+    expect(await done(channel.checkQueue('bad'))).toMatchObject({ messageCount: COUNT });
+  });
+});
