@@ -129,6 +129,11 @@ export interface CallOptions {
   /** 10 s by default. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
+  /**
+   * The engine instance that the request waits for. It gets its own connection, so that requests to a store that hangs
+   * use up no other request's credit.
+   */
+  readonly instance?: string;
 }
 
 export interface Broker {

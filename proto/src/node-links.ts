@@ -52,11 +52,6 @@ export interface LinkCallOptions extends CallOptions {
    * KiB.
    */
   readonly bulk?: boolean;
-  /**
-   * The engine instance that the request waits for. It gets its own connection, so that requests to a store that hangs
-   * use up no other request's credit.
-   */
-  readonly instance?: string;
 }
 
 /** This node's connections to the rest of the cluster, for making and serving calls. It can run in any thread. */

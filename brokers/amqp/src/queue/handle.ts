@@ -241,7 +241,7 @@ export class QueueHandle implements StoredQueue {
     if (this.#server !== undefined || this.#isClosed) return this.#server;
     const node = this.#owner();
     if (node === undefined || node === this.#shared.node.id) return undefined;
-    const relay: Relay = new Relay(this.#shared, this.#spec.identity.id, node, () => {
+    const relay: Relay = new Relay(this.#shared, this.#spec.identity.id, this.topicName, node, () => {
       if (this.#server === relay) this.#setServer(undefined);
     });
     const poll = (): void => {

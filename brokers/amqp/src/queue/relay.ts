@@ -45,6 +45,8 @@ export class Relay implements QueueServer {
   isQueueDeleted = false;
   readonly #shared: QueueServices;
   readonly #address: Pick<RelayRequest, 'queue' | 'session'>;
+  /** Empty for an in-memory queue. */
+  readonly #topicName: string;
   readonly #onLost: () => void;
   readonly #abort = new AbortController();
   readonly #pendingRequests = new Map<number, { resolve(answer: unknown): void; reject(error: unknown): void }>();
@@ -62,10 +64,11 @@ export class Relay implements QueueServer {
   #onCapacity = (): void => {};
 
   /** `lost` is called when the session ends without `stop`. */
-  constructor(shared: QueueServices, queue: string, node: number, lost: () => void) {
+  constructor(shared: QueueServices, queue: string, topicName: string, node: number, lost: () => void) {
     this.node = node;
     this.#shared = shared;
     this.#address = { queue, session: shared.random.uuid() };
+    this.#topicName = topicName;
     this.#onLost = lost;
   }
 
@@ -185,10 +188,12 @@ export class Relay implements QueueServer {
   }
 
   async #call(request: RelayRequest): Promise<RelayResponse> {
-    const { nodes, logger } = this.#shared;
+    const { nodes, logger, storage } = this.#shared;
     const { signal } = this.#abort;
+    const isStoring = request.orders?.some(({ type }) => type === 'enqueue');
+    const instance = isStoring ? storage.topic(this.#topicName)?.settings.engine : undefined;
     try {
-      const answer = await relayService(nodes).call(this.node, request, { signal });
+      const answer = await relayService(nodes).call(this.node, request, { signal, ...(instance && { instance }) });
       if (answer !== null && !signal.aborted) return answer;
     } catch (err) {
       logger.debug({ err, node: this.node }, 'the node that serves a queue does not answer');

@@ -15,7 +15,7 @@ afterEach(async () => {
  * Starts a cluster. `fault` is called for each queue call between nodes, and returns `request` or `answer` to lose that
  * part of the call.
  */
-async function start(ids, fault = () => undefined) {
+async function start(ids, fault = (..._call) => undefined) {
   cluster = new Nodes();
   const links = new LocalNodes(systemClock);
   const all = [];
@@ -24,7 +24,7 @@ async function start(ids, fault = () => undefined) {
     const life = { crashed: false };
     const own = links.of(id);
     const call = async (...request) => {
-      const lost = fault();
+      const lost = fault(...request);
       if (life.crashed || lost === 'request') throw new StorageError('NODE_DOWN', 'the node is down');
       const answer = await own.call(...request);
       if (lost === 'answer') throw new StorageError('TIMEOUT', 'no answer', { outcome: 'unknown' });
@@ -155,4 +155,16 @@ test.each(SEEDS)('seed %i: moves and lost calls neither lose messages nor duplic
   const doubled = ends.reduce((sum, { committed }) => sum + committed, 0) - confirmed.length;
   await dead.ready();
   expect(deadLetters.got.length - new Set(deadLetters.bodies()).size).toBeLessThanOrEqual(doubled);
+});
+
+test("relayed messages use the connection of their queue's instance, since they may wait for its store", async () => {
+  const instances = [];
+  const { declare, move } = await start([1, 2], (_node, _service, request, options) => {
+    if (Buffer.from(request).includes('relayed body')) instances.push(options.instance);
+  });
+  const [, remote] = await declare('q', { 'x-max-length': 5, 'x-overflow': 'reject-publish' });
+  await move('q', 1);
+  expect(await remote.ready()).toBe(0);
+  expect(await remote.put('relayed body')).toBe('stored');
+  expect(instances).toEqual(['bucket']);
 });
