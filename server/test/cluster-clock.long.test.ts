@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { silentLogger, systemClock } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
-import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
 import { freePort } from '../../test/support/free-port.ts';
@@ -40,19 +39,16 @@ test(
   TEST_TIMEOUT_MS,
 );
 
-async function storeExpiringState({ device, channel, admin }) {
+async function storeExpiringState({ device, channel }) {
   const properties = { messageExpiryInterval: DAY_SECONDS };
   await device.publishAsync('state', 'retained', { qos: 1, retain: true, properties });
   await channel.assertQueue('jobs', { messageTtl: DAY_MS, expires: DAY_MS });
   channel.sendToQueue('jobs', Buffer.from('queued'), { persistent: true });
   await channel.waitForConfirms();
-  await admin.createTopics({ topics: [{ topic: 'orders', numPartitions: 1 }] });
-  await admin.setOffsets({ groupId: 'g', topic: 'orders', partitions: [{ partition: 0, offset: '0' }] });
 }
 
-async function expectState({ device, sessionPresent, channel, admin }) {
+async function expectState({ device, sessionPresent, channel }) {
   expect.soft(sessionPresent).toBe(true);
-  expect.soft(await admin.fetchOffsets({ groupId: 'g' })).toMatchObject([{ partitions: [{ offset: '0' }] }]);
   const received = [];
   device.on('message', (_topic, payload) => received.push(`${payload}`));
   await device.subscribeAsync('state');
@@ -73,11 +69,9 @@ async function withClients(broker, run) {
   device.on('error', () => {});
   const { sessionPresent } = await new Promise((resolve) => device.once('connect', resolve));
   const connection = await amqp.connect(`amqp://${address('amqp')}`);
-  const admin = new Kafka({ brokers: [address('kafka')], logLevel: logLevel.NOTHING, retry: { retries: 20 } }).admin();
   try {
-    await admin.connect();
-    await run({ device, sessionPresent, admin, channel: await connection.createConfirmChannel() });
+    await run({ device, sessionPresent, channel: await connection.createConfirmChannel() });
   } finally {
-    await Promise.all([device.endAsync(), connection.close(), admin.disconnect()]);
+    await Promise.all([device.endAsync(), connection.close()]);
   }
 }

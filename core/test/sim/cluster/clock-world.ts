@@ -10,13 +10,12 @@ const UPKEEP_MS = 15_000;
 
 /** Each starts nodes on the machine with the wrong clock, and returns one that is running. */
 const VICTIMS = {
-  'disposable brokers that crash or outnumber the members': async (cluster) => {
+  'disposable brokers that crash and outnumber the members': async (cluster) => {
     const brokers = new DisposableBrokers(cluster);
-    const crashes = cluster.pick([true, false]);
-    for (let count = 0; count < MEMBERS; count++) {
+    for (let count = 0; count < 2 * MEMBERS; count++) {
       const node = await brokers.join();
       await cluster.pause(cluster.random.next() * 1000);
-      if (crashes) brokers.kill(node);
+      if (count < MEMBERS) brokers.kill(node);
     }
     return await brokers.join();
   },
