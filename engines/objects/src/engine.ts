@@ -56,7 +56,7 @@ export class ObjectEngine implements StorageEngine {
   readonly erasure: EngineErasure = {
     pending: () => pendingErasure(this.#environment.meta),
     expedite: () => {
-      this.#parts.sweeper.scanSoon();
+      this.#parts.sweeper.expedite();
       this.#endFiles().catch(() => {}); // fails only if the engine is closed
     },
     purge: (signal) => untilAborted(this.#purge(signal), signal),

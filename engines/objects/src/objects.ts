@@ -16,9 +16,11 @@ export class ObjectTable {
    * if that were deleted too early.
    */
   readonly #latePutDeadlines = new Map<string, number>();
+  /** The objects of `#outcomeUnknown` that {@link expedite} has made garbage. */
+  readonly #expedited = new Set<string>();
 
   get garbage(): number {
-    return this.#garbage.size + this.#outcomeUnknown.size;
+    return this.#garbage.size + this.#outcomeUnknown.size - this.#expedited.size;
   }
 
   /** Whether any file is open for appends or pinned. */
@@ -121,6 +123,20 @@ export class ObjectTable {
   ignoreLatePuts(): void {
     for (const object of this.#outcomeUnknown.keys()) this.#garbage.add(object);
     this.#outcomeUnknown.clear();
+    this.#expedited.clear();
+  }
+
+  /** Makes the objects that only wait for late puts garbage now, and again at their deadline. */
+  expedite(): void {
+    for (const object of this.#outcomeUnknown.keys()) {
+      if (!this.#expedited.has(object)) this.#garbage.add(object);
+      this.#expedited.add(object);
+    }
+  }
+
+  /** Whether a late put may create the object again after its deletion. */
+  mayReappear(object: string): boolean {
+    return this.#outcomeUnknown.has(object);
   }
 
   isKnown(object: string): boolean {
@@ -137,6 +153,7 @@ export class ObjectTable {
     for (const [object, until] of this.#outcomeUnknown) {
       if (until > now) continue;
       this.#outcomeUnknown.delete(object);
+      this.#expedited.delete(object);
       this.#garbage.add(object);
     }
     for (const object of [...this.#garbage]) {

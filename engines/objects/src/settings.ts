@@ -106,7 +106,7 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   hotRequests: wholeNumber('Maximum concurrent requests for live data', 32, 1, 512),
   coldRequests: wholeNumber('Maximum concurrent reads of sealed segments', 16, 1, 512),
   coldGetsPerSecond: wholeNumber('Limit for reads of sealed segments per second', 200, 1, 100_000),
-  orphanGraceMs: duration('Delete the orphan objects left by a crash after this long', 86_400_000, 1000),
+  orphanGraceMs: duration('Delete the orphan objects left by a crash within this time', 86_400_000, 1000),
   requestBudget: {
     type: 'object',
     additionalProperties: false,

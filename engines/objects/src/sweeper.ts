@@ -6,7 +6,8 @@
  * references, so any of its objects that is unreferenced after that is garbage. Rows are read in the order objects,
  * runs, segments, so a reference that existed when the object's row was read is either seen or permanently gone. The
  * live sessions are read after the objects, because an ended session never resumes. Requests of an ended session may
- * still arrive, so its orphans are deleted only `orphanGraceMs` after it ended.
+ * still arrive, so its orphans are deleted `orphanGraceMs` after it ended. They may hold deleted records, so the first
+ * erasure check before that deletes them too.
  */
 import { deletionTime, isStorageError } from '@robustmq/core';
 import type { Compaction } from './compaction.ts';
@@ -17,6 +18,7 @@ import {
   DEAD_PREFIX,
   type DeadRow,
   deadCodec,
+  deadKey,
   OBJECT_PREFIX,
   objectCodec,
   objectKey,
@@ -36,6 +38,14 @@ interface References {
   readonly leftovers: ReadonlyMap<string, readonly { readonly object: string; readonly base: number }[]>;
   /** Segments that an ended session sealed but did not compact. */
   readonly sealed: readonly { readonly id: string; readonly bytes: number }[];
+}
+
+interface EndedSession {
+  readonly name: string;
+  readonly row: DeadRow;
+  readonly revision: number;
+  /** Its requests may still arrive. */
+  readonly mayReappear: boolean;
 }
 
 /** How often to check for nodes that are removed or down, which leave objects behind. */
@@ -63,8 +73,11 @@ export class Sweeper {
   readonly #sessions: SessionWatch;
   readonly #fileSizes: FileSizes;
   readonly #orphanGraceMs: number;
-  /** For each ended session, by name: the orphans already deleted in rounds that could not finish. */
+  /** For each unfinished sweep of an ended session: the orphans already deleted. */
   readonly #swept = new Map<string, Set<string>>();
+  #isExpedited = false;
+  /** The wall time of the last erasure check. */
+  #expeditedAt = Number.NEGATIVE_INFINITY;
   #nodesCheckedAt = Number.NEGATIVE_INFINITY;
   #scannedAt = Number.NEGATIVE_INFINITY;
   #scanTookMs = 0;
@@ -81,6 +94,8 @@ export class Sweeper {
   /** @returns requests made to the store */
   async run(requests: number, signal: AbortSignal): Promise<number> {
     const now = this.#environment.clock.monotonic();
+    const isExpedited = this.#isExpedited;
+    this.#isExpedited = false;
     if (now - this.#nodesCheckedAt >= NODE_CHECK_INTERVAL_MS) {
       this.#nodesCheckedAt = now;
       await this.#sessions.check();
@@ -91,6 +106,7 @@ export class Sweeper {
       this.#scannedAt = now;
       this.#scanTookMs = this.#environment.clock.monotonic() - now;
     }
+    if (isExpedited) this.#environment.objects.expedite();
     let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
     used += await this.#deleteOrphans(requests - used, signal);
@@ -104,8 +120,10 @@ export class Sweeper {
     return Math.min(longest, Math.max(MIN_SCAN_INTERVAL_MS, affordable));
   }
 
-  /** Makes the next round scan all rows. */
-  scanSoon(): void {
+  /** Makes the next round scan all rows, and delete what interrupted uploads have left. */
+  expedite(): void {
+    this.#isExpedited = true;
+    this.#expeditedAt = deletionTime(this.#environment.clock);
     this.#scannedAt = Number.NEGATIVE_INFINITY;
   }
 
@@ -147,7 +165,7 @@ export class Sweeper {
         }
         used++;
         try {
-          const made = await this.#delete(next.value);
+          const made = await this.#delete(next.value, objects.mayReappear(next.value));
           used += made - 1;
         } catch (error) {
           failures++;
@@ -164,25 +182,37 @@ export class Sweeper {
     return used;
   }
 
-  /** Deletes the object before its row, so that it cannot be forgotten. @returns requests made to the store */
-  async #delete(object: string): Promise<number> {
+  /**
+   * Deletes the object before its row, so that it cannot be forgotten. The row stays while a late put may create the
+   * object again.
+   * @returns requests made to the store
+   */
+  async #delete(object: string, mayReappear: boolean): Promise<number> {
     const { names, store, meta, random } = this.#environment;
     await this.#environment.deletable();
-    const entry = await meta.get(objectKey(object));
-    let requestCount = 1;
-    if (entry !== undefined) {
-      const { upload } = objectCodec.decode(entry.value, entry.key);
-      if (upload !== undefined) {
-        requestCount++;
-        await store.abortUpload(names.keyOf(object), upload, { priority: 'upkeep' });
-      }
+    const key = objectKey(object);
+    const entry = await meta.get(key);
+    const row = entry && objectCodec.decode(entry.value, key);
+    const upload = row?.upload;
+    if (upload !== undefined) {
+      await store.abortUpload(names.keyOf(object), upload, { priority: 'upkeep' });
     }
     await store.delete(names.keyOf(object), { priority: 'upkeep' });
     this.#environment.forget(object);
-    this.#environment.session.gone(object);
-    if (entry !== undefined) await meta.commit({ id: random.uuid(), deletes: [objectKey(object)] });
+    if (!mayReappear) {
+      this.#environment.session.gone(object);
+      if (entry !== undefined) await meta.commit({ id: random.uuid(), deletes: [key] });
+    } else if (entry !== undefined && row !== undefined && (row.bytes ?? 0) > 0) {
+      await this.#replace(key, entry.revision, objectCodec.encode({ ...row, bytes: 0 }));
+    }
     this.deleted++;
-    return requestCount;
+    return upload === undefined ? 1 : 2;
+  }
+
+  /** Does nothing if another node has changed or deleted the row. */
+  async #replace(key: string, revision: number, value: Uint8Array): Promise<void> {
+    const { meta, random } = this.#environment;
+    await meta.commit({ id: random.uuid(), guards: [{ key, revision }], puts: [{ key, value }] });
   }
 
   /**
@@ -250,20 +280,19 @@ export class Sweeper {
 
   /** Deletes the objects that ended sessions may have put without committing a reference. */
   async #deleteOrphans(requests: number, signal: AbortSignal, graceMs = this.#orphanGraceMs): Promise<number> {
-    const { meta, clock } = this.#environment;
+    const { meta, random } = this.#environment;
     let used = 0;
-    const dead = await this.#endedSessions();
+    const due = await this.#dueSessions(graceMs);
     // forget sessions that this or another node has finished sweeping
-    for (const name of this.#swept.keys()) if (!dead.has(name)) this.#swept.delete(name);
-    for (const [name, row] of dead) {
-      if (deletionTime(clock) - row.fencedAt < graceMs) continue;
+    for (const sweep of this.#swept.keys()) if (!due.has(sweep)) this.#swept.delete(sweep);
+    for (const [sweep, { name, row, revision, mayReappear }] of due) {
       try {
-        const swept = this.#swept.get(name) ?? new Set();
-        this.#swept.set(name, swept);
+        const swept = this.#swept.get(sweep) ?? new Set();
+        this.#swept.set(sweep, swept);
         for (const object of await this.#orphansOf(name, row)) {
           if (swept.has(object)) continue;
           if (used >= requests || signal.aborted) return used;
-          used += await this.#delete(object);
+          used += await this.#delete(object, mayReappear);
           swept.add(object);
         }
         const { files, store, names } = this.#environment;
@@ -272,7 +301,8 @@ export class Sweeper {
           used++;
           await store.deleteFolder(names.keyOf(workFolder(name, row.uid)), { priority: 'upkeep' });
         }
-        await meta.commit({ id: this.#environment.random.uuid(), deletes: [`${DEAD_PREFIX}${name}`] });
+        if (mayReappear) await this.#replace(deadKey(name), revision, deadCodec.encode({ ...row, isErased: true }));
+        else await meta.commit({ id: random.uuid(), deletes: [deadKey(name)] });
       } catch (error) {
         if (stopsSweep(error)) return used;
         // continue with the orphans of the other sessions
@@ -300,11 +330,17 @@ export class Sweeper {
     return [...orphans];
   }
 
-  async #endedSessions(): Promise<Map<string, DeadRow>> {
-    const found = new Map<string, DeadRow>();
-    for await (const entry of this.#environment.meta.rows(DEAD_PREFIX))
-      found.set(entry.key.slice(DEAD_PREFIX.length), deadCodec.decode(entry.value, entry.key));
-    return found;
+  /** The ended sessions whose orphans are to be deleted now. A session's two sweeps have different keys. */
+  async #dueSessions(graceMs: number): Promise<Map<string, EndedSession>> {
+    const { meta, clock } = this.#environment;
+    const due = new Map<string, EndedSession>();
+    for await (const { key, value, revision } of meta.rows(DEAD_PREFIX)) {
+      const row = deadCodec.decode(value, key);
+      const mayReappear = deletionTime(clock) - row.fencedAt < graceMs;
+      if (mayReappear && (row.isErased === true || row.fencedAt > this.#expeditedAt)) continue;
+      due.set(`${key} ${mayReappear}`, { name: key.slice(DEAD_PREFIX.length), row, revision, mayReappear });
+    }
+    return due;
   }
 
   /** By name, the revision of the session's row. It is above that of every object stored before a suspension. */

@@ -42,6 +42,8 @@ export class ErasureWorld {
   readonly deletedTooEarly: string[] = [];
   storage;
   cold;
+  /** Chooses the outcome of a request to the store. */
+  interfere;
   #local;
   readonly #kind;
 
@@ -161,7 +163,8 @@ export class ErasureWorld {
   }
 
   #backend() {
-    const options = { bucket: this.bucket, clock: this.clock, random: new SeededRandom(2) };
+    const interfere = (request, key) => this.interfere?.(request, key);
+    const options = { bucket: this.bucket, clock: this.clock, random: new SeededRandom(2), interfere };
     return this.#kind === 'files'
       ? fileBackendOf(new MemoryFiles(options), 2 ** 27)
       : backendOf(new MemoryStore(options));

@@ -56,6 +56,49 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(world.holding('keep-me')).toEqual(rewritten);
   });
 
+  it.each([
+    ['was retried', { lostReplies: 1, restarts: false }],
+    ['was retried, although the node restarts every hour', { lostReplies: 1, restarts: true }],
+    ['was interrupted by a crash', { lostReplies: Number.POSITIVE_INFINITY, restarts: true }],
+  ])('deleted records do not wait for orphanGraceMs if their upload %s', async (_, { lostReplies, restarts }) => {
+    await world.create({ visits: ARCHIVED });
+    let lost = 0;
+    world.interfere = (request, key) =>
+      ['PUT', 'POST'].includes(request) && /\/(seg|pack)\//.test(key) && lost++ < lostReplies
+        ? { kind: 'reply-lost', silent: false }
+        : undefined;
+    await world.append({ visits: ['erase-me'] });
+    await world.clock.advance(15 * MINUTE);
+    expect(lost).toBeGreaterThan(0);
+    expect(world.holding('erase-me')).not.toEqual([]);
+    await world.run(world.storage.deleteTopic('visits'));
+    for (let hours = 0; hours < 7; hours++) {
+      if (restarts) await world.restart();
+      world.interfere = undefined;
+      await world.clock.advance(HOUR);
+    }
+    expect(world.holding('erase-me')).toEqual([]);
+    expect(await world.pending()).toMatchObject({ bytes: 0 });
+  });
+
+  it('an upload that arrives after its object was erased is deleted too', async () => {
+    await world.create({ visits: ARCHIVED });
+    let late = 0;
+    world.interfere = (request, key) =>
+      ['PUT', 'POST'].includes(request) && /\/(seg|pack)\//.test(key) && late++ === 0
+        ? { kind: 'late', byMs: 8 * HOUR }
+        : undefined;
+    await world.append({ visits: ['erase-me'] });
+    await world.clock.advance(15 * MINUTE);
+    await world.run(world.storage.deleteTopic('visits'));
+    await world.clock.advance(7 * HOUR);
+    expect(world.holding('erase-me')).toEqual([]);
+    await world.clock.advance(2 * HOUR);
+    expect(world.holding('erase-me')).toHaveLength(1);
+    await world.clock.advance(15 * HOUR);
+    expect(world.holding('erase-me')).toEqual([]);
+  });
+
   it('hourly crashes do not postpone erasure, also if no client opens the shards', async () => {
     await share();
     await world.run(world.storage.deleteTopic('visits'));

@@ -49,6 +49,8 @@ export interface DeadRow {
   readonly settled: number;
   /** Wall time in ms. Requests that the session had sent may still arrive for a while after it. */
   readonly fencedAt: number;
+  /** The orphans have been deleted once. Only those that arrived later are left. */
+  readonly isErased?: boolean;
 }
 
 /** The location of a sealed segment's image. */

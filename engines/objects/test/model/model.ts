@@ -68,6 +68,8 @@ class Model {
   #tags = 0;
   #forks = 0;
 
+  #rounds = 0;
+
   constructor(seed: number, open: OpenEngine, kind: StoreKind) {
     this.#random = new SeededRandom(seed);
     const fork = (): SeededRandom => new SeededRandom(Math.imul(seed, 7919) + this.#forks++ * 104_729);
@@ -239,6 +241,7 @@ class Model {
 
   async #maintain(): Promise<void> {
     const process = this.#pick(this.#alive());
+    if (++this.#rounds % 3 === 0) process?.engine.erasure?.expedite();
     await process?.engine.maintain?.({ requestBudget: 100, signal: new AbortController().signal });
   }
 

@@ -204,7 +204,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
   {
     name: "deletes a session's orphans as soon as the session ends",
     incident: "a dead process's puts arrive after the deletion, and their objects are leaked",
-    changes: [{ file: 'sweeper.ts', from: 'if (deletionTime(clock) - row.fencedAt < graceMs) continue;', to: '' }],
+    changes: [{ file: 'sweeper.ts', from: 'deletionTime(clock) - row.fencedAt < graceMs', to: 'false' }],
   },
   {
     name: 'forgets that a retried put may still arrive late',

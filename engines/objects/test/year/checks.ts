@@ -1,16 +1,12 @@
 /** What must hold in the simulated year. Each violation starts with the name of its check. */
 import { SeededRandom } from '@robustmq/core/testing';
 import { readAll } from '../../../../core/test/storage/harness.ts';
-import { settingsOf } from '../support/settings.ts';
 import { DEFAULTS } from './cluster.ts';
-import { MAX_DOWNTIME_MS } from './faults.ts';
 import { type Entry, type Ledger, type ShardLedger, valueFor } from './ledger.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
 import { STEP_MS } from './workload.ts';
 
 const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
-/** An interrupted upload is deleted `orphanGraceMs` after its node is back. */
-const ORPHAN_MS = MAX_DOWNTIME_MS + settingsOf().orphanGraceMs;
 const TOLERANCE = 0.1;
 /** The first weeks fill the retention, and set the level that no later week may exceed by more than this factor. */
 const BASELINE_WEEKS = 2;
@@ -121,10 +117,11 @@ export class Checks {
       const deleted = this.#ledger.entriesIn(object).filter(({ deletedAt }) => deletedAt !== undefined);
       if (deleted.length === 0) continue;
       const first = deleted.reduce((a, b) => (b.deletedAt < a.deletedAt ? b : a));
-      const ms = this.#uptimeSince(first.deletedAt);
       const isInterrupted = await this.#cluster.isInterrupted(instance, key);
-      if (!isInterrupted) this.slowestErasureMs = Math.max(this.slowestErasureMs, ms);
-      if (ms <= ERASE_WITHIN_MS + (isInterrupted ? ORPHAN_MS : 0)) continue;
+      // a node that seems to be down may still commit its upload
+      const ms = this.#uptimeSince(Math.max(first.deletedAt, isInterrupted ? this.#faults.lastDownAt : 0));
+      this.slowestErasureMs = Math.max(this.slowestErasureMs, ms);
+      if (ms <= ERASE_WITHIN_MS) continue;
       const detail = `${first.shard.name} at ${first.offset}, deleted on ${day(first.deletedAt)}, is in ${where}`;
       this.#violation('erasure', `deadline in ${instance}${isInterrupted ? ', interrupted upload' : ''}`, detail);
     }

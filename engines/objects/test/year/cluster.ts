@@ -141,11 +141,11 @@ export class YearCluster {
     }));
   }
 
-  /** Whether an upload of the object got no answer, or was never committed. */
+  /** Whether the object's upload was never committed. */
   async isInterrupted(instance: string, key: string): Promise<boolean> {
     const found = await this.meta.get(`engines/${instance}/${objectKey(key.slice(key.indexOf('/') + 1))}`);
     const row = found && objectCodec.decode(found.value, found.key);
-    return row?.state !== 'stored' || row.strayed === true;
+    return row?.state !== 'stored';
   }
 
   async archived() {

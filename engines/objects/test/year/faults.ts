@@ -3,7 +3,7 @@ import { HEAVY_FAULTS, NO_FAULTS } from '../support/fault-profile.ts';
 import { DAY, HOUR } from './skipping-clock.ts';
 import { STEP_MS } from './workload.ts';
 
-export const MAX_DOWNTIME_MS = 2 * DAY;
+const MAX_DOWNTIME_MS = 2 * DAY;
 const OUTAGE_EVERY_MS = 4 * DAY;
 const MAX_OUTAGE_MS = 8 * HOUR;
 const CRASH_EVERY_MS = 1.5 * DAY;
@@ -23,6 +23,8 @@ const OUTAGES = {
 
 export class Faults {
   readonly counts = { outages: 0, crashes: 0, failovers: 0 };
+  /** When a node was last down, in monotonic ms. Immediate restarts do not count. */
+  lastDownAt = 0;
   readonly #cluster;
   readonly #say: (what: string) => void;
   /** All outages so far, in monotonic ms. */
@@ -90,6 +92,7 @@ export class Faults {
       this.counts[crash.downMs > 0 ? 'failovers' : 'crashes']++;
       if (crash.downMs > 0) await clock.advance(FAILOVER_MS);
     }
+    if (crash.downMs > 0) this.lastDownAt = clock.monotonic();
     if (clock.monotonic() < crash.startsAt) return;
     this.#say(`node ${id} is back`);
     this.#crash = undefined;
