@@ -78,7 +78,7 @@ export class Checks {
     const oldest = shard.live.find(({ ackedAt }) => ackedAt !== undefined);
     // its segment may have been open for a while, and merged with newer ones under the longest retention
     const spanMs = Math.min(ms, settings.segment.ms) + Math.max(ms, changedAt > DAY ? 9 * DAY : 0) / 8;
-    const recoveredAt = this.#recoveredAt(shard, oldest, ms);
+    const recoveredAt = await this.#recoveredAt(shard, oldest);
     const dueAt = Math.max(oldest?.ackedAt + ms + spanMs, changedAt, recoveredAt === undefined ? 0 : recoveredAt + ms);
     if (this.#now - dueAt > HOUR + this.#faults.outageMsSince(dueAt - ms))
       this.#violation('erasure', `retention is late in ${shard.topic.name}`, `${shard.name} at ${oldest.offset}`);
@@ -88,12 +88,13 @@ export class Checks {
    * A segment that a new owner recovers has its age counted from then. The owner waits five seconds first, which is a
    * whole step here.
    */
-  #recoveredAt(shard: ShardLedger, oldest: Entry | undefined, retentionMs: number): number | undefined {
+  async #recoveredAt(shard: ShardLedger, oldest: Entry | undefined): Promise<number | undefined> {
     const owner = this.#cluster.ownerOf(shard.topic.name, shard.index);
-    const openMs = Math.min(retentionMs, shard.topic.settings.segment.ms) + STEP_MS;
-    if (shard.owner !== undefined && shard.owner !== owner && this.#now - oldest?.ackedAt <= openMs + STEP_MS)
+    if (shard.owner !== undefined && shard.owner !== owner && oldest?.offset >= shard.sealedTo)
       oldest.recoveredAt = this.#now + STEP_MS;
     shard.owner = owner;
+    const segments = await this.#cluster.segments(`${shard.topic.id}/${shard.index}/`);
+    shard.sealedTo = Math.max(shard.sealedTo, ...segments.map(({ end }) => end));
     return oldest?.recoveredAt;
   }
 

@@ -133,9 +133,9 @@ export class YearCluster {
     return found === undefined ? 0 : headCodec.decode(found.value, found.key).logStart;
   }
 
-  /** The segments of all shards, with `shard` as `<topic id>/<index>`. */
-  async segments() {
-    return (await this.rows('chain/')).map(({ key, value }) => ({
+  /** The segments of the shards with this prefix, with `shard` as `<topic id>/<index>`. */
+  async segments(prefix = '') {
+    return (await this.rows(`chain/${prefix}`)).map(({ key, value }) => ({
       ...segmentCodec.decode(value, key),
       shard: key.slice('chain/'.length, key.lastIndexOf('/')),
     }));

@@ -32,6 +32,8 @@ export class ShardLedger {
   producer;
   /** The owner at the last check. */
   owner: number | undefined;
+  /** The end of the sealed segments at the last check. */
+  sealedTo = 0;
 
   constructor(topic, index: number) {
     this.topic = topic;
