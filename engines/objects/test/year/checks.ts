@@ -85,11 +85,11 @@ export class Checks {
   }
 
   /**
-   * A segment that a new owner recovers has its age counted from then. The owner waits five seconds first, which is a
-   * whole step here.
+   * A segment that is recovered after a crash or failover has its age counted from then. A new owner waits five seconds
+   * first, which is a whole step here.
    */
   async #recoveredAt(shard: ShardLedger, oldest: Entry | undefined): Promise<number | undefined> {
-    const owner = this.#cluster.ownerOf(shard.topic.name, shard.index);
+    const owner = this.#cluster.nodes.get(this.#cluster.ownerOf(shard.topic.name, shard.index))?.process;
     if (shard.owner !== undefined && shard.owner !== owner && oldest?.offset >= shard.sealedTo)
       oldest.recoveredAt = this.#now + STEP_MS;
     shard.owner = owner;

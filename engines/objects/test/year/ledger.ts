@@ -16,7 +16,7 @@ export interface Entry {
   deletedAt?: number;
   /** When its newest copy in a store was first seen. */
   copiedAt?: number;
-  /** When a new owner may have sealed its segment. */
+  /** When a recovery may have sealed its segment. */
   recoveredAt?: number;
 }
 
@@ -30,8 +30,8 @@ export class ShardLedger {
   /** The process that has an append in flight. There is only one at a time, so the order is known. */
   appendingOn;
   producer;
-  /** The owner at the last check. */
-  owner: number | undefined;
+  /** The owner's process at the last check. */
+  owner: object | undefined;
   /** The end of the sealed segments at the last check. */
   sealedTo = 0;
 
