@@ -1,4 +1,10 @@
-import { type SegmentCheckpoint, type SegmentReader, type SegmentState, StorageError } from '@robustmq/core';
+import {
+  isStorageError,
+  type SegmentCheckpoint,
+  type SegmentReader,
+  type SegmentState,
+  StorageError,
+} from '@robustmq/core';
 import type { Environment } from '../environment.ts';
 import { stateObject } from '../keys.ts';
 import {
@@ -6,6 +12,7 @@ import {
   checkpointKey,
   objectCodec,
   objectKey,
+  type Place,
   type PointerRow,
   pointerCodec,
   pointerPrefix,
@@ -180,9 +187,19 @@ export class Segments {
       const found = await this.get(id);
       const { row } = found;
       if (row.place !== undefined)
-        return { row, content: { kind: 'image', image: await this.#environment.openImage(id, row, row.place) } };
+        return { row, content: { kind: 'image', image: await this.#openImage(id, row, row.place) } };
       const pointers = await this.pointers(id, found);
       if (pointers !== undefined) return { row, content: this.content(row, this.log(id, row.base, pointers)) };
+    }
+  }
+
+  async #openImage(id: string, row: SegmentRow, place: Place): Promise<SegmentReader> {
+    try {
+      return await this.#environment.openImage(id, row, place);
+    } catch (error) {
+      // throws SEGMENT_UNKNOWN if the object is missing because the segment has been deleted
+      if (isStorageError(error, 'SEGMENT_LOST')) await this.get(id);
+      throw error;
     }
   }
 

@@ -50,10 +50,14 @@ export class SegmentView {
     try {
       return await run(before);
     } catch (error) {
-      if (!isStorageError(error, 'SEGMENT_LOST') || before.kind === 'image') throw error;
+      if (!isStorageError(error, 'SEGMENT_LOST')) throw error;
       // throws SEGMENT_UNKNOWN when the segment has been deleted
       const now = await this.#find();
       if (now.kind === 'runs') throw error;
+      if (before.kind === 'image') {
+        await now.image.close();
+        throw error;
+      }
       if (this.#content === before) this.#content = now;
       return await run(this.#content);
     }

@@ -6,6 +6,10 @@ import { runModel } from './model.ts';
 const SEEDS = Number(process.env.MODEL_SEEDS ?? cases(60));
 const FIRST = Number(process.env.MODEL_SEED ?? 1);
 
+it('a read that races with the deletion of its segment does not report a loss', async () => {
+  expect((await runModel(83, openObjects, 'objects')).acknowledged).toBeGreaterThan(0);
+});
+
 describe.each(['objects', 'files'] as const)(
   'Two writers, zombies, lost replies, sweepers and compaction over %s',
   (kind) => {
