@@ -2,6 +2,9 @@
  * Prevents `prune` from deleting data that a snapshot in progress relies on. Both `create` and `prune` write an empty
  * lock file `<kind>-<until>-<uuid>` and then check for a lock of the other kind, so at least one sees the other. The
  * lock of a killed process expires.
+ *
+ * A process whose clock is ahead removes locks that are still in use. So `create` confirms its lock after writing the
+ * manifest, and after removing a lock of `prune` it waits until that process would have noticed.
  */
 
 import { sleep } from '../async/sleep.ts';
@@ -10,33 +13,49 @@ import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 
 const LOCK_MS = 120_000;
+/** How long the holder relies on a lock. The rest of its lifetime is a margin for clock skew. */
+const VALID_MS = LOCK_MS / 2;
 const RENEW_MS = 20_000;
 
-/** `run` calls `check` before each step that needs the lock. @throws SNAPSHOT_BUSY */
+interface Lock {
+  /** Call it before each step that needs the lock. */
+  check(): void;
+  /** Call it after the last step. Throws if another process has removed the lock. */
+  confirm(): Promise<void>;
+}
+
+/** @throws SNAPSHOT_BUSY */
 export async function withLock<T>(
   folder: SnapshotFolder,
   kind: 'create' | 'prune',
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
-  run: (check: () => void) => Promise<T>,
+  { clock, random, signal }: { readonly clock: Clock; readonly random: Random; readonly signal?: AbortSignal },
+  run: (lock: Lock) => Promise<T>,
 ): Promise<T> {
   const { store } = folder;
-  const remove = (name: string): Promise<void> => store.delete(folder.path('locks', name)).catch(() => {});
-  let ownLock: string | undefined;
+  const remove = (name: string): Promise<void> => store.delete(folder.path('locks', name));
+  /** Oldest first. A lock is removed only once its renewal has succeeded. */
+  const ownLocks: string[] = [];
   let validUntil = 0;
-  const acquire = async (): Promise<void> => {
+  const removeOwn = (count: number): Promise<unknown> => Promise.allSettled(ownLocks.splice(0, count).map(remove));
+  /** @returns whether it found a lock of `prune` */
+  const acquire = async (): Promise<boolean> => {
     const now = Math.floor(clock.wall());
-    const before = ownLock;
     const name = `${kind}-${now + LOCK_MS}-${random.uuid()}`;
     await store.put(folder.path('locks', name), new Uint8Array(0));
-    ownLock = name;
-    if (before !== undefined) await remove(before);
-    for (const other of await store.list(folder.path('locks'))) {
+    ownLocks.push(name);
+    const others = new Set(await store.list(folder.path('locks')));
+    if (!ownLocks.every((own) => others.delete(own))) {
+      validUntil = 0;
+      throw lockLostError(folder);
+    }
+    for (const other of others) {
       const [otherKind, until] = other.split('-');
       if (Number(until) < now) await remove(other);
       else if (otherKind !== kind && Number(until) >= now) throw snapshotBusyError(otherKind, Number(until) - now);
     }
-    // rely on the lock for only half of its lifetime; the other half is a margin for clock skew
-    validUntil = now + LOCK_MS / 2;
+    await removeOwn(ownLocks.length - 1);
+    validUntil = now + VALID_MS;
+    return [...others].some((other) => other.startsWith('prune-'));
   };
   const finished = new AbortController();
   const renew = async (): Promise<void> => {
@@ -46,20 +65,34 @@ export async function withLock<T>(
       await acquire().catch(() => {});
   };
   let renewing: Promise<void> | undefined;
-  try {
-    await acquire();
-    renewing = renew();
-    return await run(() => {
-      if (clock.wall() >= validUntil)
-        throw new RobustError('SNAPSHOT_BUSY', `the lock in ${store.where} could not be renewed in time`, {
-          hint: 'Run the command again',
-        });
-    });
-  } finally {
+  const stopRenewing = async (): Promise<void> => {
     finished.abort();
     await renewing;
-    if (ownLock !== undefined) await remove(ownLock);
+  };
+  try {
+    const mayBePruning = await acquire();
+    renewing = renew();
+    if (mayBePruning && kind === 'create') await sleep({ clock, ...(signal && { signal }) }, VALID_MS);
+    return await run({
+      check() {
+        if (clock.wall() >= validUntil) throw lockLostError(folder);
+      },
+      async confirm() {
+        await stopRenewing();
+        const found = await store.list(folder.path('locks'));
+        if (!ownLocks.every((own) => found.includes(own))) throw lockLostError(folder);
+      },
+    });
+  } finally {
+    await stopRenewing();
+    await removeOwn(ownLocks.length);
   }
+}
+
+function lockLostError({ store }: SnapshotFolder): RobustError {
+  return new RobustError('SNAPSHOT_BUSY', `the lock in ${store.where} could not be renewed in time`, {
+    hint: 'Check the clocks of the machines that take and delete snapshots, and run the command again',
+  });
 }
 
 function snapshotBusyError(kind: string | undefined, leftMs: number): RobustError {

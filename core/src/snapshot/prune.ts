@@ -27,7 +27,7 @@ export function pruneSnapshots(
   options: PruneOptions,
 ): Promise<number> {
   const { store } = folder;
-  return withLock(folder, 'prune', options, async (check) => {
+  return withLock(folder, 'prune', options, async (lock) => {
     for (const name of names) await store.delete(folder.path('manifests', name));
     const unused = new Set(await store.list(folder.path('data')));
     for (const name of await store.list(folder.path('manifests'))) {
@@ -38,7 +38,7 @@ export function pruneSnapshots(
     let done = 0;
     const remove = async (name: string): Promise<void> => {
       options.signal?.throwIfAborted();
-      check();
+      lock.check();
       await store.delete(folder.path('data', name));
       options.progress?.(++done, unused.size);
     };

@@ -74,7 +74,7 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
     });
   const folder = new SnapshotFolder(store, options.cluster);
   const nodes = new PausedNodes(options);
-  return withLock(folder, 'create', options, async (checkLock) => {
+  return withLock(folder, 'create', options, async (lock) => {
     try {
       const blobs = new BlobWriter(folder, options.full === true ? [] : await store.list(folder.path('data')));
       const earlier = await earlierTopics(folder);
@@ -87,8 +87,12 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
       const { cluster, server, addedEngines } = options;
       const manifest = { name, cluster, server, ...taken, ...(addedEngines && { addedEngines }) };
       signal.throwIfAborted();
-      checkLock();
+      lock.check();
       await folder.putManifest(manifest);
+      await lock.confirm().catch(async (error: unknown) => {
+        await store.delete(folder.path('manifests', name));
+        throw error;
+      });
       return manifest;
     } finally {
       await nodes.resume();

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StorageError, systemClock, systemRandom } from '@robustmq/core';
-import { type TakeOptions, takeSnapshot } from '@robustmq/core/snapshot';
+import { pruneSnapshots, type TakeOptions, takeSnapshot } from '@robustmq/core/snapshot';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { SnapshotFolder } from '../../../core/src/snapshot/folder.ts';
 import { ExactlyOnce } from '../../../test/crash/transactions/exactly-once.ts';
 import { expectRestored } from '../../../test/crash/transactions/restored.ts';
 import { socketsTo } from '../../../test/crash/transactions/sockets.ts';
@@ -64,6 +65,22 @@ async function untilCompacted(node: SiteNode): Promise<void> {
   };
   await expect.poll(first, POLL_OPTIONS).toMatch(/^8 /);
 }
+
+test('a snapshot fails if a prune whose clock is ahead has deleted its data', async () => {
+  const site = await Site.open();
+  const node = await startWithMetaRows(site);
+  const folder = new SnapshotFolder(directoryStore(join(site.cwd, 'snapshots'), systemRandom), node.clusterId);
+  const clock = { ...systemClock, wall: () => Date.now() + 3_600_000 };
+  await node.storage.createTopic('orders');
+  await append(node, 'orders', numberedValues('k', 8));
+  let deleted = 0;
+  const taking = takeWithHook(site, node, async () => {
+    deleted ||= await pruneSnapshots(folder, [], { clock, random: systemRandom });
+  });
+  await expect(taking).rejects.toMatchObject({ code: 'SNAPSHOT_BUSY' });
+  expect(deleted).toBeGreaterThan(0);
+  expect(await folder.names()).toEqual([]);
+});
 
 test('compaction and retention wait for a snapshot; data that clients delete meanwhile is left out', async () => {
   const site = await Site.open();
