@@ -75,7 +75,8 @@ export class Sweeper {
   readonly #orphanGraceMs: number;
   /** For each unfinished sweep of an ended session: the orphans already deleted. */
   readonly #swept = new Map<string, Set<string>>();
-  #isExpedited = false;
+  /** The calls of {@link expedite} that no complete scan has followed. */
+  #pendingExpedites = 0;
   /** The wall time of the last erasure check. */
   #expeditedAt = Number.NEGATIVE_INFINITY;
   #nodesCheckedAt = Number.NEGATIVE_INFINITY;
@@ -94,19 +95,19 @@ export class Sweeper {
   /** @returns requests made to the store */
   async run(requests: number, signal: AbortSignal): Promise<number> {
     const now = this.#environment.clock.monotonic();
-    const isExpedited = this.#isExpedited;
-    this.#isExpedited = false;
+    const expedites = this.#pendingExpedites;
     if (now - this.#nodesCheckedAt >= NODE_CHECK_INTERVAL_MS) {
       this.#nodesCheckedAt = now;
       await this.#sessions.check();
       this.#liveSessionCount = (await this.#liveSessions()).size;
     }
-    if (now - this.#scannedAt >= this.#scanIntervalMs) {
+    if (expedites > 0 || now - this.#scannedAt >= this.#scanIntervalMs) {
       await this.#scan();
       this.#scannedAt = now;
       this.#scanTookMs = this.#environment.clock.monotonic() - now;
     }
-    if (isExpedited) this.#environment.objects.expedite();
+    if (expedites > 0) this.#environment.objects.expedite();
+    this.#pendingExpedites -= expedites;
     let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
     used += await this.#deleteOrphans(requests - used, signal);
@@ -122,9 +123,8 @@ export class Sweeper {
 
   /** Makes the next round scan all rows, and delete what interrupted uploads have left. */
   expedite(): void {
-    this.#isExpedited = true;
+    this.#pendingExpedites++;
     this.#expeditedAt = deletionTime(this.#environment.clock);
-    this.#scannedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Deletes all garbage and orphans now. A request that is still under way may then recreate an orphan. */
