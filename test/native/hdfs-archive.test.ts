@@ -68,6 +68,8 @@ describe('A 40 MiB segment that is being uploaded when the active NameNode is ki
   );
 });
 
+/** The work folder, the probes' folder and the 256 hash directories remain when their last file is deleted. */
+const KEPT_DIRECTORY = /^(tmp|tmp\/[^/]+|probe|[0-9a-f]{2})\/$/;
 const HUGE_MIB = 40;
 /** The rule for the topic `huge`, whose segment fills up before it is old enough to be archived. */
 const HUGE_TOPIC_RULE = `  - { match: "huge", archive: { to: lake, after: 10s, keepLocal: 0 }, segment: { bytes: ${HUGE_MIB}MiB } }`;
@@ -222,8 +224,7 @@ async function expectNoOrphans(nameNode: PairedNameNode, meta: Meta | undefined)
       const objects = ['medium', ...rows, ...(await manifestsOf(meta)).map(manifestObject)];
       const known = objects.map((object) => paths.of(`${cluster}/${object}`).slice(root.length + 1));
       const names = await namesBelow(nameNode, root);
-      // the directories that every run of the node creates may remain
-      const orphans = names.filter((name) => !known.includes(name) && !/^(tmp|tmp\/[^/]+|probe)\/$/.test(name));
+      const orphans = names.filter((name) => !known.includes(name) && !KEPT_DIRECTORY.test(name));
       expect(orphans).toEqual([]);
       expect(known.filter((name) => !names.includes(name))).toEqual([]);
       expect(known.length).toBeGreaterThan(3);
