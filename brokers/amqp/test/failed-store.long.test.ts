@@ -106,6 +106,25 @@ describe('While one store hangs', () => {
     await done(channel.waitForConfirms());
   });
 
+  it("a queue's dead letters for it do not delay those of other queues", async () => {
+    const channel = await done(openChannel(['bad', 'good']));
+    const deadLetterTo = async (target: string, queue: string) => {
+      await channel.assertQueue(queue, { messageTtl: 0, deadLetterExchange: '', deadLetterRoutingKey: target });
+      channel.sendToQueue(queue, BODY);
+      await channel.waitForConfirms();
+    };
+    const received = [];
+    await done(channel.consume('good', (message) => received.push(message)));
+    world.fault = 'hangs';
+    const since = world.clock.monotonic();
+    // enough queues that some share a shard of `__queues`
+    for (const target of ['bad', 'good'])
+      await done(Promise.all(Array.from({ length: 12 }, (_, i) => deadLetterTo(target, `to-${target}-${i}`))));
+    await until(() => received.length === 12);
+    // a transaction times out after 10 s
+    expect(world.clock.monotonic() - since).toBeLessThan(10_000);
+  });
+
   it('a 1.0 link that floods its queue still publishes to the other', async () => {
     await done(openChannel(['bad', 'good']));
     await disconnect();

@@ -201,22 +201,38 @@ export class Publishing {
     token: number,
     name: string,
   ): Promise<void> | undefined {
+    const waiting = this.#reserve(shard, bytes, sink);
+    if (waiting === undefined) this.#publisher.publish(shard, record, bytes, sink, token, name);
+    else if (waiting !== 'dropped') return this.#enqueueAfter(waiting, { shard, record }, sink, token, name);
+    return undefined;
+  }
+
+  async #enqueueAfter(
+    first: Promise<void>,
+    { shard, record }: Publish,
+    sink: PublishSink | undefined,
+    token: number,
+    name: string,
+  ): Promise<void> {
+    const bytes = sizeBound(record);
+    for (let waiting: Reservation = first; waiting !== undefined; waiting = this.#reserve(shard, bytes, sink)) {
+      if (waiting === 'dropped') return;
+      await waiting;
+    }
+    this.#publisher.publish(shard, record, bytes, sink, token, name);
+  }
+
+  #reserve(shard: Shard, bytes: number, sink: PublishSink | undefined): Reservation {
     const publisher = this.#publisher;
-    const attempt = (): Promise<void> | undefined => {
-      if (sink === undefined && publisher.drops(shard)) return undefined;
-      const capacity = publisher.reserve(shard, bytes);
-      if (capacity !== undefined) return sink === undefined ? publisher.waitUnlessFailing(shard, capacity) : capacity;
-      publisher.publish(shard, record, bytes, sink, token, name);
-      return undefined;
-    };
-    const waiting = attempt();
-    return waiting && repeatAfter(waiting, attempt);
+    if (sink !== undefined) return publisher.reserve(shard, bytes);
+    if (publisher.drops(shard)) return 'dropped';
+    const capacity = publisher.reserve(shard, bytes);
+    return capacity && publisher.waitUnlessFailing(shard, capacity);
   }
 }
 
-async function repeatAfter(first: Promise<void>, attempt: () => Promise<void> | undefined): Promise<void> {
-  for (let waiting: Promise<void> | undefined = first; waiting !== undefined; waiting = attempt()) await waiting;
-}
+/** Undefined if the bytes are reserved. After a promise, try again. */
+type Reservation = Promise<void> | 'dropped' | undefined;
 
 /**
  * Builds the record of a message. The empty message that clears a retained message matches no schema, so in a topic

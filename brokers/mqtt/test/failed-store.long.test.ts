@@ -1,8 +1,10 @@
 import type { Socket } from 'node:net';
+import { shardOf } from '@robustmq/broker-common';
+import { LocalNodes } from '@robustmq/core/testing';
 import { connectAsync, type IClientOptions, connect as mqttConnect } from 'mqtt';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TwoStores } from '../../../core/test/storage/two-stores.ts';
-import { type StartedBroker, startOn } from './start-broker.ts';
+import { type StartedBroker, type StartOptions, startOn } from './start-broker.ts';
 
 const mappings = ['bad', 'good'].map((topic) => ({ match: `${topic}/#`, topic }));
 const OPTIONS = { keepalive: 0, reconnectPeriod: 0 };
@@ -25,8 +27,8 @@ afterEach(async () => {
 /** Virtual time runs for as long as the work takes. */
 const run = <T>(work: Promise<T>): Promise<T> => world.within(120_000, work);
 
-async function startBroker() {
-  node = await run(startOn(world.storage, { mappings }, { clock: world.clock, outsideTest: true }));
+async function startBroker(options: StartOptions = {}) {
+  node = await run(startOn(world.storage, { mappings }, { clock: world.clock, outsideTest: true, ...options }));
 }
 
 async function restart(fault: TwoStores['fault']) {
@@ -221,5 +223,50 @@ describe.each(['hangs', 'refuses'] as const)('a connection that also publishes t
     await world.pass(5000);
     await until('good/a one');
     expect(node.metric('robust_publish_dropped_total')).toBe(4);
+  });
+});
+
+describe.each(['a single node', 'a cluster'])('QoS 2 messages that wait for a store on %s', (kind) => {
+  beforeEach(async () => {
+    if (kind === 'a single node') return;
+    await run(node.broker.close());
+    await startBroker({ nodes: new LocalNodes(world.clock).of(1) });
+  });
+
+  test("delay neither their session's other messages nor its subscriptions", async () => {
+    const { client, subscribe, until } = await connect(PERSISTENT);
+    world.fault = 'hangs';
+    const stuck = client.publishAsync('bad/a', 'one', { qos: 2 });
+    await world.within(1000, subscribe('+/a'));
+    client.publish('good/a', 'one', { qos: 2 });
+    await world.within(1000, until('good/a one'));
+    world.heal();
+    await run(stuck);
+    expect(await run(until('bad/a one'))).toEqual(['good/a one', 'bad/a one']);
+  });
+
+  test('delay no other session or will in their shard', async () => {
+    const ids = Array.from({ length: 400 }, (_, i) => `c${i}`).filter((id) => shardOf(Buffer.from(id), 16) === 0);
+    const session = (more = {}) => connect({ clientId: ids.pop(), clean: false, ...more });
+    const leaving = await session({ will: { topic: 'good/a', payload: 'will' } });
+    const flooders = [];
+    while (flooders.length < 8) flooders.push(await session());
+    world.fault = 'hangs';
+    const acks = flooders.map(({ client }) => client.publishAsync('bad/a', Buffer.alloc(900_000), { qos: 2 }));
+    // one message is in flight, and five fill the queue
+    let accepted = 0;
+    for (const { ping } of flooders) void ping().then(() => accepted++);
+    await expect.poll(() => world.clock.advance(1).then(() => accepted)).toBeGreaterThanOrEqual(6);
+
+    const since = world.clock.monotonic();
+    const { client, subscribe, until } = await session();
+    await run(subscribe('good/a'));
+    await run(client.publishAsync('good/a', 'one', { qos: 2 }));
+    leaving.client.stream.destroy();
+    expect(await run(until('good/a will'))).toEqual(['good/a one', 'good/a will']);
+    expect(world.clock.monotonic() - since).toBeLessThan(1000);
+    if (kind === 'a single node') expect(accepted).toBe(6);
+    world.heal();
+    await run(Promise.all(acks));
   });
 });

@@ -24,9 +24,9 @@ import {
 } from './delayed-records.ts';
 import { compareDue, type DueEntry, DueHeap } from './due-heap.ts';
 
-/** Limits on the messages taken in one tick, and on all messages being read or published. */
 const MAX_TAKEN_PER_TICK = 512;
-const MAX_TAKEN = 4096;
+/** Includes the messages that wait for a slow store. The loader and the publisher limit how many have been read. */
+const MAX_TAKEN = 32_768;
 const MAX_RELEASED_PER_TICK = 10_000;
 /** Maximum messages in one `deliver`, so that their deletions fit in a publication's step. */
 export const MAX_MESSAGES_PER_DELIVERY = 128;
@@ -119,6 +119,7 @@ const EMPTY_STEP: Step<DelayedOut> = { records: [], out: [] };
 
 export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> = {
   isShared: true,
+  targetsOf: (command) => (command.type === 'deliver' ? [command.shard] : []),
   create: () => new DelayedState(),
   apply(state, record) {
     const { key, value } = record;

@@ -1,4 +1,5 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
@@ -19,6 +20,16 @@ const MAX_MESSAGES_PER_ROUND = 1024;
 const READ_CONCURRENCY = 4;
 /** How long to wait for a missing topic that is identified only by name. */
 const MISSING_TOPIC_TIMEOUT_MS = 60_000;
+/** How long one engine instance may hold up the messages for the others. */
+const SLOW_INSTANCE_MS = 250;
+
+/** The due messages for a slow engine instance. A separate loader reads them again as the instance accepts them. */
+interface Backlog {
+  readonly instance: string;
+  /** A topic stays in the backlog when its engine changes, to keep its messages in order. */
+  readonly topicIds: Set<string>;
+  readonly loader: DueMessageLoader;
+}
 
 /** The messages for one target shard. */
 interface ShardBatch {
@@ -34,11 +45,14 @@ export class DueMessageLoader {
   readonly #port: ShardPort;
   readonly #authors: AuthorCheck;
   readonly #waiting: DueEntry[] = [];
+  /** Undefined in the loader of a backlog. */
+  readonly #backlogs: Set<Backlog> | undefined;
   #isRunning = false;
 
-  constructor(port: ShardPort) {
+  constructor(port: ShardPort, parent?: DueMessageLoader) {
     this.#port = port;
-    this.#authors = new AuthorCheck(port);
+    this.#authors = parent === undefined ? new AuthorCheck(port) : parent.#authors;
+    this.#backlogs = parent === undefined ? new Set() : undefined;
   }
 
   enqueue(due: readonly DueEntry[]): void {
@@ -47,8 +61,9 @@ export class DueMessageLoader {
   }
 
   /** Messages that become due meanwhile share the next reads and transactions, which lets the loader catch up. */
-  async #run(): Promise<void> {
+  async #run(after?: Promise<unknown>): Promise<void> {
     this.#isRunning = true;
+    if (after !== undefined) await Promise.allSettled([after]);
     while (this.#waiting.length > 0) await this.#load(this.#waiting.splice(0, MAX_MESSAGES_PER_ROUND));
     this.#isRunning = false;
   }
@@ -121,20 +136,49 @@ export class DueMessageLoader {
           continue;
         }
         const shard = this.#shardOf(topic, message);
-        const reserving = capacities.reserve(topic, message.record);
-        if (reserving !== undefined) await reserving;
+        const reserving = this.#backlogOf(topic) ? undefined : capacities.reserve(topic, message.record);
+        if (reserving !== undefined) await this.#waitUnlessSlow(topic, reserving);
         const batch = batches.get(shard) ?? { parcels: [], bytes: 0 };
         batch.parcels.push({ offset, key, dueAt, record: message.record, nextAfter: repetitionOf(address) });
         batch.bytes += message.bytes;
         batches.set(shard, batch);
         if (batch.parcels.length < MAX_MESSAGES_PER_DELIVERY && batch.bytes < PUBLICATION_BYTES) continue;
         batches.delete(shard);
-        await run({ type: 'deliver', shard, parcels: batch.parcels });
+        await this.#deliver(shard, batch.parcels);
       } catch (error) {
         await run({ type: 'postpone', message: { offset, dueAt }, error });
       }
     }
-    for (const [shard, { parcels }] of batches) await run({ type: 'deliver', shard, parcels });
+    for (const [shard, { parcels }] of batches) await this.#deliver(shard, parcels);
+  }
+
+  async #deliver(shard: Shard, parcels: readonly DueMessage[]): Promise<void> {
+    const { topic } = shard;
+    const backlog = this.#backlogOf(topic);
+    if (backlog === undefined) return this.#waitUnlessSlow(topic, this.#port.run({ type: 'deliver', shard, parcels }));
+    backlog.topicIds.add(topic.id);
+    backlog.loader.enqueue(parcels.map(({ dueAt, offset }) => ({ dueAt, offset })));
+  }
+
+  /** If the work is slow, starts a backlog for the topic's instance, which continues after the work. */
+  async #waitUnlessSlow({ id, settings }: Topic, work: Promise<void>): Promise<void> {
+    const backlogs = this.#backlogs;
+    if (backlogs === undefined) return work;
+    if (await settlesWithin(this.#port.clock, SLOW_INSTANCE_MS, work)) return;
+    const loader = new DueMessageLoader(this.#port, this);
+    backlogs.add({ instance: settings.engine, topicIds: new Set([id]), loader });
+    void loader.#run(work);
+  }
+
+  /** Also removes the backlogs that are finished. */
+  #backlogOf({ id, settings }: Topic): Backlog | undefined {
+    let found: Backlog | undefined;
+    for (const backlog of this.#backlogs ?? []) {
+      if (!backlog.loader.#isRunning) this.#backlogs?.delete(backlog);
+      else if (backlog.topicIds.has(id)) return backlog;
+      else if (backlog.instance === settings.engine) found = backlog;
+    }
+    return found;
   }
 
   #topicOf({ topic, topicId }: Address): Topic | undefined {

@@ -44,6 +44,7 @@ export interface QueueEnvironment {
 
 export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCommand, Answer> {
   return {
+    targetsOf: (command) => lettersOf(command).flatMap((letter) => env.shardAt(letter) ?? []),
     create: () => new QueueState(),
     apply: (state, record) => state.apply(record),
     handle: (state, command, now) => handle(state, command, now, env),
@@ -68,6 +69,11 @@ export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCo
     },
     owed: () => [],
   };
+}
+
+function lettersOf(command: QueueCommand): readonly DeadLetterRecord[] {
+  if (command.type === 'forward') return command.messages.flatMap(({ letters }) => letters);
+  return 'letter' in command && command.letter !== undefined ? [command.letter] : [];
 }
 
 function handle(state: QueueState, command: QueueCommand, now: number, env: QueueEnvironment): Step<Answer> {

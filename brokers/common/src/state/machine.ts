@@ -41,7 +41,7 @@ export interface Step<Out> {
 }
 
 /**
- * Messages and a state change that are stored atomically. Publications are stored in the order they were requested.
+ * Messages and a state change that are stored atomically. Each shard gets its publications in the order requested.
  * Either `published` or `refused` is called later, when other commands may have changed the state. `refused` is also
  * called when the state is discarded, and its replies are then delivered as failures.
  */
@@ -68,10 +68,10 @@ export interface Machine<State, Command, Out> {
    */
   readonly isShared?: boolean;
   /**
-   * Each publication goes to one topic, and publications for different engine instances may be stored in any order. A
-   * store that is down then delays only its own.
+   * The shards that a command may publish to. With this method, too many waiting publications hold up only the commands
+   * that publish to the same engine instances. Without it, they hold up all commands and ticks.
    */
-  readonly publishesPerInstance?: boolean;
+  targetsOf?(command: Command): readonly Shard[];
   create(): State;
   /** The only method that changes stored state. Replay uses it too. */
   apply(state: State, record: StateRecord): void;

@@ -18,7 +18,6 @@ import {
 } from '@robustmq/core';
 import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal';
 import { coordinatorLoadingError, whereOf } from './errors.ts';
-import { InstancePublishers } from './instance-publishers.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
@@ -54,7 +53,7 @@ export interface ShardMachineOptions<State, Command, Out> {
 interface ServingState<State, Out> {
   readonly state: State;
   readonly steps: StepQueue<Out>;
-  readonly across: TransactionalPublisher<Out> | InstancePublishers<Out>;
+  readonly across: TransactionalPublisher<Out>;
 }
 
 export class ShardMachine<State, Command, Out> {
@@ -102,7 +101,7 @@ export class ShardMachine<State, Command, Out> {
   run(command: Command): void {
     const serving = this.#serving;
     if (serving === undefined) throw coordinatorLoadingError(this.shard);
-    if (isFull(serving))
+    if (isFull(serving, this.#options.machine.targetsOf?.(command)))
       throw new StorageError('BACKPRESSURE', 'too many commands are waiting to be appended to the shard', {
         where: whereOf(this.shard),
       });
@@ -112,7 +111,7 @@ export class ShardMachine<State, Command, Out> {
 
   tick(): void {
     const serving = this.#serving;
-    if (serving === undefined || isFull(serving)) return;
+    if (serving === undefined || isFull(serving, this.#options.machine.targetsOf && [])) return;
     const now = this.#options.now();
     try {
       this.#applyStep(serving, this.#options.machine.tick(serving.state, now), now);
@@ -253,8 +252,7 @@ export class ShardMachine<State, Command, Out> {
       },
       failed: (error) => this.#discardAndReload(serving, error),
     });
-    const Publisher = machine.publishesPerInstance === true ? InstancePublishers<Out> : TransactionalPublisher<Out>;
-    const publisher: ServingState<State, Out>['across'] = new Publisher(
+    const publisher: TransactionalPublisher<Out> = new TransactionalPublisher(
       {
         ...this.#options,
         store: (records) => store(serving, { records, out: [] }, now()),
@@ -279,8 +277,11 @@ export class ShardMachine<State, Command, Out> {
   }
 }
 
-function isFull({ steps, across: publisher }: ServingState<unknown, unknown>): boolean {
-  return steps.isFull || publisher.isFull;
+function isFull(
+  { steps, across: publisher }: ServingState<unknown, unknown>,
+  targets: readonly Shard[] | undefined,
+): boolean {
+  return steps.isFull || publisher.isFull(targets);
 }
 
 /** Resolves when the step is durable. Never resolves if the state is discarded first. */

@@ -8,7 +8,8 @@
  *     ended     the shards have the markers, and readers see the messages
  *
  * The log's next owner uses these notes to end open transactions: it commits those that were decided and aborts the
- * rest. One transaction is written at a time, and steps that arrive meanwhile share the next one.
+ * rest. Steps that write to the same engine instances form a group, so that a store that is down delays only its own.
+ * Each group writes one transaction at a time, and steps that arrive meanwhile share the next one.
  */
 import {
   type Clock,
@@ -21,18 +22,14 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { Condition, settlesWithin } from '@robustmq/core/internal';
 import { whereOf } from './errors.ts';
-import type { Publication, Publish, StateRecord } from './machine.ts';
+import type { Publication, StateRecord } from './machine.ts';
+import { PublicationQueue, type QueuedPublication, shardKey } from './publication-queue.ts';
 import { retryUntil, ShardBackoff } from './retry-until.ts';
-import { endNotedTransaction, sizeOf, Target, validateRecord } from './target.ts';
+import { endNotedTransaction, Target, validateRecord } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 
-/** Maximum steps per transaction. Their records go into one atomic append. */
-const MAX_STEPS_PER_TRANSACTION = 50;
-const MAX_TRANSACTION_BYTES = 1024 * 1024;
-const MAX_WAITING = 10_000;
-const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 /** Maximum target shards that keep their `TargetNote` in the log while they have no open transaction. */
 const MAX_NOTED_TARGETS = 100;
 /** How long to wait for a shard that is temporarily not accepting writes. */
@@ -74,16 +71,23 @@ interface ShardWrite {
 /** Keyed by topic id and shard index. */
 type ShardWrites = ReadonlyMap<string, ShardWrite>;
 
+/** Writes the transactions of one group. */
+interface Writer<Out> {
+  /** The publications of the current transaction, which is not yet decided. */
+  inFlight: readonly QueuedPublication<Out>[];
+}
+
 export class TransactionalPublisher<Out> {
   readonly #options: TransactionalPublisherOptions<Out>;
   /** Targets that have a `TargetNote` in the log, by topic id and shard index. */
   readonly #targets = new Map<string, Target>();
   readonly #endings = new Map<string, EndingTransaction>();
-  #waiting: Publication<Out>[] = [];
-  #waitingBytes = 0;
-  /** The publications of the current transaction, which is not yet decided. */
-  #inFlight: readonly Publication<Out>[] = [];
-  #running: Promise<void> | undefined;
+  readonly #waiting = new PublicationQueue<Out>();
+  /** By group, while it has publications. */
+  readonly #writers = new Map<string, Writer<Out>>();
+  /** The shards that writers are using. A shard has one `TargetNote`, so it is in one transaction at a time. */
+  readonly #busy = new Set<string>();
+  readonly #changed = new Condition();
   #isEnded = false;
   #resolveEnded: () => void = () => {};
   readonly #ended: Promise<void> = new Promise((resolve) => {
@@ -96,8 +100,9 @@ export class TransactionalPublisher<Out> {
     for (const note of left) this.#endInherited(note);
   }
 
-  get isFull(): boolean {
-    return this.#waiting.length >= MAX_WAITING || this.#waitingBytes >= MAX_WAITING_BYTES;
+  /** See {@link PublicationQueue.isFull}. */
+  isFull(targets?: readonly Shard[]): boolean {
+    return this.#waiting.isFull(targets);
   }
 
   /**
@@ -109,55 +114,55 @@ export class TransactionalPublisher<Out> {
   }
 
   add(publication: Publication<Out>): void {
-    this.#waiting.push(publication);
-    this.#waitingBytes += bytesOf(publication);
-    this.#running ??= Promise.resolve().then(() => this.#run());
+    const group = this.#waiting.add(publication);
+    if (this.#writers.has(group)) return;
+    const writer: Writer<Out> = { inFlight: [] };
+    this.#writers.set(group, writer);
+    void Promise.resolve().then(() => this.#run(group, writer));
   }
 
   /** Stops deciding transactions. @returns the undecided publications */
   end(): readonly Publication<Out>[] {
     this.#isEnded = true;
     this.#resolveEnded();
-    const left = [...this.#inFlight, ...this.#waiting];
-    this.#inFlight = [];
-    this.#waiting = [];
-    return left;
+    const writers = [...this.#writers.values()];
+    const left = [...writers.flatMap(({ inFlight }) => inFlight), ...this.#waiting.takeWhere(() => true)];
+    for (const writer of writers) writer.inFlight = [];
+    return left.map(({ publication }) => publication);
   }
 
   /** Never rejects. */
-  async #run(): Promise<void> {
+  async #run(group: string, writer: Writer<Out>): Promise<void> {
     try {
-      while (this.#waiting.length > 0) {
-        this.#inFlight = this.#takeNext();
-        this.#refuse(({ messages }) => messages.map(validateRecord).find((error) => error !== undefined));
-        while (this.#inFlight.length > 0) await this.#transact();
+      while (this.#waiting.has(group)) {
+        writer.inFlight = this.#waiting.takeNext(group, this.#busy);
+        await (writer.inFlight.length === 0 ? this.#changed.wait() : this.#write(writer));
       }
-      this.#running = undefined;
+      this.#writers.delete(group);
+      this.#changed.notifyAll();
     } catch (error) {
       if (!this.#isEnded) this.#options.failed(error);
     }
   }
 
-  #takeNext(): readonly Publication<Out>[] {
-    let count = 0;
-    let sum = 0;
-    for (const publication of this.#waiting) {
-      const bytes = bytesOf(publication);
-      if (count === MAX_STEPS_PER_TRANSACTION || (count > 0 && sum + bytes > MAX_TRANSACTION_BYTES)) break;
-      sum += bytes;
-      count++;
-    }
-    this.#waitingBytes -= sum;
-    return this.#waiting.splice(0, count);
+  async #write(writer: Writer<Out>): Promise<void> {
+    const keys = writer.inFlight.flatMap(({ shards }) => shards);
+    for (const key of keys) this.#busy.add(key);
+    this.#refuse(writer, ({ publication }) =>
+      publication.messages.map(validateRecord).find((error) => error !== undefined),
+    );
+    while (writer.inFlight.length > 0) await this.#transact(writer);
+    for (const key of keys) this.#busy.delete(key);
+    this.#changed.notifyAll();
   }
 
   /** Commits the publications in flight, or refuses some of them and leaves the rest for the next attempt. */
-  async #transact(): Promise<void> {
+  async #transact(writer: Writer<Out>): Promise<void> {
     const since = this.#options.clock.monotonic();
-    const parts = groupByShard(this.#inFlight);
+    const parts = groupByShard(writer.inFlight);
     const refuse = (): void =>
-      this.#refuse(({ messages }) =>
-        messages.map((message) => parts.get(keyOf(message))?.error).find((error) => error !== undefined),
+      this.#refuse(writer, ({ shards }) =>
+        shards.map((key) => parts.get(key)?.error).find((error) => error !== undefined),
       );
     if (!(await this.#forEachShardWrite(parts, since, (part) => this.#prepare(part, since)))) return refuse();
     await this.#storeNotes(parts);
@@ -168,34 +173,31 @@ export class TransactionalPublisher<Out> {
     ) {
       for (const part of parts.values()) this.#abort(part, since);
       const isFull = [...parts.values()].some(({ error }) => isStorageError(error, 'QUEUE_FULL'));
-      if (isFull && this.#inFlight.length > 1) return this.#requeueHalf();
-      if (isFull) this.#takeWaitingForFullQueues(parts);
+      if (isFull && writer.inFlight.length > 1) return this.#requeueHalf(writer);
+      if (isFull) this.#takeWaitingForFullQueues(writer, parts);
       return refuse();
     }
-    if (!this.#isEnded) await this.#decide(parts);
+    if (!this.#isEnded) await this.#decide(writer, parts);
   }
 
   /**
    * Adds the waiting publications for a full queue to those in flight, so that they are refused together instead of
    * costing a transaction each.
    */
-  #takeWaitingForFullQueues(parts: ShardWrites): void {
-    const isFull = (message: Publish): boolean => isStorageError(parts.get(keyOf(message))?.error, 'QUEUE_FULL');
-    const taken = new Set(this.#waiting.filter(({ messages }) => messages.some(isFull)));
-    this.#waiting = this.#waiting.filter((publication) => !taken.has(publication));
-    for (const publication of taken) this.#waitingBytes -= bytesOf(publication);
-    this.#inFlight = [...this.#inFlight, ...taken];
+  #takeWaitingForFullQueues(writer: Writer<Out>, parts: ShardWrites): void {
+    const isFull = (key: string): boolean => isStorageError(parts.get(key)?.error, 'QUEUE_FULL');
+    const taken = this.#waiting.takeWhere(({ shards }) => shards.some(isFull));
+    writer.inFlight = [...writer.inFlight, ...taken];
   }
 
   /**
    * Requeues half of the publications in flight, because a queue without capacity for all of them may have capacity for
    * some.
    */
-  #requeueHalf(): void {
-    const rest = this.#inFlight.slice(this.#inFlight.length >> 1);
-    this.#inFlight = this.#inFlight.slice(0, -rest.length);
-    this.#waiting.unshift(...rest);
-    for (const publication of rest) this.#waitingBytes += bytesOf(publication);
+  #requeueHalf(writer: Writer<Out>): void {
+    const rest = writer.inFlight.slice(writer.inFlight.length >> 1);
+    writer.inFlight = writer.inFlight.slice(0, -rest.length);
+    this.#waiting.putBack(rest);
   }
 
   /**
@@ -254,13 +256,13 @@ export class TransactionalPublisher<Out> {
     }
     for (const [key, target] of this.#targets) {
       if (this.#targets.size <= MAX_NOTED_TARGETS || parts.has(key)) break;
-      if (!this.#endings.has(key)) records.push(this.#forget(key, target));
+      if (!this.#endings.has(key) && !this.#busy.has(key)) records.push(this.#forget(key, target));
     }
     if (records.length > 0) await this.#options.store(records);
   }
 
   async #settle(): Promise<void> {
-    await this.#running;
+    while (this.#writers.size > 0) await this.#changed.wait();
     await Promise.all([...this.#endings.values()].map(({ ended }) => ended));
     const notes = [...this.#targets].map(([key, target]) => this.#forget(key, target));
     if (notes.length > 0) await this.#options.store(notes);
@@ -275,11 +277,12 @@ export class TransactionalPublisher<Out> {
     return noteDeletion(target.note);
   }
 
-  async #decide(parts: ShardWrites): Promise<void> {
+  async #decide(writer: Writer<Out>, parts: ShardWrites): Promise<void> {
     const notes: StateRecord[] = [];
     for (const { target } of parts.values()) if (target !== undefined) notes.push(noteRecord(target.commitNote));
-    const decided = this.#options.decide(this.#inFlight, notes);
-    this.#inFlight = [];
+    const publications = writer.inFlight.map(({ publication }) => publication);
+    const decided = this.#options.decide(publications, notes);
+    writer.inFlight = [];
     await decided;
     const since = this.#options.clock.monotonic();
     for (const { key, target } of parts.values())
@@ -338,36 +341,27 @@ export class TransactionalPublisher<Out> {
     }
   }
 
-  #refuse(errorOf: (publication: Publication<Out>) => RobustError | undefined): void {
-    for (const publication of this.#inFlight) {
-      const error = errorOf(publication);
+  #refuse(writer: Writer<Out>, errorOf: (queued: QueuedPublication<Out>) => RobustError | undefined): void {
+    for (const queued of writer.inFlight) {
+      const error = errorOf(queued);
       if (error === undefined) continue;
-      this.#inFlight = this.#inFlight.filter((other) => other !== publication);
-      this.#options.refuse(publication, error);
+      writer.inFlight = writer.inFlight.filter((other) => other !== queued);
+      this.#options.refuse(queued.publication, error);
       if (this.#isEnded) return;
     }
   }
 }
 
-function groupByShard(publications: readonly Publication<unknown>[]): ShardWrites {
+function groupByShard(publications: readonly QueuedPublication<unknown>[]): ShardWrites {
   const parts = new Map<string, ShardWrite>();
-  for (const { messages } of publications)
-    for (const message of messages) {
-      const { shard, record } = message;
-      const key = keyOf(message);
+  for (const { publication } of publications)
+    for (const { shard, record } of publication.messages) {
+      const key = shardKey(shard);
       const part = parts.get(key);
       if (part === undefined) parts.set(key, { key, shard, records: [record], target: undefined, error: undefined });
       else part.records.push(record);
     }
   return parts;
-}
-
-function keyOf({ shard }: Publish): string {
-  return `${shard.topic.id}/${shard.index}`;
-}
-
-function bytesOf({ messages }: Publication<unknown>): number {
-  return messages.reduce((sum, { record }) => sum + sizeOf(record), 0);
 }
 
 function shardTimeout(shard: Shard): StorageError {

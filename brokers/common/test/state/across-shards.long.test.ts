@@ -45,9 +45,18 @@ function script(random, length, from = 0) {
   });
 }
 
-const run = (host, to, { id, indexes }) => host.run({ id, to: indexes.map((index) => to[index]) });
+/** Makes the shard appear to be on another engine instance, so that it gets separate transactions. */
+function onInstance(shard, engine) {
+  const topic = { ...shard.topic, settings: { ...shard.topic.settings, engine } };
+  return new Proxy(shard, {
+    get: (_, name) => (name === 'topic' ? topic : (shard[name]?.bind?.(shard) ?? shard[name])),
+  });
+}
 
-describe('A message and its state change', () => {
+describe.each([1, 2])('A message and its state change, with %i engine instances,', (instances) => {
+  const run = (host, to, { id, indexes }) =>
+    host.run({ id, to: indexes.map((index) => onInstance(to[index], `store${index % instances}`)) });
+
   it('are both stored before the response, and concurrent messages share a transaction', async () => {
     const { host, to } = await startHost(new World());
     const commands = script(new SeededRandom(1), 30);
@@ -74,6 +83,8 @@ describe('A message and its state change', () => {
         await first.host.until(() => first.host.answers.length === commands.length);
         crashed = first.host.steps.crashed;
         if (crashed) crashes++;
+        // a crash while it closes would cost the timeout of `close`
+        else first.host.steps.crashAt = undefined;
         const answered = first.host.answers.map(({ id }) => id);
 
         if (step % 3 === 0) {

@@ -4,7 +4,7 @@
  * unique in the cluster.
  */
 
-import { type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
+import { Lanes, type LanesOptions } from '@robustmq/broker-common';
 import { VALUE_CODEC } from '@robustmq/broker-common/internal';
 import {
   type Clock,
@@ -20,6 +20,7 @@ import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
 import { formatConnectionId, newGatewayId, nodeOf } from './connection-id.ts';
 import { OtherGateways } from './other-gateways.ts';
+import { ReceivingLanes } from './receiving-lanes.ts';
 import { positionsIn } from './records.ts';
 import {
   type ConnectRequest,
@@ -221,9 +222,7 @@ export class Gateway {
   #register(client: string, takenOver: TakeoverCallback): LocalConnection {
     const connection = formatConnectionId(this.#name, ++this.#count);
     const lane = this.#lanes.open(client);
-    // QoS 2 messages get their own lane, so that a shard that is temporarily not accepting messages delays no other
-    // session command.
-    let receiving: Lane<ClientCommand> | undefined;
+    let receiving: ReceivingLanes | undefined;
     let isOpen = false;
     let gone = (): void => {};
     const local: LocalConnection = {
@@ -243,7 +242,7 @@ export class Gateway {
       },
       run: (command) => {
         if (command.type === 'receive') {
-          receiving ??= this.#lanes.open(client);
+          receiving ??= new ReceivingLanes(this.#lanes);
           receiving.run(command);
         } else if (command.type === 'leave') {
           local.isOver = true;

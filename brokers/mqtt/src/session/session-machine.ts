@@ -26,7 +26,7 @@ const MAX_TICK_BYTES = 256 * 1024;
 
 export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, SessionCommand, Answer> {
   return {
-    publishesPerInstance: true,
+    targetsOf: (command) => ('message' in command && command.message !== undefined ? [command.message.shard] : []),
     create: () => new Sessions(),
     apply: (sessions, record) => sessions.apply(record),
     handle(sessions, command, now) {

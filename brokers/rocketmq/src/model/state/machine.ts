@@ -12,6 +12,8 @@ export interface State {
 
 export function rocketMachine(options: HalfOptions): Machine<State, Command, Answer> {
   return {
+    // no commit has to wait, because the limit on half messages also limits their publications
+    targetsOf: () => [],
     create: () => ({ halves: new HalfMessages(options), positions: new OffsetsAndLocks() }),
     apply({ halves, positions }, stored) {
       const record = readRecord(stored);
