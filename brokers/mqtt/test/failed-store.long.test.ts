@@ -245,6 +245,24 @@ describe.each(['a single node', 'a cluster'])('QoS 2 messages that wait for a st
     expect(await run(until('bad/a one'))).toEqual(['good/a one', 'bad/a one']);
   });
 
+  test.each([
+    ['stays away', ['bad/a will', 'bad/a last']],
+    ['returns', ['bad/a last']],
+  ])('a will outlasts the outage only if its client stays away: it %s', async (what, expected) => {
+    const { subscribe, until } = await connect();
+    await run(subscribe('bad/a'));
+    const leaving = await connect({ ...PERSISTENT, will: { topic: 'bad/a', payload: 'will', qos: 1 } });
+    world.fault = 'refuses';
+    await run(new Promise((resolve) => leaving.client.stream.end().once('close', resolve)));
+    await world.pass(120_000);
+    if (what === 'returns') await connect(PERSISTENT);
+    await world.pass(120_000);
+    world.heal();
+    await world.pass(60_000);
+    await publish('bad/a', 'last');
+    expect(await run(until('bad/a last'))).toEqual(expected);
+  });
+
   test('delay no other session or will in their shard', async () => {
     const ids = Array.from({ length: 400 }, (_, i) => `c${i}`).filter((id) => shardOf(Buffer.from(id), 16) === 0);
     const session = (more = {}) => connect({ clientId: ids.pop(), clean: false, ...more });

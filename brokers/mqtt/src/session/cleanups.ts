@@ -11,6 +11,7 @@ const WAIT_TIMEOUT_MS = 5000;
 export class Cleanups {
   readonly #clock: Clock;
   readonly #byClient = new Map<string, Promise<unknown>>();
+  readonly #waits = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -19,7 +20,9 @@ export class Cleanups {
   /** `stored` must not reject. */
   add(client: string, stored: Promise<void>): void {
     const all: Promise<unknown> = Promise.all([this.#byClient.get(client), stored]).then(() => {
-      if (this.#byClient.get(client) === all) this.#byClient.delete(client);
+      if (this.#byClient.get(client) !== all) return;
+      this.#byClient.delete(client);
+      this.#waits.delete(client);
     });
     this.#byClient.set(client, all);
   }
@@ -27,7 +30,14 @@ export class Cleanups {
   /** Resolves when the client's cleanups are done, or after the timeout. Returns `undefined` if none is pending. */
   wait(client: string, timeoutMs: number = WAIT_TIMEOUT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
-    return pending && settlesWithin(this.#clock, timeoutMs, pending);
+    if (pending === undefined) return undefined;
+    this.#waits.set(client, this.waitsOf(client) + 1);
+    return settlesWithin(this.#clock, timeoutMs, pending);
+  }
+
+  /** Grows whenever the client connects while a cleanup is pending. */
+  waitsOf(client: string): number {
+    return this.#waits.get(client) ?? 0;
   }
 
   async waitForAll(): Promise<void> {

@@ -91,7 +91,7 @@ export interface WillCommand {
   readonly id: string;
   /** If undefined, the row is only deleted. */
   readonly message: Publish | undefined;
-  /** Receives the error if the will was not stored. */
+  /** Receives the error if the will was not stored. After a retryable one, the row remains. */
   readonly to: Reply<RobustError | undefined>;
 }
 

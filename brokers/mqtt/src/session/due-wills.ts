@@ -56,7 +56,7 @@ export function* dueWills(sessions: Sessions): Iterable<DueWill> {
 export function publishWill(sessions: Sessions, { id, message, to }: WillCommand, context: StepContext): void {
   const settle = (step: StepContext, error?: RobustError): StepContext => {
     sessions.publishingWills.delete(id);
-    step.records.push(sessionRecord(id, null));
+    if (error?.retryable !== true) step.records.push(sessionRecord(id, null));
     step.answer(to, error);
     return step;
   };

@@ -21,8 +21,10 @@ import {
   type SessionInfo,
   type SessionQuery,
   type StorageAdapter,
+  sleep,
   type Timer,
 } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
@@ -32,6 +34,9 @@ import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
 import { willMessage, willOf } from './will.ts';
+
+const WILL_RETRY_MS = 1000;
+const MAX_WILL_RETRY_MS = 10_000;
 
 const TOPIC = '__sessions';
 /** How long a client waits for the state of its session to be loaded. */
@@ -304,25 +309,41 @@ export class SessionHost {
   async #publishWill(due: DueWill): Promise<void> {
     if (this.#isClosed) return;
     const { clock, logger } = this.#options;
-    const { id, client } = due;
+    const { client } = due;
+    const waits = this.cleanups.waitsOf(client);
+    const backoff = new Backoff(WILL_RETRY_MS, MAX_WILL_RETRY_MS);
     try {
-      const message = await this.#prepareWill(due);
-      const coordinator = await this.#host.open();
-      const refusal = await new Promise<RobustError | undefined>((answered, failed) => {
-        const run = async (): Promise<void> => {
-          try {
-            coordinator.run(client, { type: 'will', id, message, to: { answered, failed } });
-          } catch (error) {
-            if (isStorageError(error, 'BACKPRESSURE')) throw error;
-            failed(error);
-          }
-        };
-        retryUntil(clock, Number.POSITIVE_INFINITY, run).catch(failed);
-      });
+      let refusal = await this.#runWill(due, await this.#prepareWill(due));
+      while (refusal?.retryable === true) {
+        await sleep({ clock }, backoff.next());
+        if (this.#isClosed) return;
+        if (this.cleanups.waitsOf(client) > waits) {
+          // the will would overwrite the status that the client's next connection has published
+          await this.#runWill(due, undefined);
+          break;
+        }
+        refusal = await this.#runWill(due, await this.#prepareWill(due));
+      }
       if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
     } catch (err) {
       logger.debug({ client, err }, 'cannot publish a will now; it will be published when its shard is loaded again');
     }
+  }
+
+  /** @returns the error if the will's topic has refused it */
+  async #runWill({ id, client }: DueWill, message: Publish | undefined): Promise<RobustError | undefined> {
+    const coordinator = await this.#host.open();
+    return new Promise((answered, failed) => {
+      const run = async (): Promise<void> => {
+        try {
+          coordinator.run(client, { type: 'will', id, message, to: { answered, failed } });
+        } catch (error) {
+          if (isStorageError(error, 'BACKPRESSURE')) throw error;
+          failed(error);
+        }
+      };
+      retryUntil(this.#options.clock, Number.POSITIVE_INFINITY, run).catch(failed);
+    });
   }
 
   /** Converts a due will to the message to append. Returns `undefined` if there is nothing to store. */
