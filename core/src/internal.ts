@@ -98,9 +98,17 @@ export {
   offsetsIfOpen,
 } from './shard/peek.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
-export { acceptHeldRules, enginesChanged, erasureOf, tablePositionsOf, waitForEngine } from './storage.ts';
+export {
+  acceptHeldRules,
+  enginesChanged,
+  erasureOf,
+  tablePositionsOf,
+  unerasedBytes,
+  waitForEngine,
+} from './storage.ts';
+export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
-export { usersOfInstance } from './topics/instance-users.ts';
+export { DROPPED_SEGMENTS, usersOfInstance } from './topics/instance-users.ts';
 export { ALL_INTERNAL_TOPICS, PRESENCE_TOPIC } from './topics/internal-names.ts';
 export { settingsOfPolicy } from './topics/policy.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';

@@ -53,6 +53,7 @@ import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './
 import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
+import { droppedSegments } from './topics/dropped-segments.ts';
 import { HeldRules } from './topics/held-rules.ts';
 import { policyFor, settingsOfPolicy, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
@@ -123,6 +124,11 @@ export function tablePositionsOf(storage: StorageAdapter): TablePositions | unde
 /** Undefined unless the instance is open and its engine can leave deleted data in the store. */
 export function erasureOf(storage: Storage, instance: string): EngineErasure | undefined {
   return storage instanceof NodeStorage ? storage.erasureOf(instance) : undefined;
+}
+
+/** The deleted bytes that are still in an instance's store. Undefined if {@link erasureOf} is. */
+export async function unerasedBytes(storage: Storage, instance: string): Promise<number | undefined> {
+  return storage instanceof NodeStorage ? await storage.unerasedBytes(instance) : undefined;
 }
 
 class NodeStorage implements Storage {
@@ -200,6 +206,14 @@ class NodeStorage implements Storage {
 
   erasureOf(instance: string): EngineErasure | undefined {
     return this.#environment.engines.get(instance)?.engine.erasure;
+  }
+
+  async unerasedBytes(instance: string): Promise<number | undefined> {
+    const erasure = this.erasureOf(instance);
+    if (erasure === undefined) return undefined;
+    // read first, so that a segment that is deleted meanwhile is not missed
+    const dropped = await droppedSegments(this.#environment.meta, instance);
+    return dropped.reduce((sum, { bytes }) => sum + bytes, (await erasure.pending()).bytes);
   }
 
   async start(holdsRiskyRules: boolean): Promise<void> {

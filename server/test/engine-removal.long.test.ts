@@ -29,6 +29,46 @@ function withDeletedTopic(body) {
   );
 }
 
+/** Deletes a topic while the store refuses requests, so that the manifest keeps listing its segment. */
+function withListedSegment(body) {
+  return withStore((store) =>
+    withNodes(undefined, async ({ start }) => {
+      const node = await start(1, template(store), 'storage.manifestIntervalMs=50', 'storage.maintenanceIntervalMs=50');
+      await run(node, 'engines add cold --use s3 --set bucket=archive');
+      await command('topic create orders --segment-time 1s --archive-to cold --archive-after 1ms'.split(' '), { node });
+      await run(node, 'pub orders one');
+      await expect.poll(() => run(node, 'archive status'), POLL).toMatch(/Manifest of cold: [^,;]*; 1 segment/);
+      const [, bytes] = /^orders +cold .* (\d+) +0\.00$/m.exec(await run(node, 'cost'));
+      store.keys.clear();
+      await run(node, 'topic delete orders');
+      await body({ store, node, bytes });
+    }),
+  );
+}
+
+test('a removal waits for the segments of a deleted topic that a manifest lists', () =>
+  withListedSegment(async ({ store, node }) => {
+    const response = await fetch(`${urlOf(node)}/api/v1/added-engines/cold`, { method: 'DELETE' });
+    expect(await response.json()).toMatchObject({
+      code: 'ENGINE_NOT_EMPTY',
+      message: 'cold still has 1 segment to delete',
+    });
+    store.keys.add('first');
+    await run(node, 'engines remove cold');
+    expect(dataIn(store)).toEqual([]);
+  }));
+
+test('--keep-objects gives up the segments of a deleted topic that a manifest lists', () =>
+  withListedSegment(async ({ node }) => {
+    await run(node, 'engines remove cold --keep-objects');
+    expect(instancesOf(node)).not.toContain('cold');
+  }));
+
+test('cost counts the segments of a deleted topic that a manifest lists', () =>
+  withListedSegment(async ({ node, bytes }) => {
+    expect(await run(node, 'cost')).toMatch(new RegExp(`cold +not erased yet +${bytes} `));
+  }));
+
 test('removing an instance first deletes the objects that other nodes have written', () =>
   withDeletedTopic(async ({ store, nodes }) => {
     await run(nodes[0], 'engines remove cold');

@@ -9,6 +9,9 @@ import { topicCodec } from './table.ts';
 import { TABLE_ROWS } from './table-settings.ts';
 import { instancesOf } from './tiers.ts';
 
+/** The user that stands for all segments without a topic. */
+export const DROPPED_SEGMENTS = 'segments that are being deleted';
+
 /** What still needs an engine instance, according to Meta, as phrases for a message. Reads the rows of all segments. */
 export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance: string): Promise<string[]> {
   const users = new Set<string>();
@@ -41,7 +44,7 @@ export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance:
     for await (const { key, value } of rowsOf(meta, prefix)) {
       const row = codec.decode(value, key);
       if (!('instance' in row) || row.instance !== instance || ('state' in row && row.state === 'LOST')) continue;
-      users.add(topics.get(key.split('/')[1] ?? '') ?? 'segments that are being deleted');
+      users.add(topics.get(key.split('/')[1] ?? '') ?? DROPPED_SEGMENTS);
     }
   return [...users];
 }

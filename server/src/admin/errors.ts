@@ -110,7 +110,9 @@ export function invalidRequest(message: string, hint?: string): RobustError {
 function describe(error: unknown): { readonly status: number; readonly body: ErrorBody } {
   if (error instanceof RobustError) {
     const { code, message, hint } = error as RobustError;
-    return { status: STATUS_BY_CODE[code] ?? 500, body: { code, message, ...(hint === undefined ? {} : { hint }) } };
+    // the node's own configuration was checked when it was loaded, so such an error is about the request's settings
+    const status = STATUS_BY_CODE[code] ?? (code.startsWith('CONFIG_') ? 400 : 500);
+    return { status, body: { code, message, ...(hint === undefined ? {} : { hint }) } };
   }
   if (error instanceof Error) {
     // Fastify's own errors carry a status: invalid JSON, body too large, unsupported media type

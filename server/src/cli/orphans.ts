@@ -19,6 +19,10 @@ export class Orphans {
     if (this.#sample.length < Orphans.MAX_SHOWN) this.#sample.push(object);
   }
 
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
   summary(): object {
     return { objects: this.#count, later: this.#newerCount, bytes: this.#bytes, some: this.#sample };
   }

@@ -6,9 +6,12 @@ import {
   RobustError,
   registeredNodes,
   type Storage,
+  sleep,
 } from '@robustmq/core';
 import type { JsonObject } from '@robustmq/core/config';
 import {
+  DROPPED_SEGMENTS,
+  droppedSegments,
   erasureOf,
   errorMessage,
   JSON_CODEC,
@@ -31,6 +34,8 @@ const MAX_NAMED_USERS = 10;
 const CALL_TIMEOUT_MS = 30_000;
 /** How long the nodes delete objects in one request to remove an instance. */
 const PURGE_MS = 10_000;
+const POLL_MS = 500;
+const ROWS_PER_COMMIT = 100;
 /** A single node gets its journal when it creates a cluster. */
 const RESERVED_NAMES: readonly string[] = [NO_ARCHIVE, TABLE_DIRECTORY, 'journal'];
 
@@ -115,8 +120,9 @@ export class EngineChanges {
     const { rows } = this.#options;
     const entry = instanceIn(await rows.refresh(), name);
     const nodes = await this.#allNodes();
-    await this.#refuseIfUsed(name);
-    if (!keepObjects) await this.#finishDeletions(nodes, name);
+    await this.#refuseIfUsed(name, DROPPED_SEGMENTS);
+    if (keepObjects) await this.#abandonDroppedSegments(name);
+    else await this.#finishDeletions(nodes, name);
     await rows.change((row) => ({
       ...row,
       instances: without(row.instances, name),
@@ -187,9 +193,10 @@ export class EngineChanges {
       throw refused(`an earlier instance was named ${name}`, 'Choose another name');
   }
 
-  async #refuseIfUsed(name: string): Promise<void> {
+  async #refuseIfUsed(name: string, ignored?: string): Promise<void> {
     const { added, common, storage } = this.#options;
-    const users = await usersOfInstance(common.meta, storage.policy ?? added.config.policy, name);
+    const all = await usersOfInstance(common.meta, storage.policy ?? added.config.policy, name);
+    const users = all.filter((user) => user !== ignored);
     if (users.length === 0) return;
     const more = users.length > MAX_NAMED_USERS ? ` and ${users.length - MAX_NAMED_USERS} more` : '';
     throw refused(
@@ -200,19 +207,31 @@ export class EngineChanges {
 
   /** The instance stays as it is until this succeeds, so the removal can be repeated after a crash. */
   async #finishDeletions(nodes: readonly number[], name: string): Promise<void> {
+    await this.#waitForDroppedSegments(name);
     const erasure = erasureOf(this.#options.storage, name);
     if (erasure === undefined) return await this.#refuseUnopenedWithObjects(name);
     if ((await erasure.pending()).objects === 0) return;
     await this.#callAll(nodes, { step: 'purge', name });
     const { objects } = await erasure.pending();
-    if (objects === 0) return;
-    throw new RobustError(
-      'ENGINE_NOT_EMPTY',
-      `${name} still has ${objects} ${objects === 1 ? 'object' : 'objects'} to delete`,
-      {
-        hint: "Repeat the removal to delete more. If the number does not fall, see the nodes' logs. --keep-objects leaves them in the store",
-      },
-    );
+    if (objects > 0) throw notEmpty(name, objects, 'object');
+  }
+
+  /** Maintenance deletes them once the next manifest is written. */
+  async #waitForDroppedSegments(name: string): Promise<void> {
+    const { meta, clock } = this.#options.common;
+    for (const until = clock.monotonic() + PURGE_MS; ; await sleep({ clock }, POLL_MS)) {
+      const { length } = await droppedSegments(meta, name);
+      if (length === 0) return;
+      if (clock.monotonic() >= until) throw notEmpty(name, length, 'segment');
+    }
+  }
+
+  /** Their rows would otherwise wait forever for a store that is gone. */
+  async #abandonDroppedSegments(name: string): Promise<void> {
+    const { meta, random } = this.#options.common;
+    const keys = (await droppedSegments(meta, name)).map(({ key }) => key);
+    for (let at = 0; at < keys.length; at += ROWS_PER_COMMIT)
+      await meta.commit({ id: random.uuid(), deletes: keys.slice(at, at + ROWS_PER_COMMIT) });
   }
 
   /** Engines on `@robustmq/engine-objects` have a row for each object, which tells even while they do not open. */
@@ -278,6 +297,12 @@ export class EngineChanges {
       return { error: { message: errorMessage(error), hint: error instanceof RobustError ? error.hint : undefined } };
     }
   }
+}
+
+function notEmpty(name: string, count: number, noun: string): RobustError {
+  return new RobustError('ENGINE_NOT_EMPTY', `${name} still has ${count} ${noun}${count === 1 ? '' : 's'} to delete`, {
+    hint: "Repeat the removal to delete more. If the number does not fall, see the nodes' logs. --keep-objects leaves them in the store",
+  });
 }
 
 function withInstance(row: AddedEnginesRow, entry: AddedEngine): AddedEnginesRow {

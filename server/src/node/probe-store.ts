@@ -74,7 +74,11 @@ async function withStore(
     await run(store);
   } catch (error) {
     if (!isStorageError(error)) throw error;
-    const { code, message, hint } = error;
+    const { code, message } = error;
+    // the store's own hint recommends a longer timeout, which a probe would ignore
+    const hint = error.hint?.includes('requestTimeoutMs')
+      ? 'The store is slow or down: check it and the endpoint'
+      : error.hint;
     throw new RobustError(code, `engine instance ${engine.name}: ${message}`, {
       ...(hint !== undefined && { hint }),
       cause: error,

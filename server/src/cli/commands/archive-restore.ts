@@ -92,6 +92,9 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     [
       `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
       orphans.text(),
+      orphans.isEmpty
+        ? ''
+        : 'The restored node never erases these objects. Delete them if you do not need their records.\n',
       missingText(missing, late),
       changedText(topics),
       ...notRestored.map(

@@ -11,8 +11,11 @@ const SET_FLAG: Flag = {
   repeatable: true,
   help: 'A setting, such as bucket=archive; may be repeated',
 };
-/** A removal gives up after this many attempts in a row that delete nothing. */
-const MAX_STALLED_ATTEMPTS = 5;
+/**
+ * A removal gives up after this many attempts in a row that delete nothing. At 10 s each, they outlast the default wait
+ * for the next manifest and the next round of maintenance.
+ */
+const MAX_STALLED_ATTEMPTS = 15;
 const SET_EXAMPLE = 'For example: --set flushIntervalMs=1000';
 
 const enginesAdd: Command = {
