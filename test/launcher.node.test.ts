@@ -1,8 +1,8 @@
-import { spawnSync } from 'node:child_process';
+import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../tools/docs/docs.ts';
 
 test.each([
@@ -39,4 +39,50 @@ test('the launcher finds its files through a chain of symbolic links, without re
   const env = { PATH: `${at('stubs')}:${dirname(process.execPath)}:${process.env.PATH}` };
   const { stdout, stderr } = spawnSync(at('command'), { env, encoding: 'utf8' });
   expect(stdout + stderr).toBe('runs\n');
+});
+
+describe("the npm package's command, which the image also runs", () => {
+  const PACKAGED = 'server/bin/robust-server.js';
+  const REPORT = `
+    const { pid, execArgv: flags, argv, env } = process;
+    const tuning = Object.fromEntries(Object.entries(env).filter(([name]) => /^(MALLOC|GLIBC|UV)_/.test(name)));
+    const file = argv[3] === '-c' ? process.getBuiltinModule('fs').readFileSync(argv[4], 'utf8') : undefined;
+    console.log(JSON.stringify({ pid, flags, tuning, args: argv.slice(2), file, hasChannel: 'send' in process }));`;
+
+  /** Runs a shell command in a folder with both launchers, where the server only reports how it was started. */
+  function launch(command: string, { env, stdio }: SpawnSyncOptions = {}) {
+    const cwd = mkdtempSync(join(tmpdir(), 'robust launcher '));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    for (const path of ['bin', 'server/bin', 'server/package.json'])
+      cpSync(join(ROOT, path), join(cwd, path), { recursive: true });
+    mkdirSync(join(cwd, 'server/src'));
+    writeFileSync(join(cwd, 'server/src/cli.ts'), REPORT);
+    const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
+    const child = spawnSync('bash', ['--norc', '-c', `exec ${command}`], { cwd, env: { PATH, ...env }, stdio });
+    expect(`${child.stderr}`).toBe('');
+    const { pid, ...report } = JSON.parse(`${child.stdout}`);
+    expect(pid, 'signals must reach the server').toBe(child.pid);
+    return report;
+  }
+
+  test.each([{}, { MALLOC_ARENA_MAX: '7', UV_THREADPOOL_SIZE: '3' }])('is tuned like the launcher, given %j', (env) => {
+    const packaged = launch(`node ${PACKAGED} start 'a b'`, { env });
+    expect(packaged).toEqual(launch("bin/robust-server start 'a b'", { env }));
+    expect(packaged.tuning).toMatchObject({ MALLOC_ARENA_MAX: '2', ...env });
+  });
+
+  test("does not override the user's own flags", () => {
+    const env = { NODE_OPTIONS: '--max_semi_space_size=64' };
+    const { flags } = launch(`node --heap-growing-percent=10 ${PACKAGED} start`, { env });
+    expect(flags.filter((flag) => /semi|growing/.test(flag))).toEqual(['--heap-growing-percent=10']);
+  });
+
+  test('keeps an inherited file open', () => {
+    expect(launch(`node ${PACKAGED} start -c /dev/fd/3 3<<<text`).file).toBe('text\n');
+  });
+
+  test("keeps a process manager's channel open", () => {
+    const options: SpawnSyncOptions = { env: { NODE_CHANNEL_FD: '3' }, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] };
+    expect(launch(`node ${PACKAGED} start`, options).hasChannel).toBe(true);
+  });
 });
