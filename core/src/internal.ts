@@ -42,6 +42,7 @@ export {
 export type { FormatBarrier, FormatBarrierContext } from './cluster/format-barrier.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
+export { isRemote, type OwnerPeek, peekAtOwner } from './cluster/owner-peek.ts';
 export { countMachines } from './cluster/roles.ts';
 export { HEARTBEATS, NODES, type NodeRow, nodeCodec } from './cluster/rows.ts';
 export {
@@ -96,6 +97,7 @@ export {
   isOpeningHere,
   logStartIfOpening,
   offsetsIfOpen,
+  sealedEnd,
 } from './shard/peek.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
 export {

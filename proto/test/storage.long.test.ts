@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
+import { peekAtOwner } from '@robustmq/core/internal';
 import { SeededRandom } from '@robustmq/core/testing';
 import { RemotePeer, serveStorage } from '@robustmq/proto';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -258,6 +259,8 @@ describe('While one store hangs', () => {
     for (const shards of [bad, good]) expect(shards.map(({ owner }) => owner)).toContain(2);
     void read();
     await useGood('c', ['0:a', '1:b', '2:c']);
+    for (const shard of bad) await eventually(() => peekAtOwner(shard)).toHaveProperty('nextEpoch', expect.any(Number));
+    for (const shard of good) expect(await peekAtOwner(shard)).toEqual({ instance: 'bucket' });
 
     stores.heal();
     await Promise.all([appends, killed]);
@@ -273,5 +276,7 @@ describe('While one store hangs', () => {
     void Promise.allSettled(bad.map((shard) => shard.read(0, { maxBytes: 16 * MIB })));
     await eventually(() => stores.reads).toBeGreaterThan(1);
     expect(await readAll(bad[0], 1)).toEqual(['1:b']);
+    expect(await peekAtOwner(bad[0], 0)).toEqual({ instance: 'bad' });
+    expect(await peekAtOwner(bad[0], 1)).toEqual({ instance: 'bucket' });
   });
 });

@@ -98,7 +98,7 @@ export type {
 export { ClusterGroups, type ClusterGroupsOptions } from './mqtt/fanout/cluster-groups.ts';
 export type { FeedRecord } from './mqtt/fanout/feed-reader.ts';
 export { type DeliverySink, Inbox } from './mqtt/fanout/inbox.ts';
-export { type HistoryStart, LiveFeed } from './mqtt/fanout/live-feed.ts';
+export { LiveFeed } from './mqtt/fanout/live-feed.ts';
 export type { LiveFeedOptions } from './mqtt/fanout/live-feed-options.ts';
 export {
   type GroupMember,
@@ -114,6 +114,7 @@ export {
   SharedGroup,
   SharedGroups,
 } from './mqtt/fanout/shared-groups.ts';
+export type { HistoryStart } from './mqtt/fanout/subscription.ts';
 export {
   type Delivery,
   Match,

@@ -22,7 +22,7 @@ export {
   type MqttEndpoint as MqttEnd,
   type OnSkipped,
 } from './mqtt/bridge.ts';
-export { subscriptionWants } from './mqtt/fanout/subscription.ts';
+export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
@@ -53,5 +53,5 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
-export { usesSeveralInstances } from './topics/several-instances.ts';
+export { hasOtherStores, usesSeveralInstances } from './topics/several-instances.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -75,6 +75,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   #starts: LazyMap<string, Map<Shard, number>> = EMPTY_MAP;
   /** While true, only messages from an earlier connection are sent. */
   #isResuming = false;
+  /** The shards whose new messages wait, because their unacknowledged ones are still being read. */
+  #resending: ReadonlySet<Shard | undefined> | undefined;
   /** While true, client events wait, so that the SUBACK comes first. */
   #isAwaitingSuback = false;
   /** The client's positions when it connected. They apply until its subscriptions are active again. */
@@ -118,6 +120,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   hasRoom(shard?: Shard): boolean {
+    if (this.#resending?.has(shard)) return false;
     return this.#retained?.holdsBack(shard) !== true && this.#hasCapacityForRetained();
   }
 
@@ -204,9 +207,11 @@ export class Subscriber implements DeliverySink, GroupMember {
       const ahead = new Map(starts.filter(([shard, start]) => start > (next.get(shard) ?? start)));
       if (ahead.size === 0) this.#starts.delete(written);
       const startEpochs = this.#shared.get(written)?.group.startEpochs ?? this.inbox.startEpochs(written);
+      const lateHistory = this.inbox.lateHistory(written);
       return {
         ...storedFilter(written, subscription),
         ...(startEpochs && { startEpochs }),
+        ...(lateHistory && { lateHistory }),
         ...(ahead.size > 0 && { since: toStoredPositions(ahead, []) }),
       };
     });
@@ -239,9 +244,9 @@ export class Subscriber implements DeliverySink, GroupMember {
       if (subscription.noLocal) this.#session.isNoLocal = true;
       if (name === undefined) this.#readCheck.subscribed(filter);
       if (name !== undefined) {
-        const places = resumeFrom.groups?.[written] ?? [];
-        const startEpochs = options.startEpochs && withoutKnownShards(options.startEpochs, places);
-        await this.#joinGroup(written, name, { ...subscription, startEpochs }, this.#positions(places));
+        const positions = this.#positions(resumeFrom.groups?.[written] ?? []);
+        const startEpochs = options.startEpochs && withoutKnownShards(options.startEpochs, positions);
+        await this.#joinGroup(written, name, { ...subscription, startEpochs }, positions);
       } else if (SysTopics.isIn(filter)) {
         this.#sys = withEntry(this.#sys, filter, subscription);
         if (!this.inbox.closed) sys.subscribe(this, subscription);
@@ -266,7 +271,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     void resend(this.#session, this.#services, {
       inbox: this.inbox,
       room: () => this.#waitForCapacity(() => this.#session.hasRoom()),
-      resumed: () => {
+      resumed: (except) => {
+        this.#resending = except.size === 0 ? undefined : except;
         this.#isResuming = false;
         if (!this.inbox.closed) this.pump();
       },

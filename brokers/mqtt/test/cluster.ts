@@ -39,8 +39,13 @@ export class Cluster {
       void started.broker.close();
       await this.#nodes.kill(id);
     };
+    const stop = async () => {
+      await started.broker.close();
+      this.#links.stop(id);
+      await this.#nodes.stop(id);
+    };
     this.#running.set(id, started);
-    return Object.assign(started, { id, kill, link });
+    return Object.assign(started, { id, kill, stop, link });
   }
 
   /**

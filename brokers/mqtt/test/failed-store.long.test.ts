@@ -195,6 +195,60 @@ describe('a subscription made while a shard cannot open gets exactly the later m
   });
 });
 
+describe.each(['is open', 'cannot open'])('history while the store of a shard that %s hangs', (state) => {
+  const V5 = { ...PERSISTENT, protocolVersion: 5, properties: { sessionExpiryInterval: 86_400 } } as const;
+
+  async function subscribeFrom(from: string) {
+    await publish('bad/a', 'too old');
+    await world.clock.advance(600_000);
+    for (const name of ['bad/a', 'good/a']) await publish(name, 'history');
+    await restart(state === 'is open' ? undefined : 'hangs');
+    const subscriber = await connect(V5);
+    world.fault = 'hangs';
+    await world.within(
+      1000,
+      subscriber.client.subscribeAsync('#', { qos: 1, properties: { userProperties: { from } } }),
+    );
+    return subscriber;
+  }
+
+  test.each(['stays', 'returns'])('comes from the other store first, to a client that %s', async (client) => {
+    let subscriber = await subscribeFrom('5m');
+    expect((await run(subscriber.until('good/a history'))).splice(0)).toEqual(['good/a history']);
+    if (client === 'returns') await subscriber.leave();
+    world.heal();
+    await publish('bad/a', 'live');
+    if (client === 'returns') {
+      await restart(undefined);
+      subscriber = await connect(V5);
+    }
+    expect(await run(subscriber.until('bad/a live'))).toEqual(['bad/a history', 'bad/a live']);
+  });
+
+  test('skips no later message if it starts beyond the end', async () => {
+    await (await subscribeFrom('1000')).leave();
+    world.heal();
+    await publish('bad/a', 'live');
+    expect(await run((await connect(V5)).until('bad/a live'))).toEqual(['bad/a live']);
+  });
+});
+
+test.each(['hangs', 'refuses'] as const)('a resend from a store that %s delays only its own shard', async (fault) => {
+  const first = await connect(PERSISTENT);
+  await run(first.subscribe('#'));
+  // the PUBACKs are never sent
+  first.client.stream.write = () => true;
+  for (const name of ['bad/a', 'good/a']) await publish(name, 'sent');
+  await run(first.until('good/a sent'));
+  await restart(undefined);
+  for (const name of ['bad/a', 'good/a']) await publish(name, 'new');
+  world.fault = fault;
+  const { until } = await connect(PERSISTENT);
+  await world.within(1000, until('good/a new'));
+  world.heal();
+  expect(await run(until('bad/a new'))).toEqual(['good/a sent', 'good/a new', 'bad/a sent', 'bad/a new']);
+});
+
 describe.each(['hangs', 'refuses'] as const)('a connection that also publishes to a store that %s', (fault) => {
   test.each([
     [0, {}],

@@ -98,6 +98,11 @@ export class ChainStore {
     this.#head = { ...known, epoch: Math.max(known.epoch, epoch) };
     this.#isOwnerRowBehind = this.#cluster !== undefined && epoch < known.epoch;
     this.#headRevision = head?.revision ?? 0;
+    return await this.readRows();
+  }
+
+  /** The chain as it is in Meta. Any node may read it. */
+  async readRows(): Promise<SegmentRow[]> {
     const rows: SegmentRow[] = [];
     const prefix = chainPrefix(this.#topicId, this.#shard);
     for await (const { key: name, value } of rowsOf(this.#meta, prefix)) rows.push(segmentCodec.decode(value, name));

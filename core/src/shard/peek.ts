@@ -24,6 +24,12 @@ export function endWhenOpened(shard: Shard): number | undefined {
   return shard instanceof LogShard && shard.owner === shard.log.environment.nodeId ? shard.log.openedEnd : undefined;
 }
 
+/** Where the sealed segments end according to Meta. No later append has a lower offset. @throws META_UNAVAILABLE */
+export async function sealedEnd(shard: Shard): Promise<number> {
+  const rows = shard instanceof LogShard ? await shard.log.store.readRows() : [];
+  return rows.reduce((end, row) => (row.state === 'SEALED' ? Math.max(end, row.end) : end), 0);
+}
+
 /** Whether this node owns the shard, and has yet to open it. */
 export function isOpeningHere(shard: Shard): boolean {
   return shard instanceof LogShard && !shard.log.isOpen && shard.owner === shard.log.environment.nodeId;

@@ -11,6 +11,7 @@ import {
   type Topic,
   type TransactionEnd,
 } from '@robustmq/core';
+import type { OwnerPeek } from '@robustmq/core/internal';
 import type { Body } from '../frame.ts';
 import type { LinkCallOptions, NodeLinks } from '../node-links.ts';
 import { decodeMessage, type Json } from './message.ts';
@@ -75,6 +76,10 @@ export class RemoteShard implements Shard {
 
   async offsets(): Promise<ShardOffsets> {
     return (await this.#query('offsets')) as ShardOffsets;
+  }
+
+  async peek(from: number): Promise<OwnerPeek> {
+    return (await this.#query('peek', from)) as OwnerPeek;
   }
 
   async offsetForTimestamp(

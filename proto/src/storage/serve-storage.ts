@@ -7,7 +7,7 @@ import {
   StorageError,
   type TransactionEnd,
 } from '@robustmq/core';
-import { instanceAt } from '@robustmq/core/internal';
+import { instanceAt, peekAtOwner } from '@robustmq/core/internal';
 import type { Body } from '../frame.ts';
 import type { NodeLinks } from '../node-links.ts';
 import type { Call } from '../services.ts';
@@ -72,6 +72,8 @@ function handleQuery(shard: Shard, what: string, argument: unknown): Promise<unk
   switch (what) {
     case 'offsets':
       return shard.offsets();
+    case 'peek':
+      return peekAtOwner(shard, Number(argument));
     case 'segments':
       return shard.segments();
     case 'offsetForTimestamp':

@@ -8,7 +8,7 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
+import { isOpeningHere, peekAtOwner, settlesWithin } from '@robustmq/core/internal';
 import { ShardOutage } from '../state/retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
 import { offsetAfterTrim } from './read-shard.ts';
@@ -58,6 +58,8 @@ export class TailReader {
   readonly #started: Promise<void>;
   #position = 0;
   #first: number | undefined;
+  /** Where to begin instead of at the end, because subscribers did not wait for the shard. */
+  #startEpoch: number | undefined;
   #failing = false;
   /** The first offset of a transaction that stayed open longer than a caller waited. */
   #stalledAt = -1;
@@ -128,6 +130,18 @@ export class TailReader {
       this.#stalledAt = this.#position;
   }
 
+  /** If the reader has yet to begin, it will skip no record of this epoch or a later one. */
+  includeEpoch(epoch: number): void {
+    this.#startEpoch ??= epoch;
+  }
+
+  /** Whether the shard's owner has yet to open it. If so, this reader will deliver all that is appended from now on. */
+  async isOpening(): Promise<boolean> {
+    const epoch = (await peekAtOwner(this.shard))?.nextEpoch;
+    this.#startEpoch ??= epoch;
+    return epoch !== undefined || isOpeningHere(this.shard);
+  }
+
   /** Returns `undefined` if there is nothing to wait for. */
   #waitForPosition(until: number): Promise<void> | undefined {
     if (this.#position >= until || this.#failing || this.#stop.signal.aborted) return undefined;
@@ -144,10 +158,15 @@ export class TailReader {
     const { clock } = this.#options;
     const began = clock.monotonic();
     let from: number | undefined = start === 'end' ? undefined : start;
-    let epoch: number | undefined;
     while (!signal.aborted) {
       try {
-        from ??= epoch === undefined ? (await this.shard.offsets()).lastStable : await startOfEpoch(this.shard, epoch);
+        if (from === undefined) {
+          const { lastStable } = await this.shard.offsets();
+          from =
+            this.#startEpoch === undefined
+              ? lastStable
+              : Math.min(lastStable, await startOfEpoch(this.shard, this.#startEpoch));
+        }
         if (!this.hasBegun) this.#begin(from);
         started();
         const read = await this.shard.read(this.#position, {
@@ -168,9 +187,9 @@ export class TailReader {
         this.#wake(false);
       } catch (error) {
         if (signal.aborted) break;
+        const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
         // a publisher may open the shard and append to it before the next attempt
-        const { loadedEpoch } = this.shard;
-        if (loadedEpoch !== undefined && isOpeningHere(this.shard)) epoch ??= loadedEpoch + 1;
+        if ((from ?? this.#startEpoch) === undefined && (!mayMove || isOpeningHere(this.shard))) await this.isOpening();
         const next = offsetAfterTrim(error);
         if (next !== undefined) {
           this.#options.skipping?.(this, next);
@@ -181,7 +200,6 @@ export class TailReader {
         } else await this.#pause(error);
         // while the shard may be failing over, keep new subscribers waiting: they must get every message from now on,
         // and the start offset is not known yet
-        const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
         if (from !== undefined || !mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
       }
     }

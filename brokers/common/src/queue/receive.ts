@@ -14,8 +14,8 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import { instanceAt } from '@robustmq/core/internal';
 import type { LateReads } from '../log/late-reads.ts';
+import { withInstances } from '../log/read-instances.ts';
 import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
@@ -106,10 +106,11 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
     const left = { max: options.max, maxBytes: options.maxBytes };
     const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
-    const positions = shards.flatMap((shard, at) => {
+    const wanted = shards.flatMap((shard, at) => {
       const from = windows[at]?.wanted ?? null;
-      return from === null ? [] : [{ shard, from, isolation: 'stable' as const, instance: instanceAt(shard, from) }];
+      return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
     });
+    const positions = await withInstances(clock, wanted);
     const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
     const late = isMixed ? receiver.lateReads() : undefined;
     const skipped = new Set<Shard>();

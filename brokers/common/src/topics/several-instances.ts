@@ -1,4 +1,5 @@
-import type { StorageAdapter } from '@robustmq/core';
+import type { Shard, StorageAdapter } from '@robustmq/core';
+import { NO_ARCHIVE } from '@robustmq/core';
 
 /**
  * Whether user topics are on more than one engine instance. If not, a client gains nothing from passing a
@@ -9,4 +10,9 @@ export function usesSeveralInstances(storage: Pick<StorageAdapter, 'topics'>): b
   for (const { internal, settings } of storage.topics())
     if (!internal && instances.add(settings.engine).size > 1) return true;
   return false;
+}
+
+/** Whether a reader of this shard's older records may be waiting for one store while others work. */
+export function hasOtherStores(storage: Pick<StorageAdapter, 'topics'>, { topic }: Shard): boolean {
+  return topic.settings.archive.to !== NO_ARCHIVE || usesSeveralInstances(storage);
 }

@@ -114,7 +114,8 @@ function subscribe(
       filters.length < MAX_INLINE_FILTERS &&
       filter.filter.length <= MAX_INLINE_FILTER_LENGTH &&
       filter.since === undefined &&
-      filter.startEpochs === undefined
+      filter.startEpochs === undefined &&
+      filter.lateHistory === undefined
     )
       filters.push(filter);
     else context.records.push(filterRecord(client, filter.filter, filter));

@@ -1,4 +1,5 @@
 import type { Publish, Reply, Subscription } from '@robustmq/broker-common';
+import { type StartEpochs, shardKey } from '@robustmq/broker-common/internal';
 import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
 import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts';
 import type { InFlight } from './outbox.ts';
@@ -114,13 +115,8 @@ export function toStoredPositions(
 }
 
 /** A group's known position overrides its start epoch, because a returning member may have added an older backlog. */
-export function withoutKnownShards(
-  epochs: Readonly<Record<string, number>>,
-  positions: readonly StoredShardOffset[],
-): Record<string, number> {
-  const known = new Set(
-    positions.filter(([, , offset]) => offset > 0).map(([topicId, shard]) => `${topicId}/${shard}`),
-  );
+export function withoutKnownShards(epochs: StartEpochs, positions: ReadonlyMap<Shard, number>): StartEpochs {
+  const known = new Set([...positions].filter(([, offset]) => offset > 0).map(([shard]) => shardKey(shard)));
   return Object.fromEntries(Object.entries(epochs).filter(([shard]) => !known.has(shard)));
 }
 

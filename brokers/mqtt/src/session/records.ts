@@ -53,6 +53,7 @@ export interface StoredFilter {
   readonly since?: readonly StoredShardOffset[];
   /** Its start in the shards that were not open when it was made. The session's position there may be lower. */
   readonly startEpochs?: Subscription['startEpochs'];
+  readonly lateHistory?: Subscription['lateHistory'];
 }
 
 /** Where an in-flight message is stored: at a position in a topic, or by name among the retained messages. */

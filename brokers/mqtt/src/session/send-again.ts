@@ -1,18 +1,25 @@
 import type { Inbox } from '@robustmq/broker-common';
+import { hasOtherStores } from '@robustmq/broker-common/internal';
 import { isStorageError, type Shard, sleep } from '@robustmq/core';
+import { instanceAt, settlesWithin } from '@robustmq/core/internal';
 import { REASON } from '../codec/reason-codes.ts';
 import type { MqttServices } from '../services.ts';
 import type { InFlight, Outbound } from './outbox.ts';
 import type { Session } from './session.ts';
 
 const RETRY_MS = 1000;
+/** How long one read may delay the messages on other stores. */
+const READ_WAIT_MS = 400;
 
 export interface ResendOptions {
   readonly inbox: Inbox;
   /** Resolves when the queue has capacity, or the connection has ended. */
   room(): Promise<unknown>;
-  /** Called once every message that can be read now is queued again, so that new messages may follow. */
-  resumed(): void;
+  /**
+   * Called once every message that can be read now is queued again, so that new messages may follow, `except` from the
+   * shards whose store is late. Called again for each of those.
+   */
+  resumed(except: ReadonlySet<Shard>): void;
 }
 
 /**
@@ -21,7 +28,7 @@ export interface ResendOptions {
  */
 export async function resend(
   session: Session,
-  { clock, logger, retained }: Pick<MqttServices, 'clock' | 'logger' | 'retained'>,
+  { clock, logger, retained, storage }: Pick<MqttServices, 'clock' | 'logger' | 'retained' | 'storage'>,
   { inbox, room: waitForCapacity, resumed }: ResendOptions,
 ): Promise<void> {
   const { outbox, port } = session;
@@ -29,18 +36,44 @@ export async function resend(
     const found = await readInFlight(flight, inbox, retained);
     return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
   };
-  const send = (flights: readonly InFlight[]): Promise<InFlight[]> =>
-    sendAgain(session, flights, { find, room: waitForCapacity }).catch((err: unknown) => {
+  const lateInstances = new Set<string>();
+  const lateShards = new Set<Shard>();
+  const findUnlessLate: SendAgainOptions['find'] = async (flight) => {
+    const { shard, offset } = flight;
+    if (shard === undefined) return find(flight);
+    const instance = instanceAt(shard, offset);
+    if (!lateInstances.has(instance)) {
+      const found = find(flight);
+      if ((await settlesWithin(clock, READ_WAIT_MS, found)) || !hasOtherStores(storage, shard)) return found;
+    }
+    lateInstances.add(instance);
+    lateShards.add(shard);
+    return 'unavailable';
+  };
+  const send = (flights: readonly InFlight[], read: SendAgainOptions['find'] = find): Promise<InFlight[]> =>
+    sendAgain(session, flights, { find: read, room: waitForCapacity }).catch((err: unknown) => {
       logger.error({ err, client: session.clientId }, 'failed to resend the unacknowledged messages of a client');
       return [];
     });
-  let unread = await send([...outbox.inFlight()]);
-  resumed();
-  while (unread.length > 0) {
-    await sleep({ clock }, RETRY_MS);
-    if (inbox.closed) return;
-    unread = await send(unread.filter((flight) => outbox.get(flight.packetId) === flight));
-  }
+  const isOpen = (flight: InFlight): boolean => outbox.get(flight.packetId) === flight;
+  const sendRest = async (shard: Shard | undefined, flights: readonly InFlight[]): Promise<void> => {
+    let unread = flights;
+    if (shard !== undefined && lateShards.has(shard)) {
+      unread = await send(unread.filter(isOpen));
+      lateShards.delete(shard);
+      resumed(lateShards);
+    }
+    while (unread.length > 0) {
+      await sleep({ clock }, RETRY_MS);
+      if (inbox.closed) return;
+      unread = await send(unread.filter(isOpen));
+    }
+  };
+  const rest = await send([...outbox.inFlight()], findUnlessLate);
+  resumed(lateShards);
+  const shards = new Set([...lateShards, ...rest.map(({ shard }) => shard)]);
+  const flightsIn = (shard: Shard | undefined): InFlight[] => rest.filter((flight) => flight.shard === shard);
+  await Promise.all([...shards].map((shard) => sendRest(shard, flightsIn(shard))));
 }
 
 async function readInFlight(
@@ -67,7 +100,7 @@ interface SendAgainOptions extends Pick<ResendOptions, 'room'> {
    * Reads an in-flight message. Returns `undefined` if it no longer exists, or the client may not read it.
    * @throws if it is temporarily unreadable
    */
-  find(flight: InFlight): Promise<Outbound | undefined>;
+  find(flight: InFlight): Promise<Outbound | 'unavailable' | undefined>;
 }
 
 /**
@@ -80,7 +113,7 @@ async function sendAgain(
   { find, room: waitForCapacity }: SendAgainOptions,
 ): Promise<InFlight[]> {
   const { outbox, port } = session;
-  /** Shards on a node that is down. */
+  /** Shards on a node that is down, or on a store that is late. */
   const unavailable = new Set<Shard | undefined>();
   const unread = new Set<InFlight>();
   for (const flight of flights) {
@@ -96,10 +129,12 @@ async function sendAgain(
     if (unavailable.has(flight.shard)) continue;
     const outbound = await find(flight).catch((error: unknown) => {
       if (!isStorageError(error)) throw error;
-      unavailable.add(flight.shard);
-      return undefined;
+      return 'unavailable' as const;
     });
-    if (unavailable.has(flight.shard)) continue;
+    if (outbound === 'unavailable') {
+      unavailable.add(flight.shard);
+      continue;
+    }
     unread.delete(flight);
     await waitForCapacity();
     if (!session.connected) return [];

@@ -4,6 +4,7 @@ import { hasWildcard } from '../mapping/names.ts';
 import type { FeedRecord } from './feed-reader.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { NameIndex, NameIndexes } from './name-index.ts';
+import { shardKey } from './subscription.ts';
 
 /**
  * Filters that read the same tails share one set of them, up to this size. A shared set is copied before each change,
@@ -158,7 +159,7 @@ export class FeedTails {
   }
 
   #entryOf(shard: Shard): TailEntry | undefined {
-    return this.#tails.get(`${shard.topic.id}/${shard.index}`);
+    return this.#tails.get(shardKey(shard));
   }
 
   #hold(tail: TailEntry, from: number, until: number): void {
@@ -210,7 +211,7 @@ export class FeedTails {
 
   #addTopic(tails: Set<TailEntry>, topic: Topic, start: TailStart): void {
     for (const shard of this.#options.storage.shards(topic)) {
-      const id = `${topic.id}/${shard.index}`;
+      const id = shardKey(shard);
       let tail = this.#tails.get(id);
       if (tail === undefined) {
         const reader = new TailReader(shard, start, {

@@ -8,6 +8,7 @@ import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
 import {
   type Delivery,
+  type LateHistory,
   Match,
   type StartEpochs,
   type Subscription,
@@ -54,6 +55,8 @@ export class Inbox {
   #cursors: LazyMap<TailReader, CatchUpCursor> = EMPTY_MAP;
   /** By filter. */
   #startEpochs: LazyMap<string, StartEpochs> = EMPTY_MAP;
+  /** By filter. */
+  #lateHistory: LazyMap<string, LateHistory> = EMPTY_MAP;
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -96,6 +99,15 @@ export class Inbox {
     else this.#startEpochs = withEntry(this.#startEpochs, filter, epochs);
   }
 
+  lateHistory(filter: string): LateHistory | undefined {
+    return this.#lateHistory.get(filter);
+  }
+
+  setLateHistory(filter: string, history: LateHistory | undefined): void {
+    if (history === undefined) this.#lateHistory.delete(filter);
+    else this.#lateHistory = withEntry(this.#lateHistory, filter, history);
+  }
+
   /**
    * Adds a subscription. It does not receive the backlog behind the tail, unless it replaces a subscription that does
    * [MQTT-3.8.4-3].
@@ -115,6 +127,7 @@ export class Inbox {
   left(filter: string): void {
     this.subscriptions.delete(filter);
     this.#startEpochs.delete(filter);
+    this.#lateHistory.delete(filter);
     for (const tail of this.#cursors.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
     this.#forgetStopped();
   }
@@ -150,6 +163,10 @@ export class Inbox {
     const cursor = this.#cursorIn(tail) ?? liveFrom(tail);
     if (from >= cursor) {
       behind?.since.set(subscription, from);
+      if (behind === undefined || behind.ahead || !(resolving.has(behind) || this.#hasLateStart(tail))) return;
+      // the starts that are being resolved, or have been, lack this one
+      this.caughtUp(tail);
+      this.#fallBehind(tail, { cursor, since: behind.since, awayUntil: behind.awayUntil });
       return;
     }
     const { since = new Map<Subscription, number>(), awayUntil = 0 } = behind ?? {};
@@ -215,25 +232,29 @@ export class Inbox {
     // nothing is read for the subscriber until the tail has started
     const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
     this.#cursors = withEntry(this.#cursors, tail, behind);
-    if (!behind.ahead && !behind.full && this.#hasStartEpoch(tail)) void this.#joinAtStartEpochs(tail, behind);
+    if (!behind.ahead && !behind.full && this.#hasLateStart(tail)) void this.#joinAtLateStarts(tail, behind);
     else this.#feed.scan(tail).join(this, behind);
   }
 
-  #hasStartEpoch({ shard }: TailReader): boolean {
-    return [...this.#startEpochs.values()].some((epochs) => shardKey(shard) in epochs);
+  #hasLateStart({ shard }: TailReader): boolean {
+    const late = [...this.#startEpochs.values(), ...[...this.#lateHistory.values()].map(({ ends }) => ends)];
+    return late.some((shards) => shardKey(shard) in shards);
   }
 
-  /** Nothing is read for the subscriber until the epochs have been converted to offsets. */
-  async #joinAtStartEpochs(tail: TailReader, behind: CatchUpCursor): Promise<void> {
+  /** Nothing is read for the subscriber until its starts have been converted to offsets. */
+  async #joinAtLateStarts(tail: TailReader, behind: CatchUpCursor): Promise<void> {
     const isCurrent = (): boolean => this.#cursors.get(tail) === behind && !tail.stopped;
+    resolving.add(behind);
     const starts = await this.#feed.resolveStarts?.(this, tail, isCurrent);
+    resolving.delete(behind);
     if (!isCurrent()) return;
     let lowest: number | undefined;
     for (const [filter, start] of starts ?? []) {
       const subscription = this.subscriptions.get(filter);
-      if (subscription !== undefined)
-        behind.since.set(subscription, Math.max(start, behind.since.get(subscription) ?? 0));
-      lowest = Math.min(lowest ?? start, start);
+      if (subscription === undefined) continue;
+      const since = Math.max(start, behind.since.get(subscription) ?? 0);
+      behind.since.set(subscription, since);
+      lowest = Math.min(lowest ?? since, since);
     }
     behind.detach(Math.max(behind.cursor, lowest ?? 0));
     behind.ahead = behind.cursor >= tail.position;
@@ -245,6 +266,9 @@ export class Inbox {
     for (const tail of this.#cursors.keys()) if (tail.stopped) this.#cursors.delete(tail);
   }
 }
+
+/** The cursors that wait for {@link InboxFeed.resolveStarts}. */
+const resolving = new WeakSet<CatchUpCursor>();
 
 /** Placeholder for a tail's first offset until its shard has responded. */
 const UNKNOWN_OFFSET = Number.POSITIVE_INFINITY;

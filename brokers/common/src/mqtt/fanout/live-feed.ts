@@ -1,10 +1,7 @@
 import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
-import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
-import { startOfEpoch } from '../../log/epoch-start.ts';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
-import { usesSeveralInstances } from '../../topics/several-instances.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';
@@ -12,10 +9,16 @@ import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
 import { SharedScan } from './shared-scan.ts';
-import { Match, NO_FIELDS, type StartEpochs, type Subscription, shardKey, subscriptionWants } from './subscription.ts';
-
-/** Where a subscription starts to read existing messages: an offset in each shard, or a wall time in ms. */
-export type HistoryStart = { readonly offset: number } | { readonly timestamp: number };
+import {
+  type HistoryStart,
+  Match,
+  NO_FIELDS,
+  type StartEpochs,
+  type Subscription,
+  shardKey,
+  subscriptionWants,
+} from './subscription.ts';
+import { SubscriptionStarts } from './subscription-starts.ts';
 
 /**
  * Feeds this node's live subscribers. Each shard has one tail reader, which starts with the first subscription that may
@@ -32,13 +35,13 @@ export class LiveFeed {
   readonly #skipListeners = new Map<Inbox, (shard: Shard, from: number, to: number) => void>();
   readonly #matches = new MatchCache(this.#trie);
   readonly #tails: FeedTails;
-  /** Tails whose shard did not open in time. Later subscriptions do not wait for it again. */
-  readonly #lateTails = new WeakSet<TailReader>();
+  readonly #starts: SubscriptionStarts;
   readonly #reader: FeedReader;
   readonly #stop = new AbortController();
 
   constructor(options: LiveFeedOptions) {
     this.#options = options;
+    this.#starts = new SubscriptionStarts(options);
     const { metrics, protocol } = options;
     const labels = { protocol };
     this.droppedSlow = metrics.counter(
@@ -104,18 +107,25 @@ export class LiveFeed {
     const { filter } = subscription;
     this.#tails.acquire(filter);
     const tails = this.#tails.ofFilter(filter);
-    await this.#caughtUp(tails, TRANSACTION_WAIT_MS);
-    const starts = from === undefined ? [] : await Promise.all(tails.map((tail) => startIn(tail.shard, from)));
+    await this.#starts.caughtUp(tails, TRANSACTION_WAIT_MS);
+    const starts =
+      from === undefined
+        ? []
+        : await this.#starts.history(tails, from).catch((error: unknown) => {
+            this.#tails.release(filter);
+            throw error;
+          });
     const before = inbox.closed ? undefined : this.#trie.set(filter, inbox, subscription);
     if (inbox.closed || before !== undefined) this.#tails.release(filter);
     if (inbox.closed) return false;
     inbox.joined(subscription);
-    if (from !== undefined) inbox.setStartEpochs(filter, undefined);
-    else if (before === undefined) inbox.setStartEpochs(filter, this.#epochsOfUnstarted(tails));
-    for (const [at, start] of starts.entries()) {
-      const tail = tails[at];
-      if (tail !== undefined && !tail.stopped) inbox.rewind(tail, start, subscription);
-    }
+    if (from !== undefined) {
+      const late = tails.filter((_, at) => starts[at] === undefined);
+      const ends = Object.fromEntries(late.map(({ shard, position }) => [shardKey(shard), position]));
+      inbox.setStartEpochs(filter, this.#starts.epochsOfUnstarted(late));
+      inbox.setLateHistory(filter, late.length === 0 ? undefined : { from, ends });
+      for (const [at, tail] of tails.entries()) if (!tail.stopped) inbox.rewind(tail, starts[at] ?? 0, subscription);
+    } else if (before === undefined) inbox.setStartEpochs(filter, this.#starts.epochsOfUnstarted(tails));
     return before === undefined;
   }
 
@@ -131,7 +141,7 @@ export class LiveFeed {
   ): Promise<void> {
     for (const { filter } of subscriptions) this.#tails.acquire(filter);
     const tails = new Set(subscriptions.flatMap(({ filter }) => this.#tails.ofFilter(filter)));
-    await this.#caughtUp([...tails], 0);
+    await this.#starts.caughtUp([...tails], 0);
     if (inbox.closed) {
       for (const { filter } of subscriptions) this.#tails.release(filter);
       return;
@@ -140,6 +150,7 @@ export class LiveFeed {
       this.#trie.set(subscription.filter, inbox, subscription);
       inbox.joined(subscription);
       inbox.setStartEpochs(subscription.filter, subscription.startEpochs);
+      inbox.setLateHistory(subscription.filter, subscription.lateHistory);
     }
     for (const reader of tails) inbox.resume(reader, positionOf(reader.shard) ?? 0);
     for (const subscription of subscriptions)
@@ -165,12 +176,12 @@ export class LiveFeed {
     return tail?.hasBegun ? tail.first : Number.POSITIVE_INFINITY;
   }
 
-  /** Called by an inbox to convert its start epochs in one shard to offsets, by filter. */
+  /** Called by an inbox to convert its start epochs and late history in one shard to offsets, by filter. */
   async resolveStarts(inbox: Inbox, tail: TailReader, isWanted: () => boolean): Promise<Map<string, number>> {
     const starts = new Map<string, number>();
     for (const filter of inbox.subscriptions.keys())
       while (!starts.has(filter) && this.#tails.isReadBy(filter, tail) && isWanted())
-        await startOfEpoch(tail.shard, inbox.startEpochs(filter)?.[shardKey(tail.shard)] ?? 0).then(
+        await this.#starts.resolve(inbox, filter, tail).then(
           (start) => starts.set(filter, start),
           () => this.pause(),
         );
@@ -291,34 +302,6 @@ export class LiveFeed {
     this.#reader.close();
   }
 
-  /**
-   * With several instances, a subscriber does not wait long for a shard that this node is opening, since its store may
-   * hang. Until the shard is open, it commits nothing that the subscriber could miss.
-   */
-  #caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
-    const { clock, storage } = this.#options;
-    let isMixed: boolean | undefined;
-    const unlessOpening = async (tail: TailReader): Promise<void> => {
-      if (this.#lateTails.has(tail)) return;
-      const caughtUp = tail.caughtUp(transactionMs);
-      if (await settlesWithin(clock, OPEN_WAIT_MS, caughtUp)) return;
-      isMixed ??= usesSeveralInstances(storage);
-      if (isMixed && isOpeningHere(tail.shard)) this.#lateTails.add(tail);
-      else await caughtUp;
-    };
-    return Promise.all(
-      tails.map((tail) => (isOpeningHere(tail.shard) ? unlessOpening(tail) : tail.caughtUp(transactionMs))),
-    );
-  }
-
-  /** Whatever is published from now on has at least the shard's current epoch. */
-  #epochsOfUnstarted(tails: readonly TailReader[]): StartEpochs | undefined {
-    const epochs = tails
-      .filter((tail) => !tail.hasBegun && !tail.stopped)
-      .map(({ shard }) => [shardKey(shard), this.#options.storage.ownerOf(shard.topic, shard.index).epoch]);
-    return epochs.length === 0 ? undefined : Object.fromEntries(epochs);
-  }
-
   async #readSkippingTrimmed(
     tail: TailReader,
     from: number,
@@ -377,15 +360,7 @@ export class LiveFeed {
   }
 }
 
-/** The offset of a shard at which history begins. */
-async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
-  const { logStart, lastStable } = await shard.offsets();
-  if ('offset' in from) return Math.min(Math.max(from.offset, logStart), lastStable);
-  return (await shard.offsetForTimestamp(from.timestamp))?.offset ?? lastStable;
-}
-
 const RETRY_MS = 100;
-const OPEN_WAIT_MS = 500;
 /**
  * An open transaction, such as that of an MQTT will message, hides the acknowledged messages after it. A new
  * subscription waits up to this long, so that it starts after them.

@@ -18,10 +18,25 @@ export interface Subscription {
   readonly where?: string;
   /** For a subscription that is resumed: its start in the shards that were not open when it was made. */
   readonly startEpochs?: StartEpochs | undefined;
+  /** For a subscription that is resumed. */
+  readonly lateHistory?: LateHistory | undefined;
 }
 
-/** By {@link shardKey}: the first epoch whose records a subscription receives. */
-export type StartEpochs = Readonly<Record<string, number>>;
+/** Where a subscription starts to read existing messages: an offset in each shard, or a wall time in ms. */
+export type HistoryStart = { readonly offset: number } | { readonly timestamp: number };
+
+/** A request for history whose first offset was not found in time in some shards. */
+export interface LateHistory {
+  readonly from: HistoryStart;
+  /** By {@link shardKey}: where each of them ended when the subscription was made, or 0 if it has a start epoch. */
+  readonly ends: Readonly<Record<string, number>>;
+}
+
+/**
+ * By {@link shardKey}: the first epoch whose records a subscription receives. An owner that is down may only be cut off
+ * and continue its epoch, so `minOffset` excludes the part that is known to be older.
+ */
+export type StartEpochs = Readonly<Record<string, number | { readonly epoch: number; readonly minOffset: number }>>;
 
 export function shardKey({ topic, index }: Shard): string {
   return `${topic.id}/${index}`;

@@ -29,6 +29,8 @@ interface LateTopicsOptions {
 export class LateTopics {
   readonly #options: LateTopicsOptions;
   readonly #opened = new WeakSet<Topic>();
+  /** The topics whose check is late and has not ended. Later lookups do not wait for them again. */
+  readonly #overdue = new WeakSet<Topic>();
 
   constructor(options: LateTopicsOptions) {
     this.#options = options;
@@ -42,8 +44,15 @@ export class LateTopics {
     if (scope?.late === undefined) return isInScope;
     const pending = new Set(topics.filter(({ id }) => isInScope(id)));
     // the subscription has already waited for shards to open
-    const open = [...pending].filter((topic) => !this.#isOpening(topic));
-    const checked = Promise.all(open.map((topic) => indexed(topic.id).then(() => pending.delete(topic))));
+    const open = [...pending].filter((topic) => !this.#isOpening(topic) && !this.#overdue.has(topic));
+    const checked = Promise.all(
+      open.map((topic) =>
+        indexed(topic.id).finally(() => {
+          pending.delete(topic);
+          this.#overdue.delete(topic);
+        }),
+      ),
+    );
     await settlesWithin(clock, LATE_AFTER_MS, checked);
     if (pending.size === 0) return isInScope;
     if (!usesSeveralInstances(storage)) {
@@ -51,6 +60,7 @@ export class LateTopics {
       await Promise.all([...pending].map(({ id }) => indexed(id)));
       return isInScope;
     }
+    for (const topic of open) if (pending.has(topic)) this.#overdue.add(topic);
     const late = new Set([...pending].map(({ id }) => id));
     for (const topic of pending) scope.late(topic.id, this.#readiness(topic));
     return (id) => isInScope(id) && !late.has(id);

@@ -26,7 +26,7 @@ export interface RemoteCopiesOptions {
   readonly nodes: Nodes;
   /** The service name for calls between nodes. */
   readonly service: string;
-  readonly storage: Pick<StorageAdapter, 'ownerOf'>;
+  readonly storage: Pick<StorageAdapter, 'ownerOf' | 'topicById'>;
   readonly clock: Clock;
   /** The internal topic `__retained`. */
   readonly topic: Topic;
@@ -44,8 +44,8 @@ export interface RemoteCopiesOptions {
 export class RemoteCopies {
   readonly #options: RemoteCopiesOptions;
   readonly #service: Service<readonly CopyWaitRequest[], unknown>;
-  /** The request that is being batched for each node, by node id. */
-  readonly #pendingCalls = new Map<number, { readonly wanted: CopyWaitRequest[]; readonly answer: Promise<unknown> }>();
+  /** The request that is being batched for each node and instance. A call takes as long as its slowest store. */
+  readonly #pendingCalls = new Map<string, { readonly wanted: CopyWaitRequest[]; readonly answer: Promise<unknown> }>();
   readonly close: () => void;
 
   constructor(options: RemoteCopiesOptions) {
@@ -73,16 +73,17 @@ export class RemoteCopies {
 
   /** @returns the shards whose copies are not confirmed */
   async #call(node: number, wanted: CopyWaitRequest): Promise<readonly number[]> {
-    let pendingCall = this.#pendingCalls.get(node);
+    const key = `${node} ${this.#options.storage.topicById(wanted.topicId)?.settings.engine}`;
+    let pendingCall = this.#pendingCalls.get(key);
     if (pendingCall === undefined) {
       const all: CopyWaitRequest[] = [];
       // wait a microtask to batch requests: a filter may cover thousands of topics
       const answer = Promise.resolve().then(() => {
-        this.#pendingCalls.delete(node);
+        this.#pendingCalls.delete(key);
         return this.#service.call(node, all);
       });
       pendingCall = { wanted: all, answer };
-      this.#pendingCalls.set(node, pendingCall);
+      this.#pendingCalls.set(key, pendingCall);
     }
     pendingCall.wanted.push(wanted);
     try {

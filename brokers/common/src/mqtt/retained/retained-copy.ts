@@ -1,7 +1,7 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
-import { instanceAt } from '@robustmq/core/internal';
 import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
 import { LateReads } from '../../log/late-reads.ts';
+import { withInstances } from '../../log/read-instances.ts';
 import { ShardOutage } from '../../state/retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
 import { checkpointRecord, type KeyedRecord, messageRecord, sourceText } from './retained-records.ts';
@@ -231,10 +231,10 @@ export class RetainedCopy {
     if (this.#removals.length > 0) await this.#remove(draft);
     this.#isBehind = false;
     this.#skipped.clear();
-    const positions = [...this.#sources.values()].map((source) => {
-      const { shard, position: from } = source;
-      return { source, shard, from, instance: instanceAt(shard, from) };
-    });
+    const positions = await withInstances(
+      this.#options.clock,
+      [...this.#sources.values()].map((source) => ({ source, shard: source.shard, from: source.position })),
+    );
     const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
     this.#lateReads.keepOnly(positions);
     for (const position of positions) {

@@ -1,0 +1,121 @@
+import { isStorageError, type Shard } from '@robustmq/core';
+import { isOpeningHere, isRemote, sealedEnd, settlesWithin } from '@robustmq/core/internal';
+import { startOfEpoch } from '../../log/epoch-start.ts';
+import type { TailReader } from '../../log/tail-reader.ts';
+import { hasOtherStores, usesSeveralInstances } from '../../topics/several-instances.ts';
+import type { Inbox } from './inbox.ts';
+import type { LiveFeedOptions } from './live-feed-options.ts';
+import { type HistoryStart, type StartEpochs, shardKey } from './subscription.ts';
+
+const OPEN_WAIT_MS = 500;
+const META_WAIT_MS = 500;
+const HISTORY_WAIT_MS = 400;
+
+/** Finds where a subscription starts in each shard, without letting one store delay the shards on the others. */
+export class SubscriptionStarts {
+  readonly #options: Pick<LiveFeedOptions, 'clock' | 'storage'>;
+  /** Tails whose shard did not open in time. Later subscriptions do not wait for it again. */
+  readonly #lateTails = new WeakSet<TailReader>();
+  /** For the tails whose owner was down before they began. */
+  readonly #minOffsets = new WeakMap<TailReader, { offset: number; readonly read: Promise<unknown> }>();
+
+  constructor(options: Pick<LiveFeedOptions, 'clock' | 'storage'>) {
+    this.#options = options;
+  }
+
+  /**
+   * With several instances, a subscriber does not wait long for a shard that its owner is opening, since its store may
+   * hang. Until the shard is open, it commits nothing that the subscriber could miss.
+   */
+  caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
+    const { clock, storage } = this.#options;
+    let isMixed: boolean | undefined;
+    const unlessOpening = async (tail: TailReader): Promise<void> => {
+      if (this.#lateTails.has(tail) && (await tail.isOpening())) return;
+      this.#lateTails.delete(tail);
+      const caughtUp = tail.caughtUp(transactionMs);
+      while (!(await settlesWithin(clock, OPEN_WAIT_MS, caughtUp)) && !tail.stopped) {
+        isMixed ??= usesSeveralInstances(storage);
+        if (!isMixed) return caughtUp;
+        if (await Promise.race([caughtUp, tail.isOpening()])) return void this.#lateTails.add(tail);
+      }
+    };
+    return Promise.all(
+      tails.map((tail) => {
+        if (isOpeningHere(tail.shard) || isRemote(tail.shard))
+          return unlessOpening(tail).then(() => this.#noteOwnerDown(tail));
+        this.#lateTails.delete(tail);
+        return tail.caughtUp(transactionMs);
+      }),
+    );
+  }
+
+  /** The offset at which history begins in each shard, or `undefined` where a store is late. */
+  history(tails: readonly TailReader[], from: HistoryStart): Promise<(number | undefined)[]> {
+    const { clock, storage } = this.#options;
+    const unlessLate = async (tail: TailReader): Promise<number | undefined> => {
+      if (this.#lateTails.has(tail)) return undefined;
+      const start = startIn(tail.shard, from);
+      const isFinal = await settlesWithin(clock, HISTORY_WAIT_MS, start).catch(
+        (error: unknown) => !(isStorageError(error) && error.retryable),
+      );
+      return isFinal || !hasOtherStores(storage, tail.shard) ? start : undefined;
+    };
+    return Promise.all(tails.map(unlessLate));
+  }
+
+  /** Whatever is published from now on has at least the shard's current epoch. */
+  epochsOfUnstarted(tails: readonly TailReader[]): StartEpochs | undefined {
+    const epochs = tails
+      .filter((tail) => !tail.hasBegun && !tail.stopped)
+      .map((tail) => {
+        const { shard } = tail;
+        const { epoch } = this.#options.storage.ownerOf(shard.topic, shard.index);
+        const minOffset = this.#minOffsets.get(tail)?.offset ?? 0;
+        return [shardKey(shard), minOffset === 0 ? epoch : { epoch, minOffset }];
+      });
+    return epochs.length === 0 ? undefined : Object.fromEntries(epochs);
+  }
+
+  /** The lowest offset that a subscription may receive from a shard that was late. Waits for the store. */
+  async resolve(inbox: Inbox, filter: string, tail: TailReader): Promise<number> {
+    const { shard } = tail;
+    const key = shardKey(shard);
+    const history = inbox.lateHistory(filter);
+    const start = inbox.startEpochs(filter)?.[key] ?? 0;
+    const { epoch, minOffset } = typeof start === 'number' ? { epoch: start, minOffset: 0 } : start;
+    const epochStart = Math.max(minOffset, await startOfEpoch(shard, epoch));
+    const end = history?.ends[key];
+    if (history === undefined || end === undefined) return epochStart;
+    // the messages that were published since are due whatever their timestamps are
+    const live = Math.max(end, epochStart);
+    return inbox.position(tail) >= live ? live : Math.min(live, await startIn(shard, history.from));
+  }
+
+  /** Takes from Meta what it knows about the end of a shard whose owner cannot be asked. */
+  #noteOwnerDown(tail: TailReader): Promise<unknown> | undefined {
+    if (tail.hasBegun || tail.stopped) return undefined;
+    if (this.#minOffsets.has(tail)) return this.#minOffsets.get(tail)?.read;
+    const { clock, storage } = this.#options;
+    const { epoch, unavailable } = storage.ownerOf(tail.shard.topic, tail.shard.index);
+    if (unavailable?.code !== 'NODE_DOWN') return undefined;
+    // a restarted owner may append before the tail tries again
+    tail.includeEpoch(epoch + 1);
+    const found: Promise<void> = sealedEnd(tail.shard).then(
+      (end) => {
+        known.offset = end;
+      },
+      () => {}, // the epoch alone loses no message
+    );
+    const known = { offset: 0, read: settlesWithin(clock, META_WAIT_MS, found) };
+    this.#minOffsets.set(tail, known);
+    return known.read;
+  }
+}
+
+/** The offset of a shard at which history begins. */
+async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
+  const { logStart, lastStable } = await shard.offsets();
+  if ('offset' in from) return Math.min(Math.max(from.offset, logStart), lastStable);
+  return (await shard.offsetForTimestamp(from.timestamp))?.offset ?? lastStable;
+}

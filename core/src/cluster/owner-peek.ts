@@ -1,0 +1,29 @@
+import type { Shard } from '../adapter.ts';
+import { instanceAt, isOpeningHere } from '../shard/peek.ts';
+import { RoutedShard } from './routed-shard.ts';
+
+/** What a shard's owner knows without waiting for a store. */
+export interface OwnerPeek {
+  /** The instance that a read from the offset would wait for. */
+  readonly instance: string;
+  /** Set while the owner is opening the shard. Only the records that are yet to be appended have this epoch or more. */
+  readonly nextEpoch?: number | undefined;
+}
+
+type PeerShard = Shard & { peek?(from: number): Promise<OwnerPeek> };
+
+/** Resolves to `undefined` if the call fails, as it does if the owner runs an earlier release. */
+export async function peekAtOwner(shard: Shard, from = 0): Promise<OwnerPeek | undefined> {
+  try {
+    const owned: PeerShard = (shard instanceof RoutedShard ? shard.there : undefined) ?? shard;
+    if (owned.peek !== undefined) return await owned.peek(from);
+    const epoch = isOpeningHere(owned) ? owned.loadedEpoch : undefined;
+    return { instance: instanceAt(owned, from), nextEpoch: epoch === undefined ? undefined : epoch + 1 };
+  } catch {
+    return undefined;
+  }
+}
+
+export function isRemote(shard: Shard): boolean {
+  return shard instanceof RoutedShard && shard.owner !== shard.log.environment.nodeId;
+}
