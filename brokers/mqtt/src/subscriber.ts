@@ -9,7 +9,7 @@ import {
   type ShardOffset,
   type Subscription,
 } from '@robustmq/broker-common';
-import { EMPTY_MAP, type LazyMap, retryUntil, withEntry } from '@robustmq/broker-common/internal';
+import { EMPTY_MAP, type LazyMap, retryUntil, shardKey, withEntry } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
@@ -179,6 +179,11 @@ export class Subscriber implements DeliverySink, GroupMember {
   async subscribe(requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): Promise<number[]> {
     const answers = [...codes];
     const pace = new Pace(this.#services.clock, TIME_SLICE_MS);
+    const storesHistory = this.#session.client.expiry > 0 && requests.some((request) => request?.from !== undefined);
+    const before = storesHistory && {
+      subscriptions: [...this.inbox.subscriptions.values()],
+      next: this.currentPositions().next,
+    };
     for (const [at, request] of requests.entries()) {
       if (request === undefined) continue;
       const turn = pace.step();
@@ -195,13 +200,20 @@ export class Subscriber implements DeliverySink, GroupMember {
         this.#services.logger.warn({ err: error, filter }, 'a subscription failed');
       }
     }
+    if (before) this.#keepPositions(before.subscriptions, before.next);
     return answers;
   }
 
-  /** The granted subscriptions as a persistent session stores them. */
+  /** The granted subscriptions, and those whose start they have changed, as a persistent session stores them. */
   stored(granted: readonly SubscriptionRequest[]): StoredFilter[] {
     const next = this.#positions(this.currentPositions().next);
-    return granted.map(({ group, subscription }) => {
+    const changed: { readonly group?: string | undefined; readonly subscription: Subscription }[] = [...granted];
+    if (granted.some(({ subscription }) => this.inbox.lateHistory(subscription.filter) !== undefined)) {
+      const listed = new Set(granted.map(({ subscription }) => subscription));
+      for (const subscription of this.inbox.subscriptions.values())
+        if (!listed.has(subscription)) changed.push({ subscription });
+    }
+    return changed.map(({ group, subscription }) => {
       const written = writtenFilter(group, subscription.filter);
       const starts = [...(this.#starts.get(written) ?? [])];
       const ahead = new Map(starts.filter(([shard, start]) => start > (next.get(shard) ?? start)));
@@ -336,6 +348,21 @@ export class Subscriber implements DeliverySink, GroupMember {
     return expiry > 0 && id.length > LONG_ID_LENGTH
       ? Math.min(maxSubscriptions, Math.floor(MAX_STORED_ID_LENGTH / id.length))
       : maxSubscriptions;
+  }
+
+  /** History whose start is not known yet lowers the session's position to 0, which must not rewind the others. */
+  #keepPositions(subscriptions: readonly Subscription[], next: readonly StoredShardOffset[]): void {
+    const { inbox } = this;
+    const late = new Set(
+      [...inbox.subscriptions.keys()].flatMap((filter) => Object.keys(inbox.lateHistory(filter)?.ends ?? {})),
+    );
+    const positions = [...this.#positions(next)].filter(([shard]) => late.has(shardKey(shard)));
+    if (positions.length === 0) return;
+    for (const { filter } of subscriptions.filter((each) => inbox.subscriptions.get(each.filter) === each)) {
+      const starts = new Map(this.#starts.get(filter));
+      for (const [shard, offset] of positions) starts.set(shard, Math.max(offset, starts.get(shard) ?? 0));
+      this.#starts = withEntry(this.#starts, filter, starts);
+    }
   }
 
   #retainedSender(): RetainedSender {

@@ -198,12 +198,13 @@ describe('a subscription made while a shard cannot open gets exactly the later m
 describe.each(['is open', 'cannot open'])('history while the store of a shard that %s hangs', (state) => {
   const V5 = { ...PERSISTENT, protocolVersion: 5, properties: { sessionExpiryInterval: 86_400 } } as const;
 
-  async function subscribeFrom(from: string) {
+  async function subscribeFrom(from: string, earlierFilter?: string) {
     await publish('bad/a', 'too old');
     await world.clock.advance(600_000);
     for (const name of ['bad/a', 'good/a']) await publish(name, 'history');
     await restart(state === 'is open' ? undefined : 'hangs');
     const subscriber = await connect(V5);
+    if (earlierFilter !== undefined) await run(subscriber.subscribe(earlierFilter));
     world.fault = 'hangs';
     await world.within(
       1000,
@@ -223,6 +224,15 @@ describe.each(['is open', 'cannot open'])('history while the store of a shard th
       subscriber = await connect(V5);
     }
     expect(await run(subscriber.until('bad/a live'))).toEqual(['bad/a history', 'bad/a live']);
+  });
+
+  test("does not rewind the session's other subscriptions", async () => {
+    const first = await subscribeFrom('5m', 'bad/a');
+    await run(first.until('good/a history'));
+    await first.leave();
+    world.heal();
+    await publish('bad/a', 'live');
+    expect(await run((await connect(V5)).until('bad/a live'))).toEqual(['bad/a history', 'bad/a live']);
   });
 
   test('skips no later message if it starts beyond the end', async () => {
