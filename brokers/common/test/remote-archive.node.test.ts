@@ -37,15 +37,17 @@ it("a queue passes the hung archive of another node's shard", async () => {
     return received.map(({ shard }) => shard.index);
   };
   expect(await receive()).toEqual([]);
-  await shards[0].append([batch(['archived'])]);
-  await storage.alterTopic('t', { engine: 'bucket', archive: { to: 'bad', after: 3_600_000 } });
-  await nodes.start(2, { more });
+  const owner = await nodes.start(2, { more });
   await eventually(() => storage.nodes()).toHaveLength(2);
   for (const shard of shards) {
     await storage.moveShard(topic, shard.index, 2);
     await eventually(() => shard.owner).toBe(2);
-    await shard.offsets();
+    await eventually(() => owner.storage.ownerOf(topic, shard.index).node).toBe(2);
   }
+  await shards[0].append([batch(['archived'])]);
+  await owner.storage.shard(topic, 0).log.rollNow();
+  await owner.storage.alterTopic('t', { engine: 'bucket', archive: { to: 'bad', after: 3_600_000 } });
+  await eventually(() => shards[0].topic.settings.engine).toBe('bucket');
   await shards[1].append([batch(['new'])]);
   stores.fault = 'hangs';
   expect(await receive()).toEqual([1]);
