@@ -164,7 +164,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'sweeper.ts',
-        from: 'if (now - this.#scannedAt >= this.#scanIntervalMs) {',
+        from: 'if (expedites > 0 || now - this.#scannedAt >= this.#scanIntervalMs) {',
         to: 'if (now >= this.#scannedAt) {',
       },
     ],
