@@ -40,11 +40,17 @@ export class LoadedCluster {
     await this.workload.waitUntilServed();
   }
 
-  /** Checks that all nodes are ready, all topics are served, and everything acknowledged so far can be read. */
-  async check(): Promise<void> {
+  /** Waits until all nodes are ready, and all topics are served to their writers and subscribers. */
+  async waitForService(): Promise<void> {
     await this.workload.waitUntilServed();
     for (const id of this.nodes.ids)
       await until(`node ${id} to be ready`, () => this.nodes.admin(id, 'GET', '/readyz').then(() => true));
+    await this.workload.waitUntilDelivered('all');
+  }
+
+  /** Checks that service returns, and that everything acknowledged so far can be read. */
+  async check(): Promise<void> {
+    await this.waitForService();
     await this.workload.check();
     this.#throwViolations();
   }

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
 import { seed as defaultSeed } from '../support/seeds.ts';
 import { startMinio } from '../support/servers/s3-server.ts';
+import { SERVICE_RETURNS_MS } from '../support/service-returns.ts';
 import { Disks } from './disks.ts';
 import { LoadedCluster } from './loaded-cluster.ts';
 import { enterNamespaces, UNAVAILABLE } from './namespaces.ts';
@@ -160,6 +161,9 @@ async function runScenario(loaded: LoadedCluster, name: string, scenario: Scenar
       results.timed(name, what, performance.now() - since, RECOVERY_LIMIT_MS);
     },
   });
+  const endedAt = performance.now();
+  await loaded.waitForService();
+  results.timed(name, 'the return of full service', performance.now() - endedAt, SERVICE_RETURNS_MS);
   await loaded.check();
   results.completed(name, workload.takeOutages(), performance.now() - began, scenario.maxOutageMs);
 }

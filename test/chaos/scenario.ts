@@ -31,7 +31,10 @@ export interface ScenarioContext extends FaultInjectors {
   recovers(what: string, work: Promise<unknown>): Promise<void>;
 }
 
-/** A scenario starts with three healthy nodes under load, and must leave three running. */
+/**
+ * A scenario starts with three healthy nodes under load, and must leave three running. It returns as soon as its fault
+ * has ended, because the run then times the return of service.
+ */
 export interface Scenario {
   readonly what: string;
   readonly needs?: keyof FaultInjectors;

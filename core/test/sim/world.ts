@@ -2,6 +2,7 @@ import * as core from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
+import { SERVICE_RETURNS_MS } from '../../../test/support/service-returns.ts';
 import { batch, DEFAULTS } from '../storage/harness.ts';
 import { persistentEngine } from './disks.ts';
 import { MetaFaults } from './faulty-meta.ts';
@@ -14,8 +15,6 @@ const PRODUCERS = 6;
 const PUBLISHERS = 6;
 const RECORDS = 60;
 const CHAOS_MS = 30_000;
-/** Everything must be served and acknowledged within this time after the last fault. */
-const RECOVERY_TIMEOUT_MS = 120_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const TOPICS = { shared: 'bucket', local: 'disk', both: 'disk' };
@@ -228,11 +227,9 @@ export class World {
     await this.#chaos();
     this.#trace('calm');
     this.weather.calm = true;
-    const isServed = await Promise.race([load.then(() => true), this.#pause(RECOVERY_TIMEOUT_MS).then(() => false)]);
+    const isServed = await Promise.race([load.then(() => true), this.#pause(SERVICE_RETURNS_MS).then(() => false)]);
     if (!isServed)
-      this.#violation(
-        `not everything was acknowledged two minutes after the last fault: ${[...this.#lastErrors.values()]}`,
-      );
+      this.#violation(`not everything was acknowledged 30 s after the last fault: ${[...this.#lastErrors.values()]}`);
     this.#isOver = true;
     await reading;
     await this.#checkAll();

@@ -71,6 +71,7 @@ export class ClockWorld {
 
       cluster.say('the clock is corrected');
       cluster.skewOf = () => 0;
+      await load.expectService();
       await cluster.pause(UPKEEP_MS);
       if (await isFreshDeleted()) cluster.violation('a fresh record was deleted');
       // If the dead members and the running ones disagree, records get the later date.

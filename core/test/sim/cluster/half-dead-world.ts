@@ -192,6 +192,7 @@ export class HalfDeadWorld {
     await Promise.all([cluster.start(node), cluster.start(third)]);
     await cluster.pause(15_000);
     await cluster.start(owner);
+    await this.#load.expectService();
     const isTrusted = async () => !disk.marker.isCopy;
     if (!(await cluster.within(90_000, isTrusted)))
       cluster.violation(`the restored disk of node ${node} is never trusted again`);

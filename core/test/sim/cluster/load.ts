@@ -1,8 +1,7 @@
+import { SERVICE_RETURNS_MS } from '../../../../test/support/service-returns.ts';
 import { batch, readAll } from '../../storage/harness.ts';
 
 const PAUSE_MS = 400;
-/** After the last fault, everything must be served again within this time. */
-const RECOVERY_MS = 60_000;
 
 /**
  * Runs one idempotent producer per shard. Like a Kafka client, each producer keeps asking the same node for the shard's
@@ -48,15 +47,39 @@ export class Load {
     return longest;
   }
 
-  /** Stops the producers, and checks that every shard has exactly the acknowledged records. */
+  /**
+   * Call this when a fault ends. Within 30 s, every producer must get a new acknowledgement, and every running node
+   * must be ready and be seen as healthy.
+   */
+  async expectService() {
+    const cluster = this.#cluster;
+    const since = cluster.clock.monotonic();
+    let missing = [];
+    const hasReturned = await cluster.within(SERVICE_RETURNS_MS, async () => {
+      const waiting = this.#isStopping ? [] : this.#writers.filter(({ servedAt }) => servedAt <= since);
+      missing = [
+        ...waiting.map(({ name, index, refusal }) => `${name}/${index} accepts no records (${refusal})`),
+        ...(await nodeProblems(cluster).catch((error) => [`cluster status fails (${error.message})`])),
+      ];
+      return missing.length === 0;
+    });
+    if (hasReturned) cluster.say(`service has returned after ${Math.round(cluster.clock.monotonic() - since)} ms`);
+    else cluster.violation(`service has not returned 30 s after the fault: ${missing.join('; ')}`);
+  }
+
+  /**
+   * Call this when the last fault ends. Checks that service returns, stops the producers, and checks that every shard
+   * has exactly the acknowledged records.
+   */
   async finish() {
     const cluster = this.#cluster;
+    await this.expectService();
     this.#isStopping = true;
-    await Promise.race([Promise.all(this.#writers.map(({ done }) => done)), cluster.pause(RECOVERY_MS)]);
+    await Promise.race([Promise.all(this.#writers.map(({ done }) => done)), cluster.pause(SERVICE_RETURNS_MS)]);
     for (const writer of this.#writers) {
       const { name, index, acknowledged } = writer;
       let found: string[] = [];
-      const isRead = await cluster.within(RECOVERY_MS, async () => {
+      const isRead = await cluster.within(SERVICE_RETURNS_MS, async () => {
         found = await this.#atOwner(cluster.pick(cluster.running), writer, readConfirmed).catch((error) => {
           writer.refusal = error.message;
           throw error;
@@ -104,6 +127,18 @@ export class Load {
       });
     return await cluster.ask(node, (storage) => run(storage.ownShard(storage.topic(name), index)));
   }
+}
+
+async function nodeProblems(cluster) {
+  const { nodes } = await cluster.status(cluster.running[0]);
+  return [...cluster.machines.values()].flatMap(({ node, storage }) => {
+    if (storage === undefined) return [];
+    const { ready, problems } = storage.status();
+    if (!ready) return `node ${node} is not ready (${problems.map(({ detail }) => detail)})`;
+    const { state, impaired } = nodes.find(({ id }) => id === node) ?? { state: 'down' };
+    if (impaired !== undefined) return `node ${node} is impaired (${impaired})`;
+    return state === 'down' ? `node ${node} is seen as down` : [];
+  });
 }
 
 /** Confirms ownership after reading, because a former owner with a stale view would return an outdated end offset. */

@@ -2,6 +2,7 @@ import { hasRole, noopMetrics, readHeader, silentLogger, sleep } from '@robustmq
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { MetaFaults } from '../../../../core/test/sim/faulty-meta.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
+import { SERVICE_RETURNS_MS } from '../../../../test/support/service-returns.ts';
 import * as source from '../../src/open.ts';
 import { segmentCodec } from '../../src/rows.ts';
 import { SimDisk } from './disk.ts';
@@ -195,15 +196,17 @@ export class World {
       else machine.process.resume();
     }
     while (machines.some(({ engine }) => engine === undefined)) await this.pause(100);
-    const until = this.clock.monotonic() + RECOVERY_TIMEOUT_MS;
+    const since = this.clock.monotonic();
     for (const shard of this.shards) shard.take(this.pick(this.brokers), true);
-    while (this.clock.monotonic() < until && this.violations.length === 0) {
+    while (this.clock.monotonic() - since < RECOVERY_TIMEOUT_MS && this.violations.length === 0) {
       for (const machine of machines) void this.maintain(machine);
       await this.pause(2000);
-      if (this.shards.every(({ isSettled }) => isSettled) && (await this.#misplacements()).length === 0) break;
+      const unsettled = this.shards.filter(({ isSettled }) => !isSettled);
+      if (this.clock.monotonic() - since >= SERVICE_RETURNS_MS)
+        for (const { name } of unsettled) this.violation(`${name} has not recovered 30 s after the last fault`);
+      if (unsettled.length === 0 && (await this.#misplacements()).length === 0) break;
     }
     if (this.violations.length > 0) return;
-    for (const shard of this.shards) if (!shard.isSettled) this.violation(`${shard.name} did not finish recovery`);
     for (const wrong of await this.#misplacements()) this.violation(wrong);
     for (const shard of this.shards) for (const segment of shard.segments) await this.#read(segment);
   }
