@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { memoryParts } from '../support/memory-parts.ts';
 import type { Tally } from './tally.ts';
 
 /** One line of the raw data. Memory and disk are in MB. */
@@ -26,6 +27,8 @@ export interface Sample {
 
 export class Samples {
   readonly all: Sample[] = [];
+  /** The node's memory account at each sample, in MB. */
+  readonly parts: Record<string, number>[] = [];
   readonly #file: string;
   readonly #folder: string;
   readonly #admin: number;
@@ -44,6 +47,7 @@ export class Samples {
   async take(): Promise<Sample> {
     const metrics = await (await fetch(`http://127.0.0.1:${this.#admin}/metrics`)).text();
     const metric = (name: string): number => Number(new RegExp(`^${name} (.+)$`, 'm').exec(metrics)?.[1]);
+    const parts = await memoryParts(this.#admin);
     const held = await sumOfThreads(join(this.#folder, 'memory'));
     const { stdout } = await promisify(execFile)('du', ['-sm', join(this.#folder, 'data')]).catch((error) => error);
     const before = this.#before;
@@ -77,6 +81,7 @@ export class Samples {
     };
     if (this.all.length === 0) await writeFile(this.#file, `${Object.keys(sample).join()}\n`);
     this.all.push(sample);
+    this.parts.push({ hours: sample.hours, ...parts });
     const line = Object.values(sample).map((value) => Number(value.toFixed(3)));
     await appendFile(this.#file, `${line.join()}\n`);
     return sample;
@@ -95,7 +100,7 @@ async function sumOfThreads(folder: string): Promise<{ heapUsed: number; externa
 }
 
 /** Growth of `key` per hour: the median slope over all pairs of samples, which is robust to single peaks. */
-export function slope(samples: readonly Sample[], key: keyof Sample): number {
+export function slope<Key extends string>(samples: readonly Record<Key | 'hours', number>[], key: Key): number {
   const slopes = samples.flatMap((one, at) =>
     samples.slice(at + 1).map((other) => (other[key] - one[key]) / (other.hours - one.hours)),
   );

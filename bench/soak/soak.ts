@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util';
 import { startMinio } from '../../test/support/servers/s3-server.ts';
 import { install } from '../../tools/install/install.ts';
 import { machineFacts } from '../support/machine.ts';
+import { describeParts } from '../support/memory-parts.ts';
 import { runAmqpLoad } from './amqp-load.ts';
 import { KafkaLoad } from './kafka-load.ts';
 import { MqttLoad } from './mqtt-load.ts';
@@ -103,6 +104,10 @@ async function soak(): Promise<boolean> {
       reading = kafka.readAll('archived').catch((error) => tally.failed('kafka read again', error));
     const taken = await Promise.all(samples.map((ofNode) => ofNode.take()));
     console.log(`minute ${minute}: ${progressOf(taken)}, ${await store.checkObjects(minute)}`);
+    for (const [at, { parts }] of samples.entries()) {
+      const { hours: _, ...last } = parts.at(-1) ?? {};
+      console.log(`  node ${nodes.ids[at]}, MB: ${describeParts(last)}`);
+    }
   };
   await new Promise((done, fail) => {
     Promise.all(loads).then(done, fail);
@@ -115,7 +120,7 @@ async function soak(): Promise<boolean> {
   await reading;
   console.log(Object.fromEntries(tally.counts));
   await store.checkRows([...kafka.written('archived'), ...mqtt.written, ...amqp.written, ...rocketmq.written]);
-  const growing = nodes.ids.filter((id, at) => !isFlat(id, samples[at].all));
+  const growing = nodes.ids.filter((id, at) => !isFlat(id, samples[at]));
   console.log(`${tally.lostCount} lost, ${tally.errorCount} errors`);
   return growing.length + tally.lostCount + tally.errorCount === 0;
 }
@@ -131,7 +136,7 @@ function progressOf(taken: readonly Sample[]): string {
   return `${writtenPerSecond.toFixed(0)} messages/s, ${lost} lost, ${errors} errors, ${usage}`;
 }
 
-function isFlat(id: number, all: readonly Sample[]): boolean {
+function isFlat(id: number, { all, parts }: Samples): boolean {
   const samples = all.filter((sample) => sample.hours > warmUp);
   const first = samples[0];
   const last = samples.at(-1);
@@ -140,6 +145,13 @@ function isFlat(id: number, all: readonly Sample[]): boolean {
   const show = (key: keyof Sample): string =>
     `  ${key}: ${first[key].toFixed(1)} to ${last[key].toFixed(1)}, growth ${slope(samples, key).toFixed(2)} per hour`;
   for (const key of [...MEMORY_METRICS, 'openFiles', 'diskMB', 'loopDelayP99Ms'] as const) console.log(show(key));
+  for (const name of Object.keys(parts.at(-1) ?? {}).filter((key) => key !== 'hours')) {
+    const growth = slope(
+      parts.filter((one) => one.hours > warmUp && name in one),
+      name,
+    );
+    if (Math.abs(growth) >= 0.1) console.log(`  ${name}: growth ${growth.toFixed(2)} MB per hour`);
+  }
   const grown = MEMORY_METRICS.filter((key) => slope(samples, key) > limit);
   console.log(
     grown.length === 0 ? `flat: none above ${limit} MB an hour` : `GROWS: ${grown.join()}: above ${limit} MB an hour`,

@@ -1,3 +1,5 @@
+import type { MemoryPool } from './memory-pools.ts';
+
 /** Frames are roughly the size of a producer's batches, so rounding up to these steps makes buffers reusable. */
 const STEP_BYTES = 65_536;
 /** Below this size, a new buffer is cheaper than one from a pool. */
@@ -19,6 +21,11 @@ export class FramePool {
 
   constructor(limitBytes: number) {
     this.#limitBytes = limitBytes;
+  }
+
+  /** The free buffers. Those in use are counted by their holders. */
+  get memory(): MemoryPool {
+    return { limit: this.#limitBytes, used: () => this.#freeBytes };
   }
 
   get freeBytes(): number {

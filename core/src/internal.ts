@@ -83,6 +83,7 @@ export {
   type NextStep,
   type ShardLayout,
 } from './layout/report.ts';
+export { type MemoryPool, openShare, registerPools } from './memory-pools.ts';
 export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';

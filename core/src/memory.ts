@@ -31,9 +31,14 @@ export class MemoryShare {
   /** Reserves the bytes if they fit, or if nothing else is held, so that a single large request can always proceed. */
   tryTake(bytes: number): boolean {
     if (this.#used > 0 && this.#used + bytes > this.limit) return false;
+    this.take(bytes);
+    return true;
+  }
+
+  /** Counts the bytes even if they exceed the limit. */
+  take(bytes: number): void {
     this.#used += bytes;
     if (this.#used > this.#peak) this.#peak = this.#used;
-    return true;
   }
 
   /** Resolves when `bytes` fit, or when any bytes are released. Call {@link tryTake} again then. */

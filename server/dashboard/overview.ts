@@ -8,6 +8,7 @@ import { nodeTable } from './cluster-nodes.ts';
 import { count, duration, size } from './format.ts';
 import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
+import { MemoryCard } from './memory.ts';
 import { LargestBacklogs } from './queues.ts';
 
 const CHARTS: readonly ChartProps[] = [
@@ -39,6 +40,7 @@ export function Overview(): View {
     status.isCluster && h(Cluster, null),
     h(LargestBacklogs, null),
     h('div', { class: 'grid' }, charts),
+    h(MemoryCard, null),
     note([`RobustMQ ${status.version}`, `up for ${duration(status.uptimeMs)}`, ...listeners].join(' · ')),
   ];
 }

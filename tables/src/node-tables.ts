@@ -1,5 +1,12 @@
 import { isStorageError, type Meta, type Metrics } from '@robustmq/core';
-import { NO_TABLE, settlesWithin, tablePositionsOf, tableSettingsOf } from '@robustmq/core/internal';
+import {
+  NO_TABLE,
+  registerPools,
+  settlesWithin,
+  TABLE_CHUNKS_AT_ONCE,
+  tablePositionsOf,
+  tableSettingsOf,
+} from '@robustmq/core/internal';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { metadataPath } from './folder.ts';
@@ -29,6 +36,12 @@ export class NodeTables implements Tables {
   private constructor(options: NodeTablesOptions, rows: TableRows) {
     const { signal } = this.#stopping;
     this.#context = { ...options, rows, signal, slots: new Slots(), counters: tableCounters(options.metrics) };
+    const { slots, chunkBytes } = this.#context;
+    // each running chunk counts in full: its records, and the files made from them
+    const bytesOf = (chunks: number): number => 2 * chunkBytes * chunks;
+    registerPools(options.metrics, 'tables', {
+      chunks: { limit: bytesOf(TABLE_CHUNKS_AT_ONCE), used: () => bytesOf(slots.runningChunks) },
+    });
     this.#writers = new Writers(this.#context, options.nodeId);
     const positions = tablePositionsOf(options.storage);
     if (positions !== undefined)

@@ -10,11 +10,25 @@ const LIMITS: Readonly<Record<Work, number>> = { round: 16, retry: 1, chunk: TAB
 export class Slots {
   readonly #chunks = new Semaphore(TABLE_CHUNKS_AT_ONCE);
   readonly #byStore = new Map<string, Semaphore>();
+  #runningChunks = 0;
+
+  get runningChunks(): number {
+    return this.#runningChunks;
+  }
 
   run<T>(kind: Work, store: string, task: () => Promise<T>): Promise<T> {
     const key = `${kind} ${store}`;
     const semaphore = this.#byStore.get(key) ?? new Semaphore(LIMITS[kind]);
     this.#byStore.set(key, semaphore);
-    return semaphore.run(kind === 'chunk' ? () => this.#chunks.run(task) : task);
+    return semaphore.run(kind === 'chunk' ? () => this.#chunks.run(() => this.#counted(task)) : task);
+  }
+
+  async #counted<T>(task: () => Promise<T>): Promise<T> {
+    this.#runningChunks++;
+    try {
+      return await task();
+    } finally {
+      this.#runningChunks--;
+    }
   }
 }

@@ -15,12 +15,11 @@ import {
   type HttpRoute,
   type Listener,
   type Login,
-  MemoryShare,
   Pace,
   type Principal,
   type QueueSource,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { openShare, settlesWithin } from '@robustmq/core/internal';
 import type { VirtualHosts } from './model/port.ts';
 import { PendingConnection, type ProtocolVersion } from './pending-connection.ts';
 import type { AmqpServices, ClientConnection } from './services.ts';
@@ -79,7 +78,11 @@ export class AmqpBroker implements Broker {
       logger,
       memory,
       clusterId: ctx.node.clusterId,
-      uncommitted: new MemoryShare('uncommitted', MAX_FULL_TRANSACTIONS * settings.maxTransactionBytes),
+      uncommitted: openShare(
+        ctx,
+        'uncommitted',
+        settings.maxUncommittedBytes ?? MAX_FULL_TRANSACTIONS * settings.maxTransactionBytes,
+      ),
       sweep: new DeadlineSweep(clock, SWEEP_INTERVAL_MS),
       reading: new TickBudget(BYTES_PER_TICK),
       traffic: {

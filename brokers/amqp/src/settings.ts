@@ -17,8 +17,14 @@ export interface AmqpSettings {
   readonly maxMessageBytes: number;
   readonly maxTransactionBytes: number;
   readonly maxQueueMemoryBytes: number;
+  readonly maxUnacknowledgedBytes?: number;
+  readonly maxUncommittedBytes?: number;
+  readonly maxDelayedBytes?: number;
   readonly keepAcknowledgedMs: number;
 }
+
+export const DEFAULT_UNACKNOWLEDGED_BYTES = 1_073_741_824;
+export const DEFAULT_DELAYED_BYTES = 67_108_864;
 
 export const settingsSchema: JsonSchema = {
   type: 'object',
@@ -111,8 +117,26 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       minimum: 1,
       default: 134_217_728,
+      description: 'Maximum bytes of uncommitted transactional messages per connection.',
+    },
+    maxUncommittedBytes: {
+      type: 'integer',
+      minimum: 1,
       description:
-        'Maximum bytes of uncommitted transactional messages per connection; all connections of a node together may have four times as much.',
+        'Maximum bytes of uncommitted messages of all connections; four times maxTransactionBytes unless set. A connection may exceed it while the others hold less than half of it.',
+    },
+    maxUnacknowledgedBytes: {
+      type: 'integer',
+      minimum: 1_048_576,
+      default: DEFAULT_UNACKNOWLEDGED_BYTES,
+      description:
+        'Memory for delivered, unacknowledged messages of all topic-backed queues. A queue pauses its deliveries at a quarter of this, or at 256 KiB once all of it is used.',
+    },
+    maxDelayedBytes: {
+      type: 'integer',
+      minimum: 1,
+      default: DEFAULT_DELAYED_BYTES,
+      description: 'Maximum bytes of delayed messages for all in-memory queues of this node; further ones are refused.',
     },
   },
 };

@@ -38,7 +38,7 @@ test('a header of a message that is delayed in memory pins no larger buffer', as
   const enqueue = vi.fn();
   const known = { kind: 'queue', id: 'q', identity: { node: 1 }, queue: { enqueue } };
   const delays = new Delays(
-    { clock, metrics: noopMetrics, authorizer: { authorize: () => true } },
+    { clock, config: {}, metrics: noopMetrics, authorizer: { authorize: () => true } },
     { byId: () => known },
   );
   await delays.enqueue(known, WITH_HEADER, 1000, { name: 'alice' }, SINK, 0);

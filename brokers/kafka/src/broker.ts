@@ -9,7 +9,7 @@ import {
   type Principal,
   type Timer,
 } from '@robustmq/core';
-import { FramePool, ValidationThread } from '@robustmq/core/internal';
+import { FramePool, registerPools, ValidationThread } from '@robustmq/core/internal';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
@@ -40,6 +40,11 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     ctx.logger.warn({ err }, 'the validation thread failed, so the main thread validates all Kafka batches'),
   );
   const readAhead = new FetchReadAhead(ctx.clock);
+  registerPools(ctx.metrics, `brokers.${ctx.instance}`, {
+    responses: { limit: config.maxResponseBytes, used: () => output.held },
+    buffers: frames.memory,
+    'read-ahead': readAhead.memory,
+  });
   const filtered = new FilteredTopics(
     ctx.storage,
     ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, service: `${ctx.instance}.filtered` },

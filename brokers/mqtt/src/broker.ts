@@ -34,7 +34,7 @@ import {
   type RetainedStore,
   type StorageAdapter,
 } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { registerPools, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
 import { Bridges } from './bridges/bridges.ts';
 import { REASON } from './codec/reason-codes.ts';
@@ -119,11 +119,17 @@ export class MqttBroker implements Broker {
     );
     this.#gate = new ConnectionGate(ctx, refused);
     metrics.gauge('robust_mqtt_connections', 'Open connections', () => this.#connections.size);
-    metrics.gauge('robust_mqtt_queued_bytes', 'Bytes held for slow clients, in queues and socket write buffers', () => {
+    const queued = (): number => {
       let bytes = 0;
       for (const connection of this.#connections) bytes += connection.backlog;
       return bytes;
-    });
+    };
+    metrics.gauge(
+      'robust_mqtt_queued_bytes',
+      'Bytes held for slow clients, in queues and socket write buffers',
+      queued,
+    );
+    registerPools(metrics, `brokers.${ctx.instance}`, { output: { used: queued } });
     const traffic = countTraffic(metrics);
     const direct = new Publishing(
       new TopicRouter(storage, mapping, ctx.authorizer),

@@ -45,7 +45,7 @@ export interface Config {
   readonly cluster: ClusterValues;
   readonly meta: MetaValues;
   readonly log: { readonly level: LogLevel; readonly format: 'text' | 'json' };
-  readonly memory: { readonly requestBytes: number };
+  readonly memory: { readonly requestBytes: number; readonly totalBytes?: number };
   readonly later?: { readonly topic?: string; readonly maxMessages?: number };
   readonly storage: Partial<StorageTuning> & { readonly maxClockStepMs?: number };
   /** At most one of the two is set. `dir` is absolute. */
@@ -70,6 +70,8 @@ export interface ConfiguredEngine {
   /** `first-party`, `package x`, or a file. */
   readonly source: string;
   readonly config: Readonly<Record<string, unknown>>;
+  /** For an instance that comes from no file: the settings in `config` that were not filled in from defaults. */
+  readonly givenSettings?: readonly string[];
   readonly clash?: NameClash<ConfiguredEngine>;
 }
 

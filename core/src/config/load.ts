@@ -254,7 +254,7 @@ export function checkedEngine(engine: ConfiguredEngine): ConfiguredEngine {
   draft.set(path, structuredClone(engine.config) as Json, { kind: 'flag', text: 'the request' });
   const { config, issues } = checkSettings(draft, path, engine.definition, COMMON_ENGINE_SETTINGS, []);
   failOn(issues);
-  return { ...engine, config };
+  return { ...engine, config, givenSettings: Object.keys(engine.config) };
 }
 
 function checkByPlugin(

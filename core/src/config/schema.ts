@@ -185,7 +185,12 @@ export const CORE_SCHEMA: JsonSchema = {
         description: 'Format of a line',
       },
     }),
-    memory: section('Memory for requests', {
+    memory: section('Memory of the node', {
+      totalBytes: size(
+        "Memory that the node should stay below. It lowers the limits of pools and caches that are not set explicitly. Unless set, the container's limit, if there is one",
+        undefined,
+        268_435_456,
+      ),
       requestBytes: size(
         'Memory limit for requests between socket and engine, shared by all brokers',
         134_217_728,

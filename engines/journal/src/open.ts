@@ -7,11 +7,13 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
 import { Census } from './census.ts';
 import { DiskProbe } from './disk-probe.ts';
 import { JournalEngine } from './engine.ts';
 import { Members } from './members.ts';
+import { freeBatches } from './replica/held-batches.ts';
 import { type CopyStore, Replica } from './replica/replica.ts';
 import { serveReplica } from './replica/serve-replica.ts';
 import { describeReplication } from './replication.ts';
@@ -125,6 +127,7 @@ export async function openOn(
   metrics.gauge('robust_journal_misplaced_segments', HELP.misplaced, () => upkeep.audit.misplaced.size, labels);
   metrics.gauge('robust_journal_replica_bytes', HELP.replicaBytes, () => gauge.usedBytes, labels);
   metrics.gauge('robust_journal_rebalancing', HELP.rebalancing, () => Number(gauge.isRebalancing), labels);
+  registerPools(metrics, 'node', { 'journal-buffers': freeBatches });
   const counters = {
     leftOut: metrics.counter('robust_journal_left_out_total', HELP.leftOut, labels),
     takeovers: metrics.counter('robust_journal_takeovers_total', HELP.takeovers, labels),

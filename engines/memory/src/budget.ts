@@ -1,4 +1,5 @@
 import { type EngineHealth, type Metrics, StorageError } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 
 /**
  * Above this fraction of the limit, the engine reports memory pressure, and core drops old segments. The pressure ends
@@ -38,6 +39,7 @@ export class Budget {
     this.limit = limit;
     this.#headroom = headroom;
     this.#health = health;
+    registerPools(metrics, `engines.${instance}`, { records: { limit, used: () => this.#used } });
     metrics.gauge('robust_memory_engine_used_bytes', 'Bytes of slabs allocated to segments', () => this.#used, {
       instance,
     });

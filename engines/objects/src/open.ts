@@ -1,4 +1,5 @@
 import { type EngineContext, RetryingMeta, type StorageEngine, type StorageError } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
 import { ObjectEngine } from './engine.ts';
@@ -228,6 +229,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       }),
     });
     lost = (error) => engine.lost(error);
+    registerPools(metrics, `engines.${instance}`, {
+      window: { limit: settings.windowBytes, used: () => window.used },
+      cache: { limit: settings.cacheBytes, used: () => pieces.stats().bytes + indexes.bytes },
+    });
     registerMetrics(ctx, { window, objects, compaction, budget, pieces, isConditional: () => isConditional });
     return engine;
   } catch (error) {

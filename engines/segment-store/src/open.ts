@@ -1,5 +1,6 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { type EngineContext, isStorageError, StorageError } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import { type Checkpoint, decodeCheckpoint } from './checkpoint.ts';
 import { Checkpointer } from './checkpointer.ts';
 import { DirectFormat } from './direct-format.ts';
@@ -206,6 +207,10 @@ async function openLocked(
     onGroup,
   });
   services.engine = engine;
+  registerPools(ctx.metrics, `engines.${ctx.instance}`, {
+    ring: { limit: settings.ringBytes, used: () => ring.residentBytes },
+    tail: { limit: 2 * settings.tailBytes, used: () => writeBack.heldBytes },
+  });
   try {
     await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
     await removeTemporaryFiles(ctx, paths, table);

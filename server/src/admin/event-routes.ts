@@ -35,7 +35,7 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
         summary: 'Server-sent events, every 2 s',
         query: { topics: 'Up to 50 comma-separated topics to send rates for' },
         responses: {
-          200: 'status: same as /status.json. points: rates and load of this node, starting with the last hour. rates: records/s and bytes/s',
+          200: 'status: /status.json without memory. points: rates and load of this node, starting with the last hour. rates: records/s and bytes/s',
           503: 'error',
         },
       }),

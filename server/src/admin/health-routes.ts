@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { measureMemory } from '../memory/memory-account.ts';
 import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
@@ -62,10 +63,11 @@ export function healthRoutes(app: FastifyInstance, { status, metrics, readiness 
 
   app.get(
     '/status.json',
-    documented({ summary: 'Listeners, engines, loops, problems', responses: { 200: 'the status' } }),
+    documented({ summary: 'Listeners, engines, loops, memory, problems', responses: { 200: 'the status' } }),
     async (request) => {
       allow(request, 'describe');
-      return statusFor(request);
+      const memory = await measureMemory(metrics);
+      return { ...statusFor(request), memory };
     },
   );
 

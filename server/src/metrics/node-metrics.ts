@@ -1,4 +1,5 @@
 import type { MemoryShare } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import { COMMIT } from '../commit.ts';
 import type { Readiness } from '../node/readiness.ts';
 import { VERSION } from '../version.ts';
@@ -8,6 +9,7 @@ import type { PrometheusMetrics } from './prometheus.ts';
 export function addNodeMetrics(metrics: PrometheusMetrics, memory: MemoryShare, readiness: Readiness): void {
   metrics.gauge('robust_memory_used_bytes', 'Memory that requests hold between socket and engine', () => memory.used);
   metrics.gauge('robust_memory_limit_bytes', 'Limit for the memory that requests hold', () => memory.limit);
+  registerPools(metrics, 'node', { requests: { limit: memory.limit, used: () => memory.used } });
   metrics.gauge('robust_ready', '1 when /readyz reports the node as ready', () => (readiness.get().ready ? 1 : 0));
   metrics.gauge('robust_warnings', 'Warnings in the body of /readyz', () => readiness.get().warnings.length);
   metrics.gauge(

@@ -100,6 +100,12 @@ export class PrometheusMetrics implements Metrics {
     return sums;
   }
 
+  /** Removes some series of a built-in family. */
+  remove(name: string, matches: (labels: Labels) => boolean): void {
+    const series = (this.#displaced.get(name) ?? this.#families.get(name))?.series;
+    for (const [key, { labels }] of series ?? []) if (matches(labels)) series?.delete(key);
+  }
+
   names(): string[] {
     return [...this.#families.values()].flatMap(({ name, read }) => (read === undefined ? name : []));
   }

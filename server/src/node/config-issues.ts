@@ -5,6 +5,7 @@ import { type Config, type ConfigIssue, describeIssue, dotted, type Path } from 
 import { findUnusableSettings, unreachedTierWarnings } from '@robustmq/core/internal';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { ruleUserWarning } from '../access/rule-user.ts';
+import { MemoryPlan } from '../memory/memory-plan.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
@@ -26,7 +27,11 @@ export function checkWarnings(config: Config): string[] {
     const warning = ruleUserWarning(user);
     return warning === undefined ? [] : [issueAt(config, ['access', 'rules', index, 'user'], warning, undefined)];
   });
-  return [...config.warnings, ...[...users, ...tierIssues(config)].map(describeIssue)];
+  return [
+    ...config.warnings,
+    ...[...users, ...tierIssues(config)].map(describeIssue),
+    ...new MemoryPlan(config).warnings(),
+  ];
 }
 
 /** A warning about the defaults is not repeated for each rule that inherits them. */

@@ -13,6 +13,7 @@ export interface NodeEnginesOptions {
   open(engine: ConfiguredEngine, currentConfig: () => Settings): Promise<OpenEngineInstance>;
   /** Undefined until the storage is open. */
   storage(): Storage | undefined;
+  onRemoved?(name: string): void;
   /** Registers a step of the node's shutdown. */
   onStop(name: string, close: () => Promise<void>): void;
 }
@@ -69,6 +70,7 @@ export class NodeEngines {
     if (instance === undefined) return;
     this.instances.delete(name);
     this.#added.delete(instance);
+    this.#options.onRemoved?.(name);
     list.splice(
       list.findIndex((engine) => engine.name === name),
       1,

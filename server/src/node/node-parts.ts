@@ -21,6 +21,8 @@ import { COMMIT } from '../commit.ts';
 import type { EngineChanges } from '../engines/engine-changes.ts';
 import type { FeatureFence } from '../features/feature-fence.ts';
 import type { Rollback } from '../features/rollback.ts';
+import { addMemoryMetrics } from '../memory/memory-account.ts';
+import { MemoryPlan } from '../memory/memory-plan.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { isBuiltIn } from '../plugins/owners.ts';
 import { RouteTable } from '../plugins/route-table.ts';
@@ -60,6 +62,7 @@ export class NodeParts {
   /** Aborted to stop the startup. */
   readonly signal: AbortSignal;
   readonly metrics: PrometheusMetrics;
+  readonly memoryPlan: MemoryPlan;
   readonly readiness: Readiness = new Readiness();
   readonly steps: StartSteps;
   readonly shutdown: Shutdown;
@@ -100,6 +103,8 @@ export class NodeParts {
     this.#startedAt = clock.monotonic();
     this.metrics = new PrometheusMetrics(clock, logger);
     this.metrics.addProcessMetrics();
+    this.memoryPlan = new MemoryPlan(config);
+    addMemoryMetrics(this.metrics, this.memoryPlan.totalBytes);
     this.signal = world.signal ?? this.expedite.signal;
     this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });
     this.shutdown = new Shutdown({ clock, logger, drainTimeoutMs: config.node.drainTimeoutMs });

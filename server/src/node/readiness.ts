@@ -1,5 +1,6 @@
 import type { EngineHealth, Listener, Storage, StorageStatus } from '@robustmq/core';
 import type { LevelMeta } from '@robustmq/meta';
+import type { MemoryStatus } from '../memory/memory-account.ts';
 
 export type Phase = 'starting' | 'running' | 'draining' | 'failed';
 
@@ -14,6 +15,8 @@ export interface NodeStatus {
   readonly clusterId: string | undefined;
   readonly data: string;
   readonly uptimeMs: number;
+  /** Only in `/status.json`. */
+  readonly memory?: MemoryStatus;
   readonly listeners: readonly Listener[];
   readonly engines: StorageStatus['engines'];
   readonly loops: StorageStatus['loops'];

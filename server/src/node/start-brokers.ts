@@ -45,7 +45,7 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
     };
     const running = await steps.run(`broker ${broker.name}`, async () => {
       await claimInstance(common, 'broker', broker);
-      return openBroker(broker, ctx);
+      return openBroker(parts.memoryPlan.sized('brokers', broker), ctx);
     });
     brokers.push(running);
     parts.routes.add(broker.name, isBuiltIn(broker), running);

@@ -1,7 +1,7 @@
 /** The first steps of a node's startup, which need neither Meta nor other nodes. */
 
 import type { Access } from '@robustmq/broker-common';
-import { type ConnectedClients, type ConsumerGroups, hasRole, MemoryShare } from '@robustmq/core';
+import { type ConnectedClients, type ConsumerGroups, hasRole, type MemoryShare } from '@robustmq/core';
 import { ClusterClock } from '@robustmq/core/internal';
 import { accessOf } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
@@ -9,6 +9,7 @@ import { adminNames } from '../admin/browser-guard.ts';
 import { NodeReports } from '../admin/node-reports.ts';
 import { OwnReports } from '../admin/own-reports.ts';
 import type { AdminServer } from '../admin/server.ts';
+import { RequestShare } from '../memory/request-share.ts';
 import { addGroupLag } from '../metrics/group-lag.ts';
 import { History } from '../metrics/history.ts';
 import { addMetaMetrics } from '../metrics/meta-metrics.ts';
@@ -52,7 +53,7 @@ export async function startLocal(parts: NodeParts): Promise<LocalParts> {
   readiness.listeners = () => parts.listeners();
   shutdown.add('clock mark', () => deletion.close());
 
-  const memory = new MemoryShare('requests', config.memory.requestBytes);
+  const memory = new RequestShare(parts.memoryPlan.requestBytes, config.memory.requestBytes);
   addNodeMetrics(metrics, memory, readiness);
 
   const { auditFile } = config.access;
@@ -121,7 +122,7 @@ export async function startAdmin(
     schemas: () => parts.schemas,
     tables: () => parts.tables,
     tableFiles: (instance) => parts.engines?.instances.get(instance)?.engine.tableFiles?.(''),
-    tableMemoryBytes: config.tables?.memoryBytes,
+    tableMemoryBytes: parts.memoryPlan.tableBytes,
     later: () => parts.later,
     retained: () => brokers.find(({ retained }) => retained !== undefined)?.retained,
     routes: parts.routes,

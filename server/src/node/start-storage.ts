@@ -14,6 +14,7 @@ import type { Config } from '@robustmq/core/config';
 import { type FormatBarrier, openDirectoryMarker } from '@robustmq/core/internal';
 import { ClusterGroups } from '../admin/cluster-groups.ts';
 import { COMMIT } from '../commit.ts';
+import { unregisterPools } from '../memory/memory-account.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { isBuiltIn } from '../plugins/owners.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
@@ -84,9 +85,15 @@ export async function startEngines(
     dirOf: (name) => data.engineDir(name),
     open: (engine, currentConfig) => {
       const own = isBuiltIn(engine) ? metrics : metrics.forPlugIn();
-      return openEngine(engine, data, { ...common, ...identity, metrics: own, currentConfig }, usage);
+      return openEngine(
+        parts.memoryPlan.sized('engines', engine),
+        data,
+        { ...common, ...identity, metrics: own, currentConfig },
+        usage,
+      );
     },
     storage: () => readiness.storage,
+    onRemoved: (name) => unregisterPools(metrics, `engines.${name}`),
     onStop: (name, close) => shutdown.add(name, close),
   });
   parts.engines = engines;

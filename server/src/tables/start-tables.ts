@@ -92,7 +92,8 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
     import('./table-stores.ts'),
   ]);
   const { config, nodeId, links } = parts;
-  const { memoryBytes, graceMs } = config.tables ?? TABLES_DEFAULTS;
+  const memoryBytes = parts.memoryPlan.tableBytes;
+  const { graceMs } = config.tables ?? TABLES_DEFAULTS;
   const stores = tableStores({ ...common, config, engines, storage, isCluster: links !== undefined });
   return await openTables({ ...common, nodeId, storage, schemas, stores, memoryBytes, graceMs });
 }

@@ -23,7 +23,7 @@ export interface QueueServices
    * Memory used by the unfinished messages of all topic-backed queues. A message is unfinished from its first delivery
    * until it is acknowledged or dropped.
    */
-  readonly unfinished: { weight: number };
+  readonly unfinished: MemoryShare;
   /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TimeBudget;
   readonly losses: LostMessageCounters;

@@ -23,12 +23,8 @@ import { initProgress, progressOf } from './topics.ts';
 
 /** Per-queue limits on the count and memory of messages that are delivered but not finished. */
 const MAX_UNFINISHED = 100_000;
-const MAX_UNFINISHED_WEIGHT = 256 * 1024 * 1024;
-/**
- * The memory limit for the unfinished messages of all queues of a node. Above it each queue may still use
- * `MIN_QUEUE_WEIGHT`, so that no queue is stalled by the others.
- */
-const MAX_NODE_WEIGHT = 1024 * 1024 * 1024;
+const MAX_FRACTION_OF_NODE = 1 / 4;
+/** Each queue may use this much even above the node's limit, so that no queue is stalled by the others. */
 const MIN_QUEUE_WEIGHT = 256 * 1024;
 /** A message that stays unfinished for this long is copied out of the shared read buffer. */
 const COPY_AFTER_MS = 1000;
@@ -105,8 +101,9 @@ export class LogBacking implements Backing {
       count += readyList.unfinished.size;
       weight += readyList.unfinishedWeight;
     }
-    if (weight >= MIN_QUEUE_WEIGHT && this.#shared.unfinished.weight >= MAX_NODE_WEIGHT) return true;
-    return count >= MAX_UNFINISHED || weight >= MAX_UNFINISHED_WEIGHT;
+    const { used, limit } = this.#shared.unfinished;
+    if (weight >= MIN_QUEUE_WEIGHT && used >= limit) return true;
+    return count >= MAX_UNFINISHED || weight >= MAX_FRACTION_OF_NODE * limit;
   }
 
   get counters(): QueueCounters {
@@ -209,7 +206,8 @@ export class LogBacking implements Backing {
   }
 
   #updateNodeWeight(weight: number): void {
-    this.#shared.unfinished.weight += weight - this.#reportedWeight;
+    this.#shared.unfinished.give(this.#reportedWeight);
+    this.#shared.unfinished.take(weight);
     this.#reportedWeight = weight;
   }
 

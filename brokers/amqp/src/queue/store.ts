@@ -1,9 +1,10 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
 import { retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
-import { type BrokerContext, MemoryShare, type QueueSource } from '@robustmq/core';
+import type { BrokerContext, QueueSource } from '@robustmq/core';
+import { openShare } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
-import type { AmqpSettings } from '../settings.ts';
+import { type AmqpSettings, DEFAULT_UNACKNOWLEDGED_BYTES } from '../settings.ts';
 import { releaseAbandonedClaims } from './abandoned-claims.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
@@ -22,7 +23,7 @@ const MAX_PENDING_BYTES = 8 * 1024 * 1024;
 /** How long to retry on a shard that is temporarily unavailable. */
 const RETRY_TIMEOUT_MS = 15_000;
 
-export type StoreSettings = Pick<AmqpSettings, 'keepAcknowledgedMs' | 'maxQueueMemoryBytes'>;
+export type StoreSettings = Pick<AmqpSettings, 'keepAcknowledgedMs' | 'maxQueueMemoryBytes' | 'maxUnacknowledgedBytes'>;
 
 export function openQueueStore(ctx: BrokerContext<StoreSettings>, topologyCallbacks: TopologyCallbacks): QueueStore {
   return new Store(ctx, topologyCallbacks);
@@ -42,7 +43,7 @@ class Store implements QueueStore {
   constructor(ctx: BrokerContext<StoreSettings>, topologyCallbacks: TopologyCallbacks) {
     const { config, metrics } = ctx;
     this.#broker = ctx.instance;
-    const queueMemory = new MemoryShare('amqp-queues', config.maxQueueMemoryBytes);
+    const queueMemory = openShare(ctx, 'queues', config.maxQueueMemoryBytes);
     this.#shared = {
       ...ctx,
       topology: topologyCallbacks,
@@ -54,7 +55,7 @@ class Store implements QueueStore {
         retryForMs: RETRY_TIMEOUT_MS,
       }),
       queueMemory,
-      unfinished: { weight: 0 },
+      unfinished: openShare(ctx, 'unacknowledged', config.maxUnacknowledgedBytes ?? DEFAULT_UNACKNOWLEDGED_BYTES),
       budget: new TimeBudget(ctx.clock),
       losses: new LostMessageCounters(ctx),
       claims: new LateClaims(ctx),

@@ -1,14 +1,20 @@
 import { storedPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Counter, isStorageError, type Principal, type Timer } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import {
+  type BrokerContext,
+  type Counter,
+  isStorageError,
+  type MemoryShare,
+  type Principal,
+  type Timer,
+} from '@robustmq/core';
+import { openShare, wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { detached } from '../record/detached.ts';
+import { type AmqpSettings, DEFAULT_DELAYED_BYTES } from '../settings.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
 
-/** Limit for all delayed messages held in this node's memory. */
-const MAX_BYTES = 64 * 1024 * 1024;
 /** Limit for messages being written to disk. Above it, publishers wait. */
 const MAX_SCHEDULING_BYTES = 8 * 1024 * 1024;
 const MESSAGE_OVERHEAD_BYTES = 1024;
@@ -27,10 +33,11 @@ export class Delays {
   readonly #catalog: Catalog;
   readonly #timers = new Set<Timer>();
   readonly #refused: Counter;
-  #bytes = 0;
+  readonly #memory: MemoryShare;
   #schedulingBytes = 0;
 
-  constructor(ctx: BrokerContext, catalog: Catalog) {
+  constructor(ctx: BrokerContext<Pick<AmqpSettings, 'maxDelayedBytes'>>, catalog: Catalog) {
+    this.#memory = openShare(ctx, 'delayed', ctx.config.maxDelayedBytes ?? DEFAULT_DELAYED_BYTES);
     this.#ctx = ctx;
     this.#catalog = catalog;
     this.#refused = ctx.metrics.counter(
@@ -82,8 +89,7 @@ export class Delays {
 
   #hold(id: string, message: Message, delayMs: number, sender: Principal): boolean {
     const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
-    if (this.#bytes + bytes > MAX_BYTES || delayMs > MAX_MEMORY_DELAY_MS) return false;
-    this.#bytes += bytes;
+    if (delayMs > MAX_MEMORY_DELAY_MS || !this.#memory.tryTake(bytes)) return false;
     const copy = detached(message);
     const deliver = (isRetry: boolean): void => {
       const known = this.#catalog.byId(id);
@@ -92,7 +98,7 @@ export class Delays {
         this.#after(RETRY_MS, () => deliver(true));
         return;
       }
-      this.#bytes -= bytes;
+      this.#memory.give(bytes);
       if (known?.kind === 'queue') void known.queue.enqueue(copy, NULL_SINK, 0);
     };
     this.#after(delayMs, () => deliver(false));

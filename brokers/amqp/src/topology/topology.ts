@@ -5,6 +5,7 @@ import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
+import type { AmqpSettings } from '../settings.ts';
 import {
   Catalog,
   DEFAULT_HOST,
@@ -82,7 +83,7 @@ export class Topology {
   #unregisterService: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(ctx: BrokerContext, meta: Meta, store: QueueStore) {
+  constructor(ctx: BrokerContext<Pick<AmqpSettings, 'maxDelayedBytes'>>, meta: Meta, store: QueueStore) {
     this.#ctx = ctx;
     this.#meta = meta;
     this.store = store;

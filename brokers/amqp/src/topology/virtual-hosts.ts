@@ -4,6 +4,7 @@ import { type BrokerContext, type Principal, type QueueSource, RobustError } fro
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';
 import type { QueueStore, TopologyCallbacks } from '../model/stored-queue.ts';
+import type { AmqpSettings } from '../settings.ts';
 import { ClientContext } from './client-context.ts';
 import { routeDeadLetter } from './dead-letter-route.ts';
 import { Session } from './session.ts';
@@ -20,7 +21,7 @@ export interface OpenVirtualHosts extends VirtualHosts {
 type OpenStore<Config> = (ctx: BrokerContext<Config>, callbacks: TopologyCallbacks) => QueueStore | Promise<QueueStore>;
 
 export async function openVirtualHosts<Config extends object>(
-  ctx: BrokerContext<Config & { readonly virtualHosts?: readonly string[] }>,
+  ctx: BrokerContext<Config & Pick<AmqpSettings, 'virtualHosts' | 'maxDelayedBytes'>>,
   openStore: OpenStore<Config>,
 ): Promise<OpenVirtualHosts> {
   if (ctx.meta === undefined)

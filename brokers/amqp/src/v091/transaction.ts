@@ -34,7 +34,9 @@ export class Transaction {
         'PRECONDITION_FAILED',
         `uncommitted messages take more than maxTransactionBytes (${limits.maxTransactionBytes}): commit more often`,
       );
-    if (!uncommitted.tryTake(bytes))
+    // one transaction of the largest size fits, even if the node's limit is lower
+    if (uncommitted.used - used.transactionBytes < uncommitted.limit / 2) uncommitted.take(bytes);
+    else if (!uncommitted.tryTake(bytes))
       throw new AmqpError(
         'PRECONDITION_FAILED',
         `open transactions on this node hold ${uncommitted.used} bytes: try again later`,

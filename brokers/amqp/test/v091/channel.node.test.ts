@@ -117,6 +117,13 @@ test('the transactions of all connections share a memory limit, and release memo
   expect(uncommitted.used).toBe(0);
 });
 
+test("one transaction may exceed the node's limit, up to its own", async () => {
+  const peer = await Peer.open({ uncommitted: new MemoryShare('uncommitted', 3000) });
+  const body = Buffer.alloc(2000);
+  peer.send(1, { name: 'tx.select' }).publish(body).publish(body).send(1, { name: 'tx.commit' });
+  expect(await peer.answers()).toEqual(['tx.select-ok', 'tx.commit-ok']);
+});
+
 test('an oversized message closes only its own channel', async () => {
   const peer = await Peer.open({ settings: { ...SETTINGS, maxMessageBytes: 5000 } });
   peer.publish(Buffer.alloc(10_000)).send(2, { name: 'channel.open' }).publish(Buffer.alloc(5000), {}, 2);

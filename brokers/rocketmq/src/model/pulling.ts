@@ -10,6 +10,7 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
 import { retryTopicOf } from './names.ts';
@@ -29,6 +30,7 @@ export class PullService {
   constructor(parts: ModelDependencies) {
     this.#parts = parts;
     this.#readCache = new PullReadCache(parts.ctx.clock);
+    registerPools(parts.ctx.metrics, `brokers.${parts.ctx.instance}`, { 'read-ahead': this.#readCache.memory });
   }
 
   async pull(caller: Caller, request: PullRequest): Promise<PullResult> {

@@ -13,6 +13,7 @@ import {
   type StoredRecord,
   type Timer,
 } from '@robustmq/core';
+import type { MemoryPool } from '@robustmq/core/internal';
 import { TIME_SLICE_MS } from './map-paced.ts';
 
 /** The limit on bytes scanned for one response, because a batch may decompress to a thousand times its size. */
@@ -99,6 +100,7 @@ export class ReadCursor {
 
 /** Caches the unconsumed rest of reads for up to a second, for the next pull at that offset. */
 export class PullReadCache {
+  readonly memory: MemoryPool = { limit: MAX_CACHED_BYTES, used: () => this.#bytes };
   readonly #clock: Clock;
   readonly #cursors = new Map<string, ReadCursor>();
   #bytes = 0;

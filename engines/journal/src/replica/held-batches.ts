@@ -2,12 +2,14 @@
  * Copies of batches that outlive the caller's buffer. A large batch is copied once, into pooled memory that the
  * writer's window and the requests to all replicas share.
  */
-import { FramePool, MIN_POOLED_BYTES } from '@robustmq/core/internal';
+import { FramePool, type MemoryPool, MIN_POOLED_BYTES } from '@robustmq/core/internal';
 
 const MAX_FREE_BYTES = 16 * 1024 * 1024;
 
 const pool = new FramePool(MAX_FREE_BYTES);
 const references = new WeakMap<Uint8Array, { readonly copy: Buffer; count: number }>();
+
+export const freeBatches: MemoryPool = pool.memory;
 
 export function isWorthSharing(batch: Uint8Array): boolean {
   return batch.length >= MIN_POOLED_BYTES;

@@ -25,6 +25,7 @@ export class Ring {
   /** The part of the memory in use. The OS does not back pages that were never written. */
   #size: number;
   #at = 0;
+  #residentBytes = 0;
   #free: number;
   #written = 0;
   #published = 0;
@@ -38,6 +39,11 @@ export class Ring {
     this.#size = bytes;
     this.#ints[CONTROL.ringBytes] = bytes;
     this.#free = bytes;
+  }
+
+  /** The part that has ever been written. */
+  get residentBytes(): number {
+    return this.#residentBytes;
   }
 
   get free(): number {
@@ -71,6 +77,7 @@ export class Ring {
    * alignment. `fill` with a value of the range's length is a plain `memcpy`.
    */
   #copy(from: Uint8Array, at: number): void {
+    this.#residentBytes = Math.max(this.#residentBytes, at + from.length);
     if (from.length < NATIVE_COPY_BYTES) this.#bytes.set(from, at);
     else this.#bytes.fill(from, at, at + from.length);
   }

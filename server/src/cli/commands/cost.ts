@@ -12,6 +12,7 @@ import {
   type TierForecast,
 } from '../../cost/policy.ts';
 import { forecastTable, type TableForecast } from '../../cost/table-cost.ts';
+import { MemoryPlan } from '../../memory/memory-plan.ts';
 import { printCostOfTopic, printCostOfTopics, printWarnings } from '../actual-cost.ts';
 import { ADMIN_FLAG, type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { configure } from '../configure.ts';
@@ -114,7 +115,7 @@ async function printForecast(call: Call): Promise<number> {
   const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, load);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, policy.warnings);
-  const memoryBytes = config.tables?.memoryBytes;
+  const memoryBytes = new MemoryPlan(config).tableBytes;
   const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics, memoryBytes });
   const result = { load, kept: tiered, forecasts: lines, table: tables };
   return printResult(

@@ -1,4 +1,5 @@
 import { buildName } from '../../build-name.ts';
+import type { MemoryStatus } from '../../memory/memory-account.ts';
 import { type NodeStatus, problemText } from '../../node/readiness.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG } from '../command.ts';
@@ -23,8 +24,19 @@ function describe(state: NodeStatus): string {
       ({ instance, use, health }) =>
         `engine     ${instance} (${use}): ${health.status}${health.detail === '' ? '' : `, ${health.detail}`}`,
     ),
+    ...(state.memory === undefined ? [] : describeMemory(state.memory)),
     ...state.problems.map((problem) => `PROBLEM    ${problemText(problem)}`),
     ...(state.warnings ?? []).map((warning) => `WARNING    ${problemText(warning)}`),
   ];
   return `${lines.join('\n')}\n`;
+}
+
+function describeMemory({ totalBytes, residentBytes, pools, heaps, unexplainedBytes }: MemoryStatus): string[] {
+  const size = (bytes: number, limit?: number): string =>
+    `${Math.round(bytes / 2 ** 20)}${limit === undefined ? '' : ` of ${Math.round(limit / 2 ** 20)}`} MiB`;
+  return [
+    `memory     ${size(residentBytes, totalBytes)} resident, ${size(unexplainedBytes)} unexplained`,
+    `heaps      ${heaps.map(({ thread, heapBytes }) => `${thread} ${size(heapBytes)}`).join(', ')}`,
+    ...pools.map(({ name, usedBytes, limitBytes }) => `pool       ${name}: ${size(usedBytes, limitBytes)}`),
+  ];
 }

@@ -1,0 +1,136 @@
+import { totalmem } from 'node:os';
+import type { Config, ConfiguredBroker, ConfiguredEngine, Path } from '@robustmq/core/config';
+import { POOL_SETTINGS, type PoolSetting, REQUESTS, TABLES } from './pool-settings.ts';
+
+const MiB = 1024 * 1024;
+/** For code, threads, heaps and small caches. */
+const RESERVED_BYTES = 256 * MiB;
+/** The pools' part of the rest. The other part is for connections, topics and garbage. */
+const POOL_FRACTION = 0.5;
+const SCALE_STEP = 1 / 256;
+
+interface Pool extends PoolSetting {
+  /** The value that the operator has set. */
+  readonly explicit: number | undefined;
+}
+
+/**
+ * Divides a node's memory total. All limits that are not set explicitly are lowered by one factor, until their sum
+ * fits. The factor is fixed at startup, and also applies to engine instances and tables that are added later.
+ */
+export class MemoryPlan {
+  /** Undefined without a container limit or `memory.totalBytes`. */
+  readonly totalBytes: number | undefined;
+  readonly #config: Config;
+  readonly #containerBytes: number | undefined;
+  #scale = 1;
+
+  /** @param constrainedBytes the cgroup's limit: 0, or more than the machine has, if there is none */
+  constructor(config: Config, constrainedBytes: number = process.constrainedMemory()) {
+    this.#config = config;
+    this.#containerBytes = constrainedBytes > 0 && constrainedBytes < totalmem() ? constrainedBytes : undefined;
+    this.totalBytes = config.memory.totalBytes ?? this.#containerBytes;
+    if (this.totalBytes === undefined) return;
+    const budget = POOL_FRACTION * (this.totalBytes - RESERVED_BYTES - this.#memoryEngineBytes());
+    const pools = this.#pools();
+    while (this.#scale > 0 && this.#sumOf(pools) > budget) this.#scale -= SCALE_STEP;
+  }
+
+  get requestBytes(): number {
+    return this.#sizeOf(this.#requests());
+  }
+
+  get tableBytes(): number {
+    return this.#sizeOf(this.#tables());
+  }
+
+  /** The instance with the limits to open it with. */
+  sized<Instance extends ConfiguredEngine | ConfiguredBroker>(
+    section: 'engines' | 'brokers',
+    instance: Instance,
+  ): Instance {
+    if (this.#scale === 1) return instance;
+    const lowered = this.#poolsOf(section, instance).filter(({ explicit }) => explicit === undefined);
+    const sizes = Object.fromEntries(lowered.map((pool) => [pool.name, this.#sizeOf(pool)]));
+    return { ...instance, config: { ...instance.config, ...sizes } };
+  }
+
+  warnings(): string[] {
+    const [total, container] = [this.totalBytes, this.#containerBytes];
+    if (total === undefined) return [];
+    const show = (bytes: number): string => `${Math.round(bytes / MiB)} MiB`;
+    if (container !== undefined && total > container)
+      return [`memory.totalBytes is ${show(total)}, but the container's limit is ${show(container)}. Lower it`];
+    const [pools, records] = [this.#sumOf(this.#pools()), this.#memoryEngineBytes()];
+    const needed = RESERVED_BYTES + pools + records;
+    if (needed <= total) return [];
+    const source = this.#config.memory.totalBytes === undefined ? "the container's limit" : 'memory.totalBytes';
+    return [
+      `${source} is ${show(total)}, but the node may need ${show(needed)}: ${show(pools)} for pools, ` +
+        `${records > 0 ? `${show(records)} for memory engines, ` : ''}${show(RESERVED_BYTES)} for code and heaps. ` +
+        'Give it more memory, or lower the limits that are set explicitly',
+    ];
+  }
+
+  #sumOf(pools: readonly Pool[]): number {
+    return pools.reduce((sum, pool) => sum + (pool.times ?? 1) * this.#sizeOf(pool), 0);
+  }
+
+  #sizeOf({ explicit, least, full }: Pool): number {
+    return explicit ?? Math.max(least, Math.floor((this.#scale * full) / MiB) * MiB);
+  }
+
+  #pools(): Pool[] {
+    const { engines, brokers, policy } = this.#config;
+    const hasTables = [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)].some(({ table }) => table);
+    return [
+      this.#requests(),
+      ...(hasTables ? [this.#tables()] : []),
+      ...engines.flatMap((engine) => this.#poolsOf('engines', engine)),
+      ...brokers.flatMap((broker) => this.#poolsOf('brokers', broker)),
+    ];
+  }
+
+  #requests(): Pool {
+    return this.#pool(REQUESTS, this.#config.memory.requestBytes, this.#isSet(['memory', REQUESTS.name]));
+  }
+
+  #tables(): Pool {
+    return this.#pool(TABLES, this.#config.tables?.memoryBytes, this.#isSet(['tables', TABLES.name]));
+  }
+
+  #poolsOf(section: string, instance: ConfiguredEngine | ConfiguredBroker): Pool[] {
+    if (instance.source !== 'first-party') return [];
+    const given = 'givenSettings' in instance ? instance.givenSettings : undefined;
+    const isSet = (name: string): boolean => given?.includes(name) ?? this.#isSet([section, instance.name, name]);
+    return (POOL_SETTINGS[instance.definition.name] ?? [])
+      .filter(({ name, follows }) => follows === undefined || isSet(name) || !isSet(follows))
+      .map((setting) => ({ ...setting, least: leastOf(setting, instance.config) }))
+      .map((setting) => this.#pool(setting, instance.config[setting.name], isSet(setting.name)));
+  }
+
+  /** A program that changes a loaded configuration leaves no origin, so any value but the default is explicit too. */
+  #pool(setting: PoolSetting, value: unknown, isSet: boolean): Pool {
+    return { ...setting, explicit: typeof value === 'number' && (isSet || value !== setting.full) ? value : undefined };
+  }
+
+  /** Every node has a memory engine, so it counts only if the configuration sizes it or puts topics there. */
+  #memoryEngineBytes(): number {
+    const { engines, policy } = this.#config;
+    const used = [policy.defaults.engine, ...policy.rules.map(({ overrides }) => overrides.engine)];
+    return engines
+      .filter(({ source, definition }) => source === 'first-party' && definition.name === 'memory')
+      .filter(({ name }) => used.includes(name) || this.#isSet(['engines', name, 'limitBytes']))
+      .reduce((sum, { config }) => sum + Number(config.limitBytes), 0);
+  }
+
+  #isSet(path: Path): boolean {
+    return this.#config.draft.exactOrigin(path).kind !== 'default';
+  }
+}
+
+function leastOf({ least, full, fits }: PoolSetting, settings: ConfiguredEngine['config']): number {
+  if (fits === undefined) return least;
+  const [count, name] = fits;
+  return Math.min(full, Math.max(least, Math.ceil(count * Number(settings[name] ?? 0))));
+}

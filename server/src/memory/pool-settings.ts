@@ -1,0 +1,45 @@
+/** The settings that `memory.totalBytes` lowers. */
+
+const MiB = 1024 * 1024;
+
+export interface PoolSetting {
+  readonly name: string;
+  /** The value without a total, and the most that a total gives. */
+  readonly full: number;
+  /** The least that a total gives. */
+  readonly least: number;
+  /** A total also leaves room for this multiple of another setting. */
+  readonly fits?: readonly [count: number, setting: string];
+  /** The pool holds up to this many times the setting. */
+  readonly times?: number;
+  /** Another setting that determines this one, if it is set. */
+  readonly follows?: string;
+}
+
+export const REQUESTS: PoolSetting = { name: 'requestBytes', full: 128 * MiB, least: 32 * MiB };
+export const TABLES: PoolSetting = { name: 'memoryBytes', full: 256 * MiB, least: 64 * MiB };
+
+const SEGMENT_STORE: readonly PoolSetting[] = [
+  { name: 'ringBytes', full: 32 * MiB, least: 20 * MiB },
+  { name: 'tailBytes', full: 64 * MiB, least: 20 * MiB, times: 2 },
+];
+const OBJECT_STORE: readonly PoolSetting[] = [
+  { name: 'windowBytes', full: 64 * MiB, least: 24 * MiB, fits: [3, 'flushBytes'] },
+  { name: 'cacheBytes', full: 128 * MiB, least: 24 * MiB, fits: [6, 'pieceBytes'] },
+];
+
+/** By the name of a built-in engine or broker. The memory engine is absent, because a lower limit deletes records. */
+export const POOL_SETTINGS: Readonly<Record<string, readonly PoolSetting[]>> = {
+  'local-file': SEGMENT_STORE,
+  journal: SEGMENT_STORE,
+  s3: OBJECT_STORE,
+  azure: OBJECT_STORE,
+  hdfs: OBJECT_STORE,
+  kafka: [{ name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB }],
+  amqp: [
+    { name: 'maxQueueMemoryBytes', full: 256 * MiB, least: 20 * MiB, fits: [1.25, 'maxMessageBytes'] },
+    { name: 'maxUnacknowledgedBytes', full: 1024 * MiB, least: 16 * MiB },
+    { name: 'maxUncommittedBytes', full: 512 * MiB, least: 16 * MiB, follows: 'maxTransactionBytes' },
+    { name: 'maxDelayedBytes', full: 64 * MiB, least: 8 * MiB },
+  ],
+};

@@ -1,0 +1,111 @@
+import { checkedEngine } from '@robustmq/core/internal/config';
+import { expect, test } from 'vitest';
+import { unregisterPools } from '../src/memory/memory-account.ts';
+import { MemoryPlan } from '../src/memory/memory-plan.ts';
+import { POOL_SETTINGS } from '../src/memory/pool-settings.ts';
+import { RequestShare } from '../src/memory/request-share.ts';
+import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../src/node/plugins.ts';
+import { connectionTo, withStore } from './engine-stores.ts';
+import { command, configIn, urlOf, withNode } from './node-fixture.ts';
+
+const MiB = 2 ** 20;
+const SMALL = ['memory.totalBytes=512MiB', 'brokers.amqp.port=0'];
+
+const planOf = async (containerBytes, ...sets) => new MemoryPlan(await configIn('.', sets), containerBytes);
+const memoryOf = async (node) => JSON.parse((await command(['status', '--json'], { node })).out).memory;
+const limitsOf = async (node) =>
+  Object.fromEntries((await memoryOf(node)).pools.map(({ name, limitBytes }) => [name, limitBytes / MiB]));
+
+test.each([0, 2 ** 63 - 4096, 2 ** 64])(
+  'a cgroup that reports %d has no limit, and the defaults stay',
+  async (none) => {
+    const config = await configIn('.');
+    const plan = new MemoryPlan(config, none);
+    expect([plan.totalBytes, plan.requestBytes, plan.tableBytes]).toEqual([undefined, 128 * MiB, 256 * MiB]);
+    expect(config.engines.map((engine) => plan.sized('engines', engine))).toEqual(config.engines);
+  },
+);
+
+test("the total is the container's limit unless it is set, and never raises a limit", async () => {
+  expect(await planOf(512 * MiB)).toMatchObject({ totalBytes: 512 * MiB, requestBytes: 32 * MiB });
+  expect((await planOf(1024 * MiB)).requestBytes).toBe(90 * MiB);
+  const plan = await planOf(512 * MiB, 'memory.totalBytes=64GiB');
+  expect(plan.requestBytes).toBe(128 * MiB);
+  expect(plan.warnings()).toEqual([expect.stringContaining("the container's limit is 512 MiB")]);
+});
+
+test('the sizes agree with the defaults and minimums of the settings', async () => {
+  for (const [plugIn, settings] of Object.entries(POOL_SETTINGS)) {
+    const { default: definition } = await (FIRST_PARTY_ENGINES.get(plugIn) ?? FIRST_PARTY_BROKERS.get(plugIn))();
+    const { properties } = definition.configSchema;
+    for (const { name, full, least, follows } of settings) {
+      expect(follows === undefined ? properties[name].default : 4 * properties[follows].default).toBe(full);
+      expect(least).toBeGreaterThanOrEqual(properties[name].minimum);
+    }
+  }
+});
+
+test('a total lowers the pools, except for the memory engine and explicit settings', () => {
+  const explicit = ['engines.local.ringBytes=32MiB', 'brokers.amqp.maxTransactionBytes=50MiB'];
+  return withNode({ sets: [...SMALL, ...explicit, 'brokers.amqp.maxMessageBytes=40MiB'] }, async (node) => {
+    expect(await limitsOf(node)).toMatchObject({
+      'node.requests': 32,
+      'engines.local.ring': 32,
+      'engines.local.tail': 40,
+      'engines.memory.records': 256,
+      'brokers.kafka.responses': 16,
+      'brokers.amqp.queues': 50,
+      'brokers.amqp.unacknowledged': 16,
+      'brokers.amqp.uncommitted': 200,
+      'brokers.amqp.delayed': 8,
+    });
+  });
+});
+
+test('an instance from the Admin API keeps the limits that it was given', async () => {
+  const config = await configIn('.', SMALL);
+  const local = config.engines.find(({ name }) => name === 'local');
+  const added = checkedEngine({ ...local, name: 'added', config: { ringBytes: 32 * MiB } });
+  const sized = new MemoryPlan(config).sized('engines', added);
+  expect(sized.config).toMatchObject({ ringBytes: 32 * MiB, tailBytes: 20 * MiB });
+});
+
+test('an instance that a reload adds is sized without a restart', () =>
+  withStore((store) =>
+    withNode({ sets: SMALL }, async (node, folder) => {
+      const cold = `engines.cold=${JSON.stringify({ ...connectionTo(store, 'first'), bucket: 'archive' })}`;
+      expect(await node.reloadWithEngines(await configIn(folder, [...SMALL, cold]))).toEqual([]);
+      expect((await limitsOf(node))['engines.cold.cache']).toBe(24);
+      unregisterPools(node.metrics, 'engines.cold');
+      expect(Object.keys(await limitsOf(node)).join()).not.toContain('cold');
+    }),
+  ));
+
+test('check warns only if the pools cannot fit', async () => {
+  const check = (...sets) => command(['check', ...[...SMALL, ...sets].flatMap((set) => ['--set', set])]);
+  expect(await check()).toMatchObject({ code: 0, error: '' });
+  expect((await check('memory.requestBytes=1GiB')).error).toContain('memory.totalBytes is 512 MiB, but the node may');
+  expect((await check('defaults.engine=memory')).error).toContain('256 MiB for memory engines');
+});
+
+test('a request above a lowered limit is admitted beside others, one at a time', () => {
+  const share = new RequestShare(32, 128);
+  expect([20, 100, 8, 1].map((bytes) => share.tryTake(bytes))).toEqual([true, true, false, false]);
+  const explicit = new RequestShare(32, 32);
+  expect([20, 20].map((bytes) => explicit.tryTake(bytes))).toEqual([true, false]);
+});
+
+test('status and metrics split the resident memory into pools, heaps and the rest', () =>
+  withNode({ sets: [...SMALL, 'defaults.engine=memory'] }, async (node) => {
+    await command(['pub', 'events', 'x'.repeat(MiB)], { node });
+    await expect.poll(async () => (await memoryOf(node)).heaps.length).toBeGreaterThan(1);
+    const { pools, heaps, residentBytes, unexplainedBytes } = await memoryOf(node);
+    const parts = [...pools.map((pool) => pool.usedBytes), ...heaps.map((heap) => heap.heapBytes)];
+    expect(parts.reduce((sum, bytes) => sum + bytes, unexplainedBytes)).toBe(residentBytes);
+    expect((await command(['status'], { node })).out).toMatch(/of 512 MiB resident.*memory.records: [12] of 256 MiB/s);
+    const metrics = await (await fetch(`${urlOf(node)}/metrics`)).text();
+    expect(metrics).toContain(`robust_memory_pool_limit_bytes{pool="node.requests"} ${32 * MiB}`);
+    expect(metrics).toMatch(
+      /robust_memory_heap_bytes\{thread="main"\} [1-9].*\nrobust_memory_unexplained_bytes [1-9]/s,
+    );
+  }));
