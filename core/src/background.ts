@@ -225,6 +225,7 @@ export class Background {
   }
 
   #planReliefs(): void {
+    this.#environment.shortage.update();
     for (const instance of this.#environment.engines.values())
       if (instance.health.status === 'full' || instance.health.status === 'pressure')
         this.#reliefs.add(instance.name, instance.name, () => relievePressure(instance, this.#options.logs()));

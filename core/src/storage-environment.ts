@@ -3,6 +3,7 @@ import { ColdReads } from './shard/cold-reads.ts';
 import { storageCounters } from './shard/counters.ts';
 import { DEFAULT_TUNING, type ShardEnvironment } from './shard/environment.ts';
 import { ReaderCache } from './shard/reader-cache.ts';
+import { SpaceShortage } from './shard/space-shortage.ts';
 import { TablePositions } from './shard/table-positions.ts';
 import { SnapshotPause } from './snapshot/pause.ts';
 import type { StorageOptions } from './storage-options.ts';
@@ -30,6 +31,7 @@ export function shardEnvironment(
     }),
     counters,
     pause: new SnapshotPause(options.clock),
+    shortage: new SpaceShortage({ engines: options.engines, cluster: own.cluster, clock: options.clock }),
     guards: new AppendGuards(),
     tablePositions: new TablePositions(),
     neighbors: new Map(),

@@ -11,6 +11,7 @@ import type { AppendGuards } from './append-guards.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ColdReads } from './cold-reads.ts';
 import type { ReaderCache } from './reader-cache.ts';
+import type { SpaceShortage } from './space-shortage.ts';
 import type { TablePositions } from './table-positions.ts';
 
 /** What all shards of a node share. */
@@ -21,6 +22,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly coldReads: ColdReads;
   readonly counters: ShardCounters;
   readonly pause: SnapshotPause;
+  readonly shortage: SpaceShortage;
   readonly guards: AppendGuards;
   readonly tablePositions: TablePositions;
   /** By instance: the ids of segments that share an object with deleted data, as of the last check. */

@@ -18,7 +18,7 @@ import type { LogView } from './log-view.ts';
 import { useSegment } from './reading.ts';
 import { batchesOf } from './recovery.ts';
 import { neededForProducerState } from './retention.ts';
-import { rewrite } from './rewrite.ts';
+import { type RewriteOptions, rewrite } from './rewrite.ts';
 import { erasureDelayMs } from './segment-age.ts';
 
 /** Maximum rows changed per commit. */
@@ -35,7 +35,7 @@ export async function sealTrimmed(log: LogView): Promise<void> {
 export async function eraseSome(log: LogView): Promise<void> {
   const [oldest] = log.rows;
   if (oldest !== undefined && oldest.end <= log.logStart && oldest.bytes > 0 && oldest === neededForProducerState(log))
-    await replace(log, oldest);
+    await replace(log, oldest, { mayUseReserve: true });
   if (isTrimDue(log) || hasUndatedTrim(log)) await eraseTrimmed(log);
   if (log.environment.neighbors.size === 0) return;
   const isAffected = (row: SegmentRow): boolean => isNeighbor(log.environment, row);
@@ -115,7 +115,11 @@ function mayReplace(log: LogView, row: SegmentRow): boolean {
 }
 
 /** Replaces a segment with a copy that has no records below the log start. @returns whether it was replaced */
-async function replace(log: LogView, row: SegmentRow): Promise<boolean> {
+export async function replace(
+  log: LogView,
+  row: SegmentRow,
+  options: Pick<RewriteOptions, 'mayUseReserve'> = {},
+): Promise<boolean> {
   const { engines, clock } = log.environment;
   const to = engines.get(row.instance);
   if (to === undefined || !mayReplace(log, row)) return false;
@@ -123,6 +127,7 @@ async function replace(log: LogView, row: SegmentRow): Promise<boolean> {
   try {
     if (offset <= row.base) return await rewrite(log, [row], { to, isolated: true });
     return await rewrite(log, [row], {
+      ...options,
       to,
       isolated: true,
       start: { offset, state: await stateAt(log, row, offset) },

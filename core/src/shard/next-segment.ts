@@ -25,15 +25,22 @@ export interface NextSegmentHost {
   lostOwnership(error: unknown): void;
 }
 
+interface NextSegmentOptions {
+  readonly state: ShardState;
+  /** See {@link OpenSegment.isForMarkers}. */
+  readonly isForMarkers: boolean;
+  isWanted(): boolean;
+}
+
 /** @returns `undefined` if the segment is no longer needed */
 export async function openNextSegment(
   host: NextSegmentHost,
   instance: EngineInstance,
-  options: { readonly state: ShardState; isWanted(): boolean },
+  options: NextSegmentOptions,
 ): Promise<OpenSegment | undefined> {
   const { environment, recorder, topic } = host;
   const row = await recorder.takePrepared(instance, host.epoch);
-  const writer = await create(host, instance, row, options.state);
+  const writer = await create(host, instance, row, options);
   const opened: SegmentRow = { ...row, state: 'OPEN', base: host.committed, epoch: host.epoch };
   const isShared = environment.cluster !== undefined && instance.capabilities.placement === 'cluster';
   // another owner may have looked for the segment before it existed, and would then never find what is appended to it
@@ -48,6 +55,7 @@ export async function openNextSegment(
     clock: environment.clock,
     stats: new SegmentStats(topic.internal),
   });
+  open.isForMarkers = options.isForMarkers;
   // the topic was altered while the engine was creating the segment
   if (!isDeepStrictEqual(topic.settings.engineSettings, host.topic.settings.engineSettings)) open.mustRoll = true;
   if (!isShared) open.recorded = recorder.record({ puts: [opened] });
@@ -71,7 +79,7 @@ async function create(
   { environment, recorder, topic, epoch, committed, where }: NextSegmentHost,
   instance: EngineInstance,
   row: SegmentRow,
-  state: ShardState,
+  { state, isForMarkers }: NextSegmentOptions,
 ): Promise<SegmentWriter> {
   try {
     return await instance.engine.create(row.id, {
@@ -79,7 +87,7 @@ async function create(
       epoch,
       config: topic.settings.engineSettings,
       state: state.encode(deletionTime(environment.clock)),
-      ...reserveFor(topic),
+      ...(isForMarkers ? { mayUseReserve: true } : reserveFor(topic)),
     });
   } catch (error) {
     // if the segment was definitely not created, reuse the row; otherwise the segment may exist

@@ -33,6 +33,8 @@ export class OpenSegment {
   recorded: Promise<void> = Promise.resolve();
   /** True if the segment must be sealed before the next append, whatever its size. */
   mustRoll = false;
+  /** The segment uses the engine's reserve, and takes only transaction markers. */
+  isForMarkers = false;
   readonly checkpoints: Checkpoints;
   readonly #clock: Clock;
   /** The size at which the number of successors is next computed. */

@@ -14,6 +14,8 @@ import { leaveOffsetGap } from './offset-gap.ts';
 const MAX_ROWS = 100;
 /** Maximum rows deleted per commit. Each may add a row that delegates the segment's deletion. */
 const MAX_DELETED = 50;
+/** The grace period while space is short. A read that takes longer looks up the chain again. */
+const SHORT_GRACE_MS = 1000;
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
 export async function trimTo(log: LogView, before: number): Promise<number> {
@@ -155,7 +157,7 @@ export async function sweepDeleting(
   // a local copy is not needed once the archived segment has expired
   const isDue = (row: SegmentRow) =>
     row === unwanted ||
-    (row.movedTo === undefined && ((row.deleteAfter ?? 0) <= wall || (row.kept === true && row.end <= log.logStart)));
+    (row.movedTo === undefined && (deletionDueAt(log, row) <= wall || (row.kept === true && row.end <= log.logStart)));
   const delegated = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
   for (const row of log.deleting) {
     const put = delegateDeletion(environment, row);
@@ -188,6 +190,12 @@ export async function sweepDeleting(
     otherPuts: done.flatMap((row) => delegated.get(row) ?? []),
   }));
   environment.counters.deletedSegments.value += done.length;
+}
+
+function deletionDueAt({ environment }: LogView, { instance, kept, deleteAfter = 0 }: SegmentRow): number {
+  const { shortage, pause, tuning } = environment;
+  if (kept === true || pause.isRetentionPaused || !shortage.affects(instance)) return deleteAfter;
+  return deleteAfter - Math.max(0, tuning.deleteGraceMs - SHORT_GRACE_MS);
 }
 
 function rowsBelowLogStart(log: LogView, logStart: number): SegmentRow[] {

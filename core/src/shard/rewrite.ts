@@ -47,6 +47,8 @@ export interface RewriteOptions {
   readonly start?: { readonly offset: number; readonly state: Uint8Array };
   /** See {@link IngestOptions.isolated}. */
   readonly isolated?: true;
+  /** For a small copy that frees the space of its source. */
+  readonly mayUseReserve?: true;
   /** Called after the transform. Returns false for transactions whose marker the transform dropped. */
   readonly hasMarker?: (aborted: AbortedTransaction) => boolean;
   /** Marks the result as compacted up to its end. */
@@ -79,7 +81,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   await log.store.commit({ head, otherPuts: [{ key: intentKey, value: intentCodec.encode(intent) }] });
   const stats = new SegmentStats(log.topic.internal);
   try {
-    const { start, isolated } = options;
+    const { start, isolated, mayUseReserve } = options;
     const state = start?.state ?? (await readSegment(log, first, (reader) => reader.state(), options.unreadable));
     const chunks = readRows(log, rows, { from: start?.offset ?? 0, unreadable: options.unreadable });
     const transformed = options.transform === undefined ? chunks : options.transform(chunks);
@@ -92,6 +94,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
         ...range,
         config: configOn(options.to.name, log.topic),
         ...reserveFor(log.topic),
+        ...(mayUseReserve && { mayUseReserve }),
         ...(isolated && { isolated }),
       },
       written,

@@ -81,6 +81,7 @@ export class Roller {
     const isWanted = (): boolean => this.#state.is('rolling');
     const open = await openNextSegment(this.#log, instanceOf(this.#log.environment, this.#log.topic.settings.engine), {
       state: this.#dispatcher.state,
+      isForMarkers: this.#dispatcher.needsMarkerSegment,
       isWanted,
     });
     if (open === undefined) return;
@@ -104,6 +105,7 @@ export class Roller {
     if (this.#loggedErrorCode !== failure.code)
       this.#log.environment.logger.warn({ shard: this.#log.where, err: error }, 'no segment could be opened');
     this.#loggedErrorCode = failure.code;
+    if (failure.code === 'DISK_FULL') this.#dispatcher.isOutOfSpace = true;
     if (failure.outcome === 'none') {
       this.#dispatcher.queue.failWaiting(failure);
     } else {

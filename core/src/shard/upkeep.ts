@@ -8,6 +8,7 @@ import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
 import type { ShardLog } from './log.ts';
 import { releaseMovedSegments } from './moved-segments.ts';
+import { reclaimOldest, sealReclaimable } from './reclaim.ts';
 import { applyRetention, sweepDeleting } from './retention.ts';
 import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
@@ -18,6 +19,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
   const next = nodeWithLocalSegments(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);
   const { pause } = log.environment;
+  await sealReclaimable(log);
   if (!pause.isRetentionPaused) await applyRetention(log);
   if (log.deleting.length > 0) {
     await releaseMovedSegments(log);
@@ -35,6 +37,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
   try {
     if (!log.copiesSwept) await sweepCopies(log);
     log.copiesSwept = true;
+    await reclaimOldest(log);
     await eraseSome(log);
     await rewriteSome(log);
   } finally {

@@ -3,7 +3,7 @@
 //   --from N      the first seed
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
-//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `members`, `meta`, `founding` or `journal`
+//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `members`, `meta`, `founding` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
@@ -16,6 +16,7 @@ import { World as Members } from '../../../meta/test/raft/sim/world.ts';
 import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
 import { seed as defaultSeed } from '../../../test/support/seeds.ts';
 import { ClockWorld } from './cluster/clock-world.ts';
+import { FULL_DISK_MUTANTS, FullDiskWorld } from './cluster/full-disk-world.ts';
 import { HalfDeadWorld } from './cluster/half-dead-world.ts';
 import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
 import { OperatorWorld } from './cluster/operator-world.ts';
@@ -41,6 +42,12 @@ const WORLDS = [
     what: 'nodes with a bad disk, a broken link or too much load',
     run: async (seed, core) => runWorld(new HalfDeadWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: HALF_DEAD_MUTANTS },
+  },
+  {
+    name: 'full-disks',
+    what: 'an operator who frees space when all disks are full',
+    run: async (seed, core) => runWorld(new FullDiskWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: FULL_DISK_MUTANTS },
   },
   {
     name: 'clocks',

@@ -112,7 +112,11 @@ export class JournalEngine implements StorageEngine {
       for (let known = await rows.get(id); known !== undefined; known = await rows.get(id)) {
         if (!(await rows.remove(known))) continue;
         this.#writers.get(id)?.fail(fencedError(id, 'deleted'));
-        await dropCopies(members, known.row.copy, known.row.replicas);
+        const { copy, replicas } = known.row;
+        // a node that was dropped from the segment, as when its disk filled up, still has most of it
+        const unlisted = members.known.filter((member) => !isAmong(member, replicas));
+        void this.#trackNotification(dropCopies(members, copy, unlisted));
+        await dropCopies(members, copy, replicas);
       }
     });
   }

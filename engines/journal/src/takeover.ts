@@ -119,6 +119,7 @@ async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow)
 
 /**
  * Determines the end offset from the fence responses and catches `quorum` disks up to it.
+ * @param longer intact replicas whose unacknowledged tail was given up, because no other disk has space for it
  * @returns the same as {@link findEnd}
  */
 async function resolveEnd(
@@ -126,6 +127,7 @@ async function resolveEnd(
   id: SegmentId,
   row: SegmentRow,
   { succeeded: responded, failed, damaged }: FenceResponses,
+  longer: readonly Disk[] = [],
 ): Promise<SegmentRow | undefined> {
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
@@ -158,19 +160,20 @@ async function resolveEnd(
     return disk;
   });
   // only a replica that confirms having everything counts as a complete copy
-  const complete = await gather(clock, catchUps, { enough: quorum, graceMs: GRACE_MS });
+  const complete = await gather(clock, [...catchUps, ...longer.map(async (disk) => disk)], {
+    enough: quorum,
+    graceMs: GRACE_MS,
+  });
   if (complete.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   // a tail that is damaged or does not fit on disk must not block recovery if the other replicas can determine the end
   // without it
   const isStuck =
     complete.succeeded.length < quorum &&
     complete.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
-  if (isStuck && complete.failed.length > 0 && counted > 1)
-    return await resolveEnd(options, id, row, {
-      succeeded: responded.filter((response) => response !== longest),
-      failed,
-      damaged,
-    });
+  if (isStuck && complete.failed.length > 0 && counted > 1) {
+    const shorter = { succeeded: responded.filter((response) => response !== longest), failed, damaged };
+    return await resolveEnd(options, id, row, shorter, complete.failed.some(isDamage) ? longer : [...longer, from]);
+  }
   const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, complete);
   if (holders === undefined) return undefined;
   logger.info({ segment: id, end, replicas: holders.length }, 'a segment was taken over');

@@ -33,6 +33,8 @@ export class DiskSpace {
   #checking: Promise<void> | undefined;
   #timer: Timer | undefined;
   #full = false;
+  /** Includes the append that was refused. Otherwise the disk would look healthy while every retry fails. */
+  #resumeBytes = RESUME_BYTES;
   #closed = false;
 
   constructor(options: DiskSpaceOptions) {
@@ -97,7 +99,7 @@ export class DiskSpace {
     this.#checkedAt = clock.monotonic();
     this.#availableBytes = free - reserveBytes;
     if (!this.#full && this.#availableBytes <= 0) this.#becomeFull(`${free} bytes are free`);
-    if (!this.#full || this.#availableBytes < RESUME_BYTES) return;
+    if (!this.#full || this.#availableBytes < this.#resumeBytes) return;
     this.#full = false;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -108,14 +110,15 @@ export class DiskSpace {
     if (this.#closed) return;
     if (!this.#full) {
       this.#full = true;
-      this.#options.onFull(`${reason}. ${this.#advice(neededBytes)}`);
+      this.#resumeBytes = Math.max(RESUME_BYTES, neededBytes);
+      this.#options.onFull(`${reason}. ${this.#advice()}`);
     }
     this.#timer ??= this.#options.clock.timer(RETRY_MS, () => this.#retry());
   }
 
-  #advice(neededBytes: number): string {
+  #advice(): string {
     const { reserveBytes } = this.#options;
-    const wanted = Math.max(RESUME_BYTES, neededBytes);
+    const wanted = this.#resumeBytes;
     const mib = (bytes: number): string => `${Math.ceil(bytes / MiB)} MiB`;
     return `Free at least ${mib(Math.max(MiB, wanted - this.#availableBytes))}: appends resume without a restart once ${mib(reserveBytes + wanted)} are free, of which reserveBytes is ${mib(reserveBytes)}`;
   }

@@ -11,6 +11,7 @@ import { checkDirectWrites } from './fence.ts';
 import { FileCache } from './file-cache.ts';
 import { DIRECT_FORMAT, readInstance, writeInstance } from './instance-file.ts';
 import { type Leftover, Rebuild } from './rebuild.ts';
+import { replayBacklog } from './replay-backlog.ts';
 import { openStored } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { FILE_KINDS, parseSegmentFile, SegmentPaths } from './segment/segment-files.ts';
@@ -109,12 +110,13 @@ async function openLocked(
   const files = new WalFiles(fs, walDir, settings.walFiles, survey.files, { generation, nextSequence });
   const ring = new Ring(settings.ringBytes, maxRingBytes(settings));
   const services: { engine?: SegmentStoreEngine } = {};
+  const replayedBytes = await replayBacklog(fs, table.all());
   const space = new DiskSpace({
     fs,
     dir,
     clock,
     reserveBytes: settings.reserveBytes,
-    owedBytes: (): number => writeBack.heldBytes,
+    owedBytes: (): number => writeBack.heldBytes + replayedBytes(),
     onFull: (detail) => services.engine?.diskFull(detail),
     onRoom: () => services.engine?.diskSpaceAvailable(),
   });

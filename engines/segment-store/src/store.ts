@@ -234,7 +234,8 @@ export class SegmentStoreEngine implements SegmentStore {
     if (open !== undefined || footer !== undefined || (await exists(ctx.fs, paths.of(id, 'log'))))
       throw this.#error('SEGMENT_EXISTS', 'A different segment with this name already exists', id);
     const { mayUseReserve = false } = options;
-    if (mayUseReserve ? !space.admit(0, true) : space.full) throw this.#error('DISK_FULL', 'The disk is full', id);
+    // only batches are admitted, so a copy that has just the producer state may use the whole reserve, like a seal
+    if (space.full && !mayUseReserve) throw this.#error('DISK_FULL', 'The disk is full', id);
     const release = this.#locks.hide(id);
     try {
       cache.forget(paths.of(id, 'log'));

@@ -29,6 +29,7 @@ export class SimCluster {
   readonly machines = new Map();
   /** Further engines that all nodes share, as `{ name, engine, wrap }`. Add them before the first node starts. */
   readonly buckets = [];
+  tuning = { deleteGraceMs: 1000 };
   /** How far a node's clock is ahead. */
   skewOf = (_node) => 0;
   readonly #meta = new MemoryMeta();
@@ -137,7 +138,7 @@ export class SimCluster {
       meta: this.#metaFaults.of(this.#meta, process),
     };
     const definitions = [
-      { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process)) },
+      { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process, ctx.health)) },
       persistentEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
       ...this.buckets.map(({ name, engine, wrap }) =>
         wrap(name, persistentEngine(name, 'cluster', { engine, clock, random, process })),
@@ -171,7 +172,7 @@ export class SimCluster {
         isStarting: () => machine.isStarting,
         voters: async () => this.voters,
         policy: { rules: [], defaults, autoCreate: true },
-        tuning: { deleteGraceMs: 1000 },
+        tuning: this.tuning,
       }),
     );
     await this.#retryUntilMetaAvailable(() => storage.announce([{ setting: 'cluster.port', host: 'sim', port: node }]));

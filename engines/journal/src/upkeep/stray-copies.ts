@@ -9,6 +9,8 @@ const ORPHAN_GRACE_MS = 3_600_000;
 /** Interval between listings of the local directory. */
 const LIST_INTERVAL_MS = 3_600_000;
 const MAX_RECHECK_MS = 60_000;
+/** With less free space outside the reserve, the store may be refusing appends. */
+const LOW_SPACE_BYTES = 128 * 1024 * 1024;
 
 export interface StrayCopiesOptions extends UpkeepOptions {
   readonly healer: Healer;
@@ -20,6 +22,8 @@ export interface StrayCopiesOptions extends UpkeepOptions {
 
 interface Stray {
   readonly since: number;
+  /** A row has listed the copy, or it is older than this process. If it has no row now, this node missed its deletion. */
+  readonly isOld: boolean;
   checkAt: number;
   /** Since when no row has referenced the copy. */
   orphanedAt?: number | undefined;
@@ -38,10 +42,10 @@ export class StrayCopies {
     this.#options = options;
   }
 
-  add(copy: string): void {
+  add(copy: string, { isOld }: Pick<Stray, 'isOld'> = { isOld: false }): void {
     const now = this.#options.clock.monotonic();
     if (!this.#strays.has(copy) && !this.#options.isListed(segmentOfCopy(copy), copy))
-      this.#strays.set(copy, { since: now, checkAt: now });
+      this.#strays.set(copy, { since: now, isOld, checkAt: now });
   }
 
   /** Call when a row references the copy, so that it is checked without delay. */
@@ -55,7 +59,7 @@ export class StrayCopies {
     const { store, clock } = this.#options;
     const now = clock.monotonic();
     if (now >= this.#listAt) {
-      for (const copy of await allCopies(store)) this.add(copy);
+      for (const copy of await allCopies(store)) this.add(copy, { isOld: this.#listAt === 0 });
       this.#listAt = now + LIST_INTERVAL_MS;
     }
     return [...this.#strays].flatMap(([copy, { checkAt }]) => (checkAt <= clock.monotonic() ? copy : []));
@@ -72,13 +76,20 @@ export class StrayCopies {
     this.#strays.set(copy, stray);
     const now = clock.monotonic();
     stray.checkAt = now + Math.min(MAX_RECHECK_MS, (now - stray.since) / 4);
-    const isOverdue = now - (stray.orphanedAt ?? now) >= ORPHAN_GRACE_MS;
+    const isOverdue = now - (stray.orphanedAt ?? now) >= ORPHAN_GRACE_MS || (await this.#isSpaceNeeded(copy, stray));
     const known = hasNoRow(id) && !isOverdue ? undefined : await rows.get(id);
     if (known?.row.copy === copy) {
       stray.orphanedAt = undefined;
       if (known.row.state === 'SEALED') await healer.heal(known);
     } else if (isOverdue) await this.#deleteOrphan(copy, stray);
     else stray.orphanedAt ??= now;
+  }
+
+  /** An empty copy frees nothing, and may belong to a new segment whose writer still waits for Meta. */
+  async #isSpaceNeeded(copy: string, { isOld, orphanedAt }: Stray): Promise<boolean> {
+    const { gauge, store } = this.#options;
+    const isLow = gauge.space !== undefined && gauge.space.freeBytes < LOW_SPACE_BYTES;
+    return isOld && isLow && orphanedAt !== undefined && (await store.copies.size(copy)) > 0;
   }
 
   async #deleteOrphan(copy: string, stray: Stray): Promise<void> {

@@ -146,7 +146,7 @@ export class Upkeep {
     const before = this.#scrubber.copyOf(id);
     this.#scrubber.track(id, row !== undefined && isAmong(members.self, row.replicas) ? row : undefined);
     gauge.usedBytes = this.#scrubber.bytes;
-    if (before !== undefined) this.#strays.add(before);
+    if (before !== undefined) this.#strays.add(before, { isOld: true });
     if (row !== undefined) this.#strays.rowChanged(row.copy);
     this.audit.rowChanged(id);
   }

@@ -13,8 +13,11 @@ export class SimDisk {
   calm = false;
   /** Latency added to each sync. With `Infinity`, syncs hang until the value is lowered. */
   delayMs = 0;
-  /** Only affects the reported free space. */
+  /** Only affects the reported free space, unless `reserveBytes` is set. */
   capacityBytes = 2 ** 40;
+  /** If set, writes are refused as by the store's `DiskSpace`. */
+  reserveBytes;
+  #onHealth = (_health) => {};
   /** Added to the size of each ingested copy, so that empty segments can stand for large ones. */
   bytesOfNewCopies = 0;
   readonly marker = {
@@ -57,7 +60,8 @@ export class SimDisk {
   }
 
   /** Returns the argument for `openOn`. */
-  forJournal(process) {
+  forJournal(process, onHealth = this.#onHealth) {
+    this.#onHealth = onHealth;
     const store = this.open(process);
     const freeBytes = async () => this.capacityBytes - this.usedBytes;
     return { store, marker: this.marker, probe: store.probe, freeBytes, close: store.close };
@@ -67,6 +71,21 @@ export class SimDisk {
     let sum = 0;
     for (const { bytes } of this.copies.values()) sum += bytes;
     return sum;
+  }
+
+  get isFull() {
+    return this.reserveBytes !== undefined && this.capacityBytes - this.usedBytes < this.reserveBytes;
+  }
+
+  #spaceError(id, mayUseReserve) {
+    if (!this.isFull || (mayUseReserve && this.capacityBytes - this.usedBytes >= this.reserveBytes / 2))
+      return undefined;
+    return new StorageError('DISK_FULL', `no space for ${id}`);
+  }
+
+  #requireSpace(id, mayUseReserve) {
+    const error = this.#spaceError(id, mayUseReserve);
+    if (error !== undefined) throw error;
   }
 
   /** Opens the disk for one process. */
@@ -106,9 +125,10 @@ export class SimDisk {
     };
     return {
       incarnation: this.storage,
-      create: (id, { base, state }) =>
+      create: (id, { base, state, mayUseReserve }) =>
         whileRunning(() => {
           if (this.copies.has(id)) throw new StorageError('SEGMENT_EXISTS', id);
+          this.#requireSpace(id, mayUseReserve);
           const copy = { base, end: base, bytes: 0, batches: [], state: Buffer.from(state), fenced: 1, sealed: false };
           return write(() => this.copies.set(id, copy));
         }),
@@ -120,7 +140,7 @@ export class SimDisk {
             await write(() => Object.assign(copy, { sealed: true, fenced: Math.max(epoch, copy.fenced) }));
           return { end: copy.end };
         }),
-      ingest: (id, { base, end, epoch, state, uid }, chunks) =>
+      ingest: (id, { base, end, epoch, state, uid, mayUseReserve }, chunks) =>
         whileRunning(async () => {
           if (this.copies.has(id)) throw new StorageError('SEGMENT_EXISTS', id);
           const copy = {
@@ -139,6 +159,7 @@ export class SimDisk {
               crc = headerDigest(crc, chunk, at);
               add(copy, Buffer.from(chunk.subarray(at, at + readHeader(chunk, at).bytes)));
             }
+          if (copy.bytes > 0 || !mayUseReserve) this.#requireSpace(id, mayUseReserve);
           copy.end = end;
           await write(() => this.copies.set(id, copy));
           return { bytes: copy.bytes, crc };
@@ -167,19 +188,19 @@ export class SimDisk {
             }
             return { base: copy.base, end: copy.end, bytes: copy.bytes };
           }),
-        resume: (id, { epoch }) =>
+        resume: (id, { epoch, mayUseReserve }) =>
           whileRunning(() => {
             const { copy, now } = unsealed(id, epoch);
             if (epoch !== copy.fenced) throw new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
             if (now.failure !== undefined) throw now.failure;
-            return this.#writer(id, copy, now, { epoch, write, passing: whileRunning });
+            return this.#writer(id, copy, now, { epoch, mayUseReserve, write, passing: whileRunning });
           }),
         reader: async (id) => readerOf(find(id), whileRunning),
       },
     };
   }
 
-  #writer(id, copy, now, { epoch, write, passing: whileRunning }) {
+  #writer(id, copy, now, { epoch, mayUseReserve, write, passing: whileRunning }) {
     const refusal = (base) => {
       if (now.failure !== undefined) return now.failure;
       if (epoch < copy.fenced) return new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
@@ -193,7 +214,7 @@ export class SimDisk {
       ready: () => undefined,
       flush: () => write(() => {}),
       take: (batches, base) => {
-        const refused = refusal(base);
+        const refused = refusal(base) ?? this.#spaceError(id, mayUseReserve);
         if (refused !== undefined) return refused;
         const stored = batches.map((batch) => Buffer.from(batch));
         const next = nextOffset(readHeader(stored.at(-1)));
@@ -226,6 +247,7 @@ export class SimDisk {
       if (!this.calm && this.#random.next() < 0.0003)
         for (const { reject } of group) reject(new StorageError('IO_ERROR', 'simulated disk error'));
       else for (const { apply, done } of group) void done(apply());
+      if (this.reserveBytes !== undefined) this.#onHealth({ status: this.isFull ? 'full' : 'ok', detail: '' });
     });
   }
 }

@@ -1,0 +1,49 @@
+import type { Cluster } from '../cluster/cluster.ts';
+import type { EngineInstance } from '../storage-options.ts';
+import type { Clock } from '../world.ts';
+
+/** The first deletion ends the state `full`. Without this delay, producers would fill the disk again at once. */
+const LINGER_MS = 30_000;
+
+interface SpaceShortageOptions {
+  readonly engines: ReadonlyMap<string, EngineInstance>;
+  readonly cluster: Cluster | undefined;
+  readonly clock: Clock;
+}
+
+/** Tracks the instances on which deleted records must give up their space without the usual delays. */
+export class SpaceShortage {
+  readonly #options: SpaceShortageOptions;
+  /** By instance, in monotonic ms. */
+  readonly #endsAt = new Map<string, number>();
+
+  constructor(options: SpaceShortageOptions) {
+    this.#options = options;
+  }
+
+  affects(instance: string): boolean {
+    return this.#endsAt.has(instance);
+  }
+
+  /** Call periodically. */
+  update(): void {
+    const { engines, cluster, clock } = this.#options;
+    const now = clock.monotonic();
+    for (const [name, endsAt] of this.#endsAt) if (endsAt <= now) this.#endsAt.delete(name);
+    // instances usually share a disk, and an idle one does not notice that it is full
+    const isOwnDiskFull = [...engines.values()].some((one) => isOnDisk(one) && one.health.status === 'full');
+    // a full node gives up its shards, so other nodes delete its replicas
+    const isAnyDiskImpaired = [...(cluster?.nodes() ?? [])].some(
+      ([id]) => cluster?.impairmentOf(Number(id)) === 'disk',
+    );
+    for (const instance of engines.values()) {
+      const isFull = isOnDisk(instance) ? isOwnDiskFull : instance.health.status === 'full';
+      if (isFull || (isAnyDiskImpaired && instance.capabilities.durability === 'quorum'))
+        this.#endsAt.set(instance.name, now + LINGER_MS);
+    }
+  }
+}
+
+function isOnDisk({ capabilities: { durability } }: EngineInstance): boolean {
+  return durability !== 'none' && durability !== 'object-store';
+}
