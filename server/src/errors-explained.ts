@@ -528,7 +528,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   DISK_FULL: {
     means: `The disk is full: the append was refused before it began, or the node could not start. ${NOTHING_APPLIED}.`,
-    todo: "Free space until the disk has the engine's reserveBytes (64 MiB by default) and 1 MiB more; /readyz says how much is missing. Freeing less changes nothing. Delete other files or grow the disk, or lower the retention of large topics. Appends resume without a restart, and clients may retry.",
+    todo: "Free space until the disk has the engine's reserveBytes (64 MiB by default) and at least 1 MiB more; /readyz says how much is missing. Freeing less changes nothing. Delete other files or grow the disk, or delete large topics or lower their retention. Appends resume without a restart, and clients may retry.",
   },
   BACKPRESSURE: {
     means: `Too much data is in flight to this shard. ${NOTHING_APPLIED}.`,

@@ -66,6 +66,8 @@ export class Disks {
   /** Fills the disk with a ballast file, leaving `leftBytes` free. */
   async whileFull(disk: string, leftBytes: number, meanwhile: () => Promise<unknown>): Promise<void> {
     await assertMounted(disk);
+    // a running node would release its own ballast, and then have space again
+    if (leftBytes === 0) await rm(join(disk, 'data', 'BALLAST'), { force: true });
     const ballast = join(disk, 'ballast');
     const { blocks, bavail, bsize } = await statfs(disk);
     // ext4 keeps the partial allocation when it runs out of space

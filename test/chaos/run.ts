@@ -155,10 +155,10 @@ async function runScenario(loaded: LoadedCluster, name: string, scenario: Scenar
     workload,
     victim,
     random: new SeededRandom(Math.floor(random.next() * 2 ** 31)),
-    async recovers(what, work) {
+    async recovers(what, work, limitMs = RECOVERY_LIMIT_MS) {
       const since = performance.now();
       await work;
-      results.timed(name, what, performance.now() - since, RECOVERY_LIMIT_MS);
+      results.timed(name, what, performance.now() - since, limitMs);
     },
   });
   const endedAt = performance.now();

@@ -27,8 +27,8 @@ export interface ScenarioContext extends FaultInjectors {
   readonly random: Random;
   /** A node chosen by the seed. */
   readonly victim: number;
-  /** Prints how long `work` took, and fails the scenario if that exceeds {@link RECOVERY_LIMIT_MS}. */
-  recovers(what: string, work: Promise<unknown>): Promise<void>;
+  /** Prints how long `work` took, and fails the scenario if that exceeds `limitMs` or {@link RECOVERY_LIMIT_MS}. */
+  recovers(what: string, work: Promise<unknown>, limitMs?: number): Promise<void>;
 }
 
 /**

@@ -35,6 +35,38 @@ test('a full engine drops only its local copies of archived segments', async () 
   expect(await world.read()).toEqual(['0:v0', '1:v1']);
 });
 
+test.each([
+  ['keeps the newest retention.bytes of its open segment', {}, true, 7],
+  ['is not trimmed while there is space', {}, false, 0],
+  ['is not trimmed if it is only compacted', { cleanup: 'compact' }, true, 0],
+])('a shard that is beyond retention.bytes %s', async (_, settings, isShort, logStart) => {
+  const bytes = batch(['v0']).length;
+  const world = await open({ ...settings, retention: { ms: -1, bytes: 2 * bytes + 1 } });
+  const shard = await world.shard();
+  const values = Array.from({ length: 10 }, (_, i) => `v${i}`);
+  for (const value of values) await shard.log.append([batch([value])], {});
+  vi.spyOn(shard.log.environment.shortage, 'affects').mockReturnValue(isShort);
+  await world.rounds();
+  expect(await world.read()).toEqual(values.map((value, i) => `${i}:${value}`).slice(logStart));
+  expect(shard.log.rows.map((row) => row.bytes)).toEqual(logStart === 0 ? [] : [3 * bytes]);
+});
+
+test('on a full disk a transaction marker uses the reserve, and the records behind it do not', async () => {
+  const world = await open({});
+  const shard = await world.shard();
+  const { engine } = world.instances.get('hot');
+  const create = engine.create.bind(engine);
+  const full = new StorageError('DISK_FULL', 'no room');
+  const spy = vi.spyOn(engine, 'create');
+  spy.mockImplementation((id, options) => (options.mayUseReserve ? create(id, options) : Promise.reject(full)));
+  await expect(shard.append([batch(['a'])])).rejects.toBe(full);
+  const ended = shard.log.endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'abort' });
+  await expect(shard.append([batch(['a'])])).rejects.toBe(full);
+  await ended;
+  spy.mockRestore();
+  expect(await shard.append([batch(['a'])])).toMatchObject({ base: 1 });
+});
+
 test('a failure to open a segment is logged once, however many appends are refused', async () => {
   const world = await open({});
   const shard = await world.shard();

@@ -25,3 +25,17 @@ test('on full disks, a segment allowed to use the reserve can be written, even a
   await engine.ingest('compacted', { ...options, end: 2, uid: 'u' }, batches());
   for (const id of ['offsets', 'compacted']) expect(nodesOf(await nodes.row(id))).toEqual([1, 2]);
 });
+
+test('a segment with only the producer state is stored even when consumer state no longer is', async () => {
+  const nodes = await Nodes.start();
+  const fs = { ...nodeFileSystem, freeBytes: async () => MIB };
+  for (const node of [1, 2]) await nodes.start(node, { ...FULL_DISK, fs });
+  const engine = nodes.engines.get(1);
+  const options = { base: 0, end: 2, uid: 'u', epoch: 1, config: {}, state: Buffer.from('state'), mayUseReserve: true };
+  async function* batches(count) {
+    if (count > 0) yield encodeBatch([{ key: null, value: null, timestamp: 0 }]);
+  }
+  await expect(engine.ingest('offsets', options, batches(1))).rejects.toMatchObject({ code: 'DISK_FULL' });
+  await engine.ingest('state', options, batches(0));
+  expect(nodesOf(await nodes.row('state'))).toEqual([1, 2]);
+});

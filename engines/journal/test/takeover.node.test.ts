@@ -9,11 +9,16 @@ test.each(['CORRUPT', 'DISK_FULL'])(
   'a tail that cannot be copied (%s) is discarded only if the other replicas prove it was not acknowledged',
   async (code) => {
     const { row } = await takeOverFrom([30, 20, 20], code);
-    expect([row.end, nodesOf(row)]).toEqual([20, [1, 2]]);
+    expect([row.end, nodesOf(row)]).toEqual([20, code === 'CORRUPT' ? [1, 2] : [0, 1, 2]]);
     // the unresponsive replica may have the tail too
     await expect(takeOverFrom([30, 20, undefined], code)).rejects.toMatchObject({ code: 'TIMEOUT' });
   },
 );
+
+test.each([[[30, 20]], [[30, 20, 10]]])('a takeover of replicas that end at %j needs no disk space', async (ends) => {
+  const { row } = await takeOverFrom(ends, 'DISK_FULL');
+  expect([row.end, nodesOf(row)]).toEqual([20, [0, 1]]);
+});
 
 test('a takeover waits for another node on the machine of a damaged replica, and only if there is one', async () => {
   const spare = { node: 2, storage: 'disk', isJournal: true, machine: 'y' };

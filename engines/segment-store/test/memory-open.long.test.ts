@@ -693,6 +693,18 @@ describe('the health of the directory', () => {
     expect(clock.pending).toBe(0);
   });
 
+  test('is full after a crash if the records in the log need the remaining space', async () => {
+    const disk = new MemoryDisk();
+    const options = { clock: new VirtualClock(), config: { reserveBytes: 10_000_000 } };
+    const before = await openInMemory(disk, options);
+    await (await create(before.engine, 'a')).append([batch(0, 30_000)], { base: 0 });
+    const crashed = Object.assign(disk.copy(), { free: 10_020_000 });
+    await before.engine.close();
+    const { engine, health } = await openInMemory(crashed, options);
+    expect(health).toMatchObject([{ status: 'full' }]);
+    await engine.close();
+  });
+
   test('is full when a segment file or the log runs out of space, and nothing is lost', async () => {
     for (const path of [/^write .*a\.log$/, /^write .*00000[1-9]\.wal/]) {
       const disk = new MemoryDisk();

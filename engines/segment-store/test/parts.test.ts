@@ -53,6 +53,16 @@ describe('disk space', () => {
     expect(space.admit(MIB)).toBe(true);
   });
 
+  test('stays full until the refused append fits', async () => {
+    const { space, disk } = await setUp(10 * MIB, 8 * MIB);
+    expect(space.admit(MIB)).toBe(false);
+    await space.check();
+    expect(space.full).toBe(true);
+    disk.free += MIB;
+    await space.check();
+    expect(space.admit(MIB)).toBe(true);
+  });
+
   test('that is missing is reported including the reserve, and freeing that amount is enough', async () => {
     const { space, told, disk, clock } = await setUp(16 * MIB, 64 * MIB);
     expect(told).toEqual([expect.stringContaining('Free at least 49 MiB')]);

@@ -2,6 +2,7 @@ import { open, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
+import { releaseBallast } from './ballast.ts';
 import { makePrivate } from './private-files.ts';
 
 /** Version of the data directory layout. An older server refuses a newer layout. */
@@ -11,6 +12,7 @@ export const DATA_FORMAT = 1;
  * What a data directory holds:
  *
  *     FORMAT              identifies the directory and its format version
+ *     BALLAST             space that the node releases when the disk has none left
  *     CLOCK               when it was last in use
  *     CLUSTER             the id of the cluster whose data it holds
  *     DISPOSABLE          only on a disposable broker, which empties the directory at every start
@@ -42,6 +44,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
   try {
     await nodeFileSystem.mkdir(path);
     await refuseForeign(path);
+    await releaseBallast(nodeFileSystem, path);
     const lock = await lockDirectory(path);
     let wasPublic: boolean;
     try {

@@ -1,7 +1,7 @@
 /** The first steps of a node's startup, which need neither Meta nor other nodes. */
 
 import type { Access } from '@robustmq/broker-common';
-import { type ConnectedClients, type ConsumerGroups, hasRole, type MemoryShare } from '@robustmq/core';
+import { type ConnectedClients, type ConsumerGroups, hasRole, type MemoryShare, nodeFileSystem } from '@robustmq/core';
 import { ClusterClock } from '@robustmq/core/internal';
 import { accessOf } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
@@ -18,6 +18,7 @@ import { addQueueMetrics } from '../metrics/queues.ts';
 import { addStoredMetrics } from '../metrics/stored.ts';
 import { addTableMetrics } from '../metrics/tables.ts';
 import { LocalQueues } from '../queues/local-queues.ts';
+import { ballastLoop } from './ballast.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
 import { prepareDirectory } from './disposable.ts';
@@ -42,6 +43,9 @@ export async function startLocal(parts: NodeParts): Promise<LocalParts> {
   const data = await steps.run(`data directory ${config.data}`, () => openDataDirectory(config.data));
   shutdown.add('data directory', () => data.release());
   await prepareDirectory(data, config.node.disposable === true);
+  const ballast = ballastLoop({ fs: nodeFileSystem, dataDir: config.data, clock: machineClock, logger });
+  if (config.node.disposable !== true) ballast.start();
+  shutdown.add('ballast', () => ballast.stop());
   const deletion = await DeletionWatch.open({
     dataDir: config.data,
     clock: machineClock,

@@ -140,7 +140,7 @@ export class FullDiskWorld {
       for (; !isOver; await cluster.pause(cluster.random.next() * 300))
         await cluster
           .ask(cluster.pick(cluster.running), (storage) =>
-            this.#append(shardOf(storage, index), this.#sequences[index]),
+            this.#atOwner(storage, index, (shard) => this.#append(shard, this.#sequences[index])),
           )
           .then(
             () => this.#sequences[index]++,
@@ -173,7 +173,12 @@ export class FullDiskWorld {
   }
 
   #onEachShard(run) {
-    return Promise.all(this.#sequences.map((_, index) => this.#retry((storage) => run(shardOf(storage, index)))));
+    return Promise.all(this.#sequences.map((_, index) => this.#retry((storage) => this.#atOwner(storage, index, run))));
+  }
+
+  #atOwner(storage, index, run) {
+    const topic = storage.topic(TOPIC);
+    return this.cluster.ask(storage.ownerOf(topic, index).node, (owner) => run(owner.ownShard(topic, index)));
   }
 
   async #retry(run) {
@@ -185,10 +190,6 @@ export class FullDiskWorld {
         if (cluster.clock.monotonic() > end) throw error;
       }
   }
-}
-
-function shardOf(storage, index) {
-  return storage.shard(storage.topic(TOPIC), index);
 }
 
 async function killAndStart(cluster) {
