@@ -29,6 +29,8 @@ const REOPEN_CONCURRENCY = 8;
 const BEHIND_AFTER_MS: number = 10 * 60 * 1000;
 /** How often the topics that {@link ScanSchedule} finds due are scanned for unopened shards with pending work. */
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
+/** While space is short, the work that frees it runs at least this often. */
+const SHORTAGE_INTERVAL_MS = 2000;
 
 export interface BackgroundOptions {
   readonly environment: ShardEnvironment;
@@ -67,6 +69,7 @@ export class Background {
   /** The subjects are names of instances. */
   readonly #drops: Lanes<string>;
   readonly #reliefs: Lanes<string>;
+  #expeditedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: BackgroundOptions) {
     const { environment, table, manifests } = options;
@@ -225,10 +228,21 @@ export class Background {
   }
 
   #planReliefs(): void {
-    this.#environment.shortage.update();
+    this.#expediteIfShort();
     for (const instance of this.#environment.engines.values())
       if (instance.health.status === 'full' || instance.health.status === 'pressure')
         this.#reliefs.add(instance.name, instance.name, () => relievePressure(instance, this.#options.logs()));
+  }
+
+  #expediteIfShort(): void {
+    const { shortage, engines, clock } = this.#environment;
+    shortage.update();
+    const affected = [...engines.values()].filter(({ name }) => shortage.affects(name));
+    if (affected.length === 0 || clock.monotonic() - this.#expeditedAt < SHORTAGE_INTERVAL_MS) return;
+    this.#expeditedAt = clock.monotonic();
+    for (const name of ['scan', 'reopen', 'upkeep']) this.#loop(name)?.run();
+    // a replicated engine may have copies whose deletion this node missed
+    this.#engines.round(affected.filter(({ engine }) => engine.replication !== undefined));
   }
 
   async #planDrops(): Promise<void> {

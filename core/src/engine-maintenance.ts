@@ -26,8 +26,8 @@ export class EngineMaintenance {
     this.#signal = signal;
   }
 
-  round(): void {
-    for (const instance of this.#environment.engines.values()) {
+  round(instances: Iterable<EngineInstance> = this.#environment.engines.values()): void {
+    for (const instance of instances) {
       this.#measure(instance.name);
       this.#schedule(instance);
     }

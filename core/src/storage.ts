@@ -656,8 +656,11 @@ class NodeStorage implements Storage {
   #topicChanged(event: TopicEvent): void {
     this.#shards.topicChanged(event);
     const { id } = event.topic;
-    if (event.type === 'deleted') this.#background.scans.delete(id);
-    else {
+    if (event.type === 'deleted') {
+      this.#background.scans.delete(id);
+      // the request may have gone to another node, whose disk may be full
+      if (this.#isStarted && this.#environment.cluster?.isController === true) this.#background.runFor('upkeep', id);
+    } else {
       this.#background.scans.add(id);
       this.#cluster.member?.scheduleAssignment(id);
     }

@@ -3,8 +3,6 @@ import type { ClusterNodes } from '../support/cluster-nodes.ts';
 import { KafkaWire } from '../support/kafka-wire.ts';
 import { until } from '../support/wait.ts';
 
-/** Writes must resume this soon after an operator has made space. */
-export const RESUME_LIMIT_MS = 30_000;
 const SHARDS = [0, 1, 2, 3, 4, 5];
 const VALUE = Buffer.alloc(500_000);
 const REQUEST_TIMEOUT_MS = 3000;

@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { DiskFiller, RESUME_LIMIT_MS } from '../chaos/disk-filler.ts';
+import { DiskFiller } from '../chaos/disk-filler.ts';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { SERVICE_RETURNS_MS } from '../support/service-returns.ts';
 import { until } from '../support/wait.ts';
 
 const run = promisify(execFile);
@@ -90,7 +91,7 @@ async function start(engine: string) {
   const folder = await mkdtemp(join(tmpdir(), 'robust-full-'));
   const prepare = async (disk: string): Promise<void> => {
     await mkdir(disk);
-    await run('mount', ['-t', 'tmpfs', '-o', 'size=400m', 'tmpfs', disk]);
+    await run('mount', ['-t', 'tmpfs', '-o', 'size=280m', 'tmpfs', disk]);
   };
   const nodes = new ClusterNodes({ folder, sets: [], prepare });
   onTestFailed(() => console.error(nodes.log));
@@ -110,7 +111,7 @@ async function start(engine: string) {
     await orders.waitUntilServed();
     const ms = Math.round(performance.now() - since);
     console.log(`writes resumed after ${ms} ms`);
-    expect(ms).toBeLessThan(RESUME_LIMIT_MS);
+    expect(ms).toBeLessThan(SERVICE_RETURNS_MS);
   };
   return { nodes, logs, resumesAfter };
 }

@@ -1,5 +1,6 @@
+import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';
 import { until } from '../../support/wait.ts';
-import { DiskFiller, RESUME_LIMIT_MS } from '../disk-filler.ts';
+import { DiskFiller } from '../disk-filler.ts';
 import { expectOthersKeepServing, RECOVERY_LIMIT_MS, type ScenarioContext, type Scenarios } from '../scenario.ts';
 
 export const FULL_DISKS: Scenarios = {
@@ -51,7 +52,7 @@ async function fillAll(stage: ScenarioContext, remedy: (filler: DiskFiller) => P
         await until(`node ${id} to be ready`, () => nodes.admin(id, 'GET', '/readyz').then(() => true));
       await workload.waitUntilServed();
     };
-    await stage.recovers('writes resume', resume(), RESUME_LIMIT_MS);
+    await stage.recovers('writes resume', resume(), SERVICE_RETURNS_MS);
   });
   return filler;
 }

@@ -1,8 +1,9 @@
 import { encodeBatch } from '@robustmq/core';
+import { SERVICE_RETURNS_MS } from '../../../../test/support/service-returns.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';
 
-const MAX_RESUME_MS = 30_000;
+const SERVER_DEFAULTS = { maintenanceIntervalMs: 30_000, deleteGraceMs: 60_000, recoverTimeoutMs: 10_000 };
 const TOPIC = 'logs';
 const SHARDS = 4;
 const VALUE = Buffer.alloc(20_000);
@@ -69,7 +70,7 @@ export class FullDiskWorld {
   constructor(seed, core) {
     const [remedies, incidents] = [Object.entries(REMEDIES), Object.entries(INCIDENTS)];
     this.cluster = new SimCluster(seed, core);
-    this.cluster.tuning = {};
+    this.cluster.tuning = SERVER_DEFAULTS;
     this.#load = new Load(this.cluster);
     // the counts are coprime, so consecutive seeds reach every pair
     this.#remedy = remedies[seed % remedies.length];
@@ -95,12 +96,12 @@ export class FullDiskWorld {
       });
       const since = cluster.clock.monotonic();
       const hasSpace = async () => this.#disks.every((disk) => disk.usedBytes < disk.capacityBytes / 4);
-      if (!(await cluster.within(MAX_RESUME_MS, hasSpace)))
+      if (!(await cluster.within(SERVICE_RETURNS_MS, hasSpace)))
         return cluster.violation(`the disks still hold ${this.#disks.map(({ usedBytes }) => usedBytes)} bytes`);
       await this.#load.finish();
       const ms = Math.round(cluster.clock.monotonic() - since);
       cluster.say(`writes resumed after ${ms} ms`);
-      if (ms > MAX_RESUME_MS) cluster.violation(`writes resumed only after ${ms} ms`);
+      if (ms > SERVICE_RETURNS_MS) cluster.violation(`writes resumed only after ${ms} ms`);
       if (!this.#isTransactional) await this.#expectIdempotence();
     });
   }
