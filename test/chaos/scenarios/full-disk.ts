@@ -38,7 +38,7 @@ export const FULL_DISKS: Scenarios = {
   },
 };
 
-/** The space that is freed comes only from the remedy: the files that shrink the disks stay until writes have resumed. */
+/** Only the remedy frees space: the files that shrink the disks stay until writes have resumed. */
 async function fillAll(stage: ScenarioContext, remedy: (filler: DiskFiller) => Promise<void>): Promise<DiskFiller> {
   const { nodes, disks, workload } = stage;
   const withFree = async (mib: number, [id, ...others]: readonly number[], run: () => Promise<void>): Promise<void> =>

@@ -95,7 +95,10 @@ export class FullDiskWorld {
         await remedy(this);
       });
       const since = cluster.clock.monotonic();
-      const hasSpace = async () => this.#disks.every((disk) => disk.usedBytes < disk.capacityBytes / 4);
+      // nodes that restart after some space was freed are not full, and delete the rest with the usual delays
+      const maxShare = incidentName.endsWith('while space is freed') ? 1 : 1 / 4;
+      const hasSpace = async () =>
+        this.#disks.every(({ isFull, usedBytes, capacityBytes }) => !isFull && usedBytes < maxShare * capacityBytes);
       if (!(await cluster.within(SERVICE_RETURNS_MS, hasSpace)))
         return cluster.violation(`the disks still hold ${this.#disks.map(({ usedBytes }) => usedBytes)} bytes`);
       await this.#load.finish();

@@ -22,7 +22,7 @@ export interface StrayCopiesOptions extends UpkeepOptions {
 
 interface Stray {
   readonly since: number;
-  /** A row has listed the copy, or it is older than this process. If it has no row now, this node missed its deletion. */
+  /** A row has listed the copy, or it predates this process. Without a row, this node missed its deletion. */
   readonly isOld: boolean;
   checkAt: number;
   /** Since when no row has referenced the copy. */
