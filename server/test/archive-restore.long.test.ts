@@ -174,3 +174,28 @@ test('appends after the newest manifest stop a restore until their loss is accep
     expect(accepted.out).not.toContain('stop it');
     expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
   }));
+
+test.each([
+  ['stay, also after a refused restore that would erase them', ['--erase-unlisted', '--accept-loss'], false],
+  ['are erased if a repeated restore requests it', ['--accept-loss', '--accept-loss --erase-unlisted'], true],
+])('objects that the manifest does not list %s', (_, attempts, areErased) =>
+  withStore(async (store) => {
+    const { archive, start, node } = await openBucketSite(store, []);
+    const objectsIn = (folder) => store.objects().filter((name) => name.includes(`/${folder}/`));
+    await expect.poll(() => objectsIn('log'), POLL_OPTIONS).toEqual([]);
+    await append(node, 'orders', ['open']);
+    await expect.poll(async () => (await archive('ls')).error, POLL_OPTIONS).toMatch(/^orders +0 +1 +unknown /m);
+    const [listed] = objectsIn('seg');
+    let out = '';
+    for (const flags of attempts) ({ out } = await archive(`${RESTORE} ${flags}`));
+    expect(out).toContain(areErased ? 'will erase these objects' : 'repeat this command with --erase-unlisted');
+    // the command itself deletes nothing
+    expect(objectsIn('log')).toHaveLength(1);
+    const restored = await start('new');
+    if (areErased) await expect.poll(() => objectsIn('log'), POLL_OPTIONS).toEqual([]);
+    expect(await recordsOf(restored, 'orders')).toEqual(['0 sealed']);
+    await restored.storage.deleteTopic('orders');
+    await expect.poll(() => objectsIn('seg'), POLL_OPTIONS).not.toContain(listed);
+    expect(objectsIn('log')).toHaveLength(areErased ? 0 : 1);
+  }),
+);

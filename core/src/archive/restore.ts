@@ -51,6 +51,11 @@ export interface RestoreOptions {
    */
   readonly stray?: (object: OrphanObject) => void;
   /**
+   * Makes the new cluster delete those objects, although they may hold the only copy of records. A finished restore may
+   * be repeated with this option until the new cluster has started.
+   */
+  readonly erasesUnlisted?: boolean;
+  /**
    * Called with the records that cannot be restored, and may throw to stop the restore. It is called before anything is
    * changed, and again before any topic is created, when lost objects are known too.
    */
@@ -61,6 +66,8 @@ export interface RestoreOptions {
 
 export interface RestoreReport {
   readonly topics: readonly RestoredTopic[];
+  /** With `erasesUnlisted`: how many objects will be deleted. An engine may not support this. */
+  readonly discarded?: number;
 }
 
 export interface RestoredTopic {
@@ -88,6 +95,7 @@ interface AdoptedTier extends Tier {
   readonly incarnation: string;
   /** The ids of the segments that the manifest lists but the store does not have. */
   readonly lost: ReadonlySet<string>;
+  readonly toDiscard: readonly OrphanObject[];
 }
 
 /** The maximum number of rows per commit. */
@@ -140,8 +148,12 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
     await putTopic(options, { ...topic, settings });
   }
+  // last, so that a restore that is refused discards nothing
+  for (const { reader, instance, toDiscard } of tiers)
+    if (toDiscard.length > 0) await reader.discard?.(metaOfInstance(meta, instance), toDiscard);
   await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
-  return { topics };
+  const discarded = tiers.reduce((sum, { toDiscard }) => sum + toDiscard.length, 0);
+  return { topics, ...(options.erasesUnlisted === true && { discarded }) };
 }
 
 function tiersOf({ reader, manifest, instance, otherTiers = [] }: RestoreOptions): Tier[] {
@@ -177,14 +189,14 @@ async function begin(options: RestoreOptions): Promise<boolean> {
 
 /**
  * Whether the restore of another store has just included all of these. Scripts for earlier releases restore one store
- * after the other, which must still succeed.
+ * after the other, which must still succeed. So must a repetition that adds `erasesUnlisted`.
  */
 async function wasIncluded(options: RestoreOptions): Promise<boolean> {
   for (const { instance, manifest } of tiersOf(options)) {
     const found = await options.meta.get(manifestKey(instance));
     const newest = found && manifestRowCodec.decode(found.value, found.key).durable.at(-1);
-    const isUnchanged =
-      newest?.digest === INCLUDED_DIGEST || (newest?.digest === NAMED_DIGEST && instance !== options.instance);
+    const mayRepeat = instance !== options.instance || options.erasesUnlisted === true;
+    const isUnchanged = newest?.digest === INCLUDED_DIGEST || (newest?.digest === NAMED_DIGEST && mayRepeat);
     if (!isUnchanged || newest.writtenAt !== manifest.writtenAt) return false;
   }
   return true;
@@ -195,10 +207,14 @@ async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
   // take over the store before listing it, so that its former cluster can no longer delete anything
   await reader.adopt(metaOfInstance(meta, instance), []);
   const { strays, missing } = compareObjects(reader, manifest);
-  for await (const object of strays) options.stray?.(object);
+  const toDiscard: OrphanObject[] = [];
+  for await (const object of strays) {
+    options.stray?.(object);
+    if (options.erasesUnlisted === true && reader.discard !== undefined) toDiscard.push(object);
+  }
   const lost = await findLostSegments(options, missing);
   const incarnation = await adoptAll(options, ({ id }) => !lost.has(id));
-  return { reader, manifest, instance, incarnation, lost };
+  return { reader, manifest, instance, incarnation, lost, toDiscard };
 }
 
 /** A listing may lag, so an object in `missing` counts as lost only if it cannot be opened either. */

@@ -253,6 +253,19 @@ class ObjectArchive implements ArchiveReader {
     return { incarnation: this.cluster };
   }
 
+  /** The sweeper deletes an ended session's objects that nothing references. */
+  async discard(meta: Meta, objects: readonly { readonly name: string; readonly bytes: number }[]): Promise<void> {
+    for (let at = 0; at < objects.length; at += ADOPT_BATCH_SIZE)
+      await meta.commitEach(
+        objects.slice(at, at + ADOPT_BATCH_SIZE).map(({ name, bytes }) => {
+          const key = objectKey(name);
+          const kind = LOG_OBJECT_PATTERN.test(name) ? 'log' : 'segment';
+          const value = objectCodec.encode({ kind, state: 'stored', life: ADOPTED_SESSION_NAME, bytes });
+          return { id: this.#world.random.uuid(), guards: [{ key, revision: 0 }], puts: [{ key, value }] };
+        }),
+      );
+  }
+
   close(): Promise<void> {
     return this.#store.close();
   }

@@ -19,8 +19,8 @@ export class Orphans {
     if (this.#sample.length < Orphans.MAX_SHOWN) this.#sample.push(object);
   }
 
-  get isEmpty(): boolean {
-    return this.#count === 0;
+  get count(): number {
+    return this.#count;
   }
 
   summary(): object {

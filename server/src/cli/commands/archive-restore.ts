@@ -36,11 +36,14 @@ export const archiveRestore: Command = {
     ...STORE_FLAGS,
     'old-cluster-is-gone': { help: 'Required: confirm that the old cluster will never write to this archive again' },
     'accept-loss': { help: 'Restore the rest if records are missing' },
+    'erase-unlisted': {
+      help: 'Let the restored node delete the objects that are not in the manifest, with any records in them',
+    },
   },
   notes: [
     'Restores the topics in all stores of the cluster, whichever one --engine names. If records are missing, it lists them and fails.',
     'The segments stay in place, and the store records the new cluster as their owner: the old cluster can no longer write or delete there. Offsets continue far above the last one that may have been assigned.',
-    'Objects in the store that are not in the manifest are not restored. They are reported, and those that may be newer than the manifest are marked.',
+    'Objects in the store that are not in the manifest are not restored. They are reported, and those that may be newer than the manifest are marked. They stay in the store unless you pass --erase-unlisted.',
   ],
   async run(call) {
     if (!call.flags.has('old-cluster-is-gone'))
@@ -65,8 +68,9 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
   const isSkipped = ({ lostFrom, unsealedIn }: MissingRange): boolean =>
     skipped.length > 0 && lostFrom === undefined && unsealedIn === undefined;
   const lateJson = late.length > 0 && { appendedLater: late };
-  const { topics } = await withProgress(io, (showProgress) =>
+  const { topics, discarded } = await withProgress(io, (showProgress) =>
     restore(stores, skipped, {
+      erasesUnlisted: flags.has('erase-unlisted'),
       stray: (object) => orphans.add(object),
       progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
       missing: (ranges) => {
@@ -87,14 +91,21 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     .filter((engine) => hasManifests(engine) && !stores.some(({ instance }) => instance === engine.name))
     .map(({ name }) => name);
   const { number, writtenAt } = manifest;
-  const json = { manifest: number, writtenAt, topics, unlisted: orphans.summary(), missing, ...lateJson, notRestored };
+  const json = {
+    manifest: number,
+    writtenAt,
+    topics,
+    unlisted: orphans.summary(),
+    discarded,
+    missing,
+    ...lateJson,
+    notRestored,
+  };
   return printResult(call, json, () =>
     [
       `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
       orphans.text(),
-      orphans.isEmpty
-        ? ''
-        : 'The restored node never erases these objects. Delete them if you do not need their records.\n',
+      erasureText(orphans.count, discarded),
       missingText(missing, late),
       changedText(topics),
       ...notRestored.map(
@@ -109,7 +120,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
 async function restore(
   [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
   skipped: readonly string[],
-  callbacks: Pick<RestoreOptions, 'stray' | 'progress' | 'missing'>,
+  options: Pick<RestoreOptions, 'erasesUnlisted' | 'stray' | 'progress' | 'missing'>,
 ): Promise<RestoreReport> {
   const data = await openDataDirectory(config.data);
   try {
@@ -128,7 +139,7 @@ async function restore(
         // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
         engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
         defaultEngine: config.policy.defaults.engine,
-        ...callbacks,
+        ...options,
       });
       for (const name of [instance, ...otherTiers.map((tier) => tier.instance)])
         await recordRestoredEngine(meta, systemRandom, archiveIn(config, name));
@@ -139,6 +150,14 @@ async function restore(
   } finally {
     await data.release();
   }
+}
+
+function erasureText(unlisted: number, discarded: number | undefined): string {
+  if (unlisted === 0) return '';
+  if (discarded === undefined)
+    return 'These objects are kept, even after their topics are deleted, because they may hold records that were not restored. To give them up, repeat this command with --erase-unlisted before you start the node.\n';
+  if (discarded === unlisted) return 'The restored node will erase these objects.\n';
+  return `The restored node will erase ${discarded} of these objects. The engine of the others cannot, so delete them yourself.\n`;
 }
 
 function topicTable(topics: readonly RestoredTopic[]): string {
