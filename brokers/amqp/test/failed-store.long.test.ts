@@ -3,8 +3,9 @@ import { type Broker, MemoryShare, noopMetrics, silentLogger, systemRandom } fro
 import { MemoryMeta } from '@robustmq/core/testing';
 import amqplib from 'amqplib';
 import rhea from 'rhea';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { TwoStores } from '../../../core/test/storage/two-stores.ts';
+import { DispatchedQueue } from '../../common/src/queue/dispatched.ts';
 import amqp from '../src/index.ts';
 import { SETTINGS } from './v091/peer.ts';
 
@@ -123,6 +124,32 @@ describe('While one store hangs', () => {
     await until(() => received.length === 12);
     // a transaction times out after 10 s
     expect(world.clock.monotonic() - since).toBeLessThan(10_000);
+  });
+
+  it('a queue stores acknowledgements while its dead letters wait for it', async () => {
+    const [advance, forward] = ['advance', 'forward'].map((name) => vi.spyOn(DispatchedQueue.prototype, name));
+    onTestFinished(() => void vi.restoreAllMocks());
+    const channel = await done(openChannel(['bad']));
+    await done(channel.assertQueue('source', { deadLetterExchange: '', deadLetterRoutingKey: 'bad' }));
+    const received = [];
+    await done(channel.consume('source', (message) => received.push(message)));
+    for (let i = 0; i < 2; i++) channel.sendToQueue('source', BODY);
+    await until(() => received.length === 2);
+    world.fault = 'hangs';
+    const since = world.clock.monotonic();
+    channel.reject(received[1], false);
+    await until(() => forward.mock.calls.length > 0);
+    channel.ack(received[0]);
+    // the result is the stored ack floor
+    const isStoredTo = (floor: number) => advance.mock.settledResults.some(({ value }) => value === floor);
+    await until(() => isStoredTo(1));
+    // a transaction times out after 10 s
+    expect(world.clock.monotonic() - since).toBeLessThan(10_000);
+    world.heal();
+    await until(() => isStoredTo(2));
+    await done(channel.consume('bad', (message) => received.push(message)));
+    await until(() => received.length === 3);
+    expect(forward).toHaveBeenCalledOnce();
   });
 
   it('a 1.0 link that floods its queue still publishes to the other', async () => {

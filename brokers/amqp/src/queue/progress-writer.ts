@@ -1,7 +1,7 @@
 /**
  * Stores the outcomes of a topic-backed queue's messages: its progress, its dead letters, and the trimming of its
- * topic. Writes run one at a time and lag behind deliveries, so messages acknowledged just before a crash are delivered
- * again.
+ * topic. Writes of progress run one at a time and lag behind deliveries, so messages acknowledged just before a crash
+ * are delivered again. They continue while a batch of dead letters waits for its store.
  */
 import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
 import { newQueueCounters, type QueueCounters, type Steps, validateRecord } from '@robustmq/broker-common/internal';
@@ -25,6 +25,8 @@ import { progressOf, shardFor, topicNameOf } from './topics.ts';
 /** The pause between two writes of a busy queue. */
 const PAUSE_MS = 20;
 const RETRY_MS = 250;
+/** How long a batch of dead letters may delay the next write of progress. */
+const DEAD_LETTER_WAIT_MS = 250;
 const STOP_TIMEOUT_MS = 5000;
 const WARN_EVERY_MS = 60_000;
 /**
@@ -71,6 +73,9 @@ export class ProgressWriter {
   readonly #unconfirmed = new Map<LogReadyList, QueueAdvance>();
   #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
   #running: Promise<void> | undefined;
+  /** The batch of dead letters that is being written, and the latest write of progress. Neither rejects. */
+  #batch: Promise<void> | undefined;
+  #lastProgressWrite: Promise<void> | undefined;
   #trimTimer: Timer | undefined;
   #warnedAt = Number.NEGATIVE_INFINITY;
   #isFailing = false;
@@ -107,8 +112,11 @@ export class ProgressWriter {
   async flush(): Promise<void> {
     if (this.#isFailing || (this.#running === undefined && !this.#hasWork())) return;
     const pending = [...this.#pendingDeadLetters];
-    do await this.stored();
-    while (pending.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item)));
+    await this.stored();
+    while (pending.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item))) {
+      await this.#batch;
+      await this.stored();
+    }
   }
 
   /** The message stays unfinished until its dead letters are written. */
@@ -125,9 +133,14 @@ export class ProgressWriter {
     this.#trimTimer?.cancel();
     const last = async (): Promise<void> => {
       await this.#running;
-      await this.#write()
-        .then(endEpoch)
-        .catch((err: unknown) => this.#shared.logger.debug({ err }, 'a queue stopped without saving its state'));
+      try {
+        if (this.#batch !== undefined) await Promise.all([this.#writeProgress(), this.#batch]);
+        await this.#write();
+        await this.#batch;
+        await endEpoch();
+      } catch (err) {
+        this.#shared.logger.debug({ err }, 'a queue stopped without saving its state');
+      }
     };
     await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, last());
     for (const { reject } of this.#waiting.splice(0)) reject(queueMovedError(this.#spec));
@@ -157,8 +170,34 @@ export class ProgressWriter {
   }
 
   async #write(): Promise<void> {
+    if (this.#pendingDeadLetters.size > 0 && this.#batch === undefined) {
+      const written = this.#writeDeadLetters();
+      this.#batch = written
+        .catch((error: unknown) => this.#logFailure(error))
+        .then(() => {
+          this.#batch = undefined;
+        });
+      if (await settlesWithin(this.#shared.clock, DEAD_LETTER_WAIT_MS, written)) return await this.#batch;
+    }
+    await this.#writeProgress();
+  }
+
+  async #writeDeadLetters(): Promise<void> {
     // collect dead letters first: a message must be stored as unfinished before the progress log can mark it finished
-    const pending = this.#pendingDeadLetters.size === 0 ? [] : await this.#shared.budget.run(this.#dueDeadLetters());
+    const pending = await this.#shared.budget.run(this.#dueDeadLetters());
+    await this.#writeProgress();
+    if (pending.length === 0) return;
+    await Promise.all(this.#readyLists.map((readyList) => this.#forward(readyList, pending)));
+    this.#changed();
+  }
+
+  #writeProgress(): Promise<void> {
+    const written = this.#lastProgressWrite?.then(() => this.#advanceAll()) ?? this.#advanceAll();
+    this.#lastProgressWrite = written.catch(() => {}); // the caller handles the error
+    return written;
+  }
+
+  async #advanceAll(): Promise<void> {
     const waiting = this.#waiting.splice(0);
     const outcomes = await Promise.allSettled(this.#readyLists.map((readyList) => this.#advance(readyList)));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
@@ -167,9 +206,6 @@ export class ProgressWriter {
       throw failure.reason;
     }
     for (const { resolve } of waiting) resolve();
-    if (pending.length === 0) return;
-    await Promise.all(this.#readyLists.map((readyList) => this.#forward(readyList, pending)));
-    this.#changed();
   }
 
   async #advance(readyList: LogReadyList): Promise<void> {
@@ -189,8 +225,7 @@ export class ProgressWriter {
     const due: DueDeadLetter[] = [];
     const capacity = new TargetCapacity();
     let bytes = 0;
-    // skip dead letters that are added during this loop, or it might never end and acknowledgements would not be
-    // written
+    // skip dead letters that are added during this loop, or it might never end
     let left = this.#pendingDeadLetters.size;
     for (const [item, pending] of this.#pendingDeadLetters) {
       if (bytes >= DEAD_LETTER_BATCH_BYTES || due.length >= DEAD_LETTER_BATCH_COUNT || left-- === 0) break;
