@@ -95,7 +95,10 @@ export class StorageCluster {
     const { nodeId, traits } = this.#environment;
     const where = `node ${nodeId}`;
     if (this.replaced !== undefined) return [{ code: this.replaced.code, where, detail: this.replaced.message }];
-    if (this.isIsolated()) return [{ code: 'NODE_IMPAIRED', where, detail: 'it is cut off from the other nodes' }];
+    if (this.isIsolated())
+      return [
+        { code: 'NODE_IMPAIRED', where, detail: 'it is cut off from the other nodes. Check the network and its MTU' },
+      ];
     // A broker with a bad disk still serves clients. Any other node is then missing from the journal's quorum.
     if (this.member?.health.impairment === 'disk' && !hasRole(traits ?? {}, 'broker'))
       return [{ code: 'NODE_IMPAIRED', where, detail: 'its journal disk is full, broken or slow' }];

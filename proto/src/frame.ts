@@ -28,7 +28,7 @@ export const KIND = {
   cancel: 6,
   /** A one-way message. */
   message: 7,
-  /** Keepalive. */
+  /** Keepalive. Its body is ignored. */
   alive: 8,
 } as const;
 

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type SecureContextOptions } from 'node:tls';
 import { type Clock, Credit, type Logger, type Random, StorageError, type Timer } from '@robustmq/core';
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff, MTU_PROBE } from '@robustmq/core/internal';
 import type { Address } from './address.ts';
 import { Connection, MAX_MESSAGE_BYTES, type Message } from './connection.ts';
 import { decodeError } from './errors.ts';
@@ -295,6 +295,8 @@ export class Link {
       const proof = proofOf(self.secret, 'who connects', nonces);
       connection.send({ kind: KIND.hello, correlation: 0, body: encodeHello(self, { proof }) });
     }
+    // With a wrong MTU, each new connection would otherwise work until its first large message.
+    if (to !== undefined) connection.send({ kind: KIND.alive, correlation: 0, body: MTU_PROBE });
     this.#creditBytes = hello.credit ?? MAX_MESSAGE_BYTES;
     this.#credit = new Credit(this.#creditBytes);
     this.#backoff.reset();

@@ -12,6 +12,8 @@ export interface Cut {
   readonly ports: readonly number[];
   /** With `answers`, the node's requests still arrive. */
   readonly loses: 'requests' | 'answers';
+  /** Packets up to this size still pass. */
+  readonly mtu?: number;
 }
 
 /**
@@ -38,8 +40,8 @@ export class Network {
 
   /** @throws if no packet was dropped meanwhile */
   async during(cuts: readonly Cut[], meanwhile: () => Promise<unknown>): Promise<void> {
-    const rule = ({ from, ports, loses }: Cut): string =>
-      `add rule ip chaos cuts ct mark ${from} tcp ${loses === 'requests' ? 'dport' : 'sport'} { ${ports} } counter drop`;
+    const rule = ({ from, ports, loses, mtu = 0 }: Cut): string =>
+      `add rule ip chaos cuts ct mark ${from} tcp ${loses === 'requests' ? 'dport' : 'sport'} { ${ports} } meta length > ${mtu} counter drop`;
     nft(cuts.map(rule).join('\n'));
     try {
       await meanwhile();

@@ -1,7 +1,7 @@
 /**
  * Assigns shard owners. It is active on one node at a time. Every change is guarded by the `controller` row, so two
  * nodes that both believe they are the controller do no harm. A node is declared down when it has sent no heartbeat for
- * its failure timeout, by this node's clock, while Meta accepted this node's own heartbeats. A slow Meta therefore
+ * its failure timeout, by this node's clock, while Meta returned this node's own heartbeats. A slow Meta therefore
  * makes no node look dead. The shards of a node that is down or impaired get new owners. A round examines all topics
  * only after a node has changed. Otherwise it examines those whose settings or owners have changed.
  */
@@ -186,6 +186,8 @@ export class Controller {
       holder === undefined ||
       holder.node === cluster.node ||
       silent.includes(holder.node) ||
+      // a node that is cut off may be unable to read from Meta
+      (cluster.impairmentOf(holder.node) === 'network' && cluster.impairmentOf(cluster.node) !== 'network') ||
       cluster.stateOf(holder.node) !== 'up';
     if (!isFree || this.#defersToMetaNode(silent)) return undefined;
     const result = await meta.commit({

@@ -183,8 +183,10 @@ export class Member {
 
   async #runController(topicIds: readonly string[] | undefined): Promise<void> {
     if (this.#isReplaced) return;
+    // While this node's own heartbeats do not come back from Meta, the silence of the others proves nothing.
+    const seen = this.#heartbeats.get(String(this.#options.cluster.node))?.count ?? 0;
     await (topicIds === undefined
-      ? this.#controller.round(this.#session, this.#heartbeatCount)
+      ? this.#controller.round(this.#session, Math.min(seen, this.#heartbeatCount))
       : this.#controller.place(topicIds));
   }
 

@@ -64,7 +64,7 @@ export function localNodeProblems(node: number, health: NodeHealth): StorageProb
         code: 'NODE_IMPAIRED',
         where,
         detail:
-          'it is cut off from Meta and sends clients to other nodes. Check the network, and that the other nodes run',
+          'it is cut off from Meta and sends clients to other nodes. Check the network and its MTU, and that the other nodes run',
       },
     ];
   if (health.isCutOff) return [{ code: 'NODE_IMPAIRED', where, detail: IMPAIRMENTS.network }];
@@ -81,7 +81,7 @@ export function localNodeProblems(node: number, health: NodeHealth): StorageProb
 const IMPAIRMENTS: Readonly<Record<Impairment, string>> = {
   disk: 'its journal disk is full, broken, hung or very slow, so other nodes serve its shards. Its /readyz says which',
   network:
-    'it and other nodes do not reach each other on cluster.port, so other nodes serve its shards. Check the firewall and cluster.advertised',
+    'it and other nodes do not reach each other on cluster.port, so other nodes serve its shards. Check the firewall, the MTU and cluster.advertised',
 };
 
 function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInstance>): NodeRole[] {

@@ -19,28 +19,29 @@ export class MetaFaults {
 
   /** Returns one process's view of Meta. */
   of(meta, process) {
-    const call = async (run, isWrite) => {
+    const works = (kind) => process.hasMeta() && !process.failingMetaCalls.includes(kind);
+    const call = async (kind, run) => {
       await process.pass();
       await this.#delay(process);
       await process.pass();
-      if ((this.isAway && !this.calm) || !process.hasMeta()) throw metaUnavailable('none');
+      if ((this.isAway && !this.calm) || !works(kind)) throw metaUnavailable('none');
       const result = await run();
       await this.#delay(process);
       await process.pass();
-      if (isWrite && !this.calm && this.random.next() < 0.02) throw metaUnavailable('unknown');
+      if (kind === 'commit' && !this.calm && this.random.next() < 0.02) throw metaUnavailable('unknown');
       return result;
     };
     const self = this;
     return {
-      get: (key) => call(() => meta.get(key)),
-      list: (options) => call(() => meta.list(options)),
-      commit: (mutation) => call(() => meta.commit(mutation), true),
-      commitEach: (mutations) => call(() => meta.commitEach(mutations), true),
+      get: (key) => call('get', () => meta.get(key)),
+      list: (options) => call('list', () => meta.list(options)),
+      commit: (mutation) => call('commit', () => meta.commit(mutation)),
+      commitEach: (mutations) => call('commit', () => meta.commitEach(mutations)),
       async *watch(options) {
         for await (const events of meta.watch(options)) {
           await self.#delay(process);
           await process.pass();
-          if (!process.hasMeta()) throw metaUnavailable('none');
+          if (!works('watch')) throw metaUnavailable('none');
           // changes made before the watch restarts are picked up by a listing, not as events
           if (!self.calm && self.random.next() < 0.01) throw metaUnavailable('none');
           yield events;

@@ -8,6 +8,8 @@ export class Process {
   metaMs = 0;
   /** Whether the process can reach a Meta that has a majority. */
   hasMeta = () => true;
+  /** The kinds of calls to Meta that fail even so: `get`, `list`, `commit`, `watch`. */
+  failingMetaCalls = [];
   #waiting = [];
 
   get isRunning() {

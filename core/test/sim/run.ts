@@ -3,7 +3,8 @@
 //   --from N      the first seed
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
-//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `members`, `meta`, `founding` or `journal`
+//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `mtu`,
+//                 `members`, `meta`, `founding` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
@@ -18,7 +19,8 @@ import { seed as defaultSeed } from '../../../test/support/seeds.ts';
 import { ClockWorld } from './cluster/clock-world.ts';
 import { FULL_DISK_MUTANTS, FullDiskWorld } from './cluster/full-disk-world.ts';
 import { HalfDeadWorld } from './cluster/half-dead-world.ts';
-import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
+import { MtuWorld } from './cluster/mtu-world.ts';
+import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, MTU_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
 import { OperatorWorld } from './cluster/operator-world.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
@@ -48,6 +50,12 @@ const WORLDS = [
     what: 'an operator who frees space when all disks are full',
     run: async (seed, core) => runWorld(new FullDiskWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: FULL_DISK_MUTANTS },
+  },
+  {
+    name: 'mtu',
+    what: 'a node that loses large messages',
+    run: async (seed, core) => runWorld(new MtuWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: MTU_MUTANTS },
   },
   {
     name: 'clocks',

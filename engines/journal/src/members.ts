@@ -159,6 +159,11 @@ export class Members {
   /** The members, cached for a few seconds at most. */
   async all(): Promise<readonly Member[]> {
     if (this.#options.clock.monotonic() - this.#lastReadAt < MEMBERS_CACHE_MS) return this.known;
+    return await this.recent();
+  }
+
+  /** Reads the members, or joins a read that is in progress. */
+  async recent(): Promise<readonly Member[]> {
     this.#refreshing ??= this.refresh().finally(() => {
       this.#refreshing = undefined;
     });
@@ -220,6 +225,7 @@ export class Members {
   }
 
   isAvoided(node: number): boolean {
+    if (this.#roster.some((member) => member.node === node && member.isCutOff === true)) return true;
     return this.#options.clock.monotonic() - (this.#unresponsiveAt.get(node) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS;
   }
 
@@ -267,6 +273,7 @@ export class Members {
         isJournal: hasRole(row, 'journal'),
         isDraining: state?.isDraining === true,
         hasBadDisk: state?.impairment === 'disk',
+        isCutOff: state?.isUp === false || state?.impairment === 'network',
       });
     }
     return roster;

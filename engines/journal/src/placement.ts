@@ -20,6 +20,8 @@ export interface Member extends Disk {
   readonly isDraining: boolean;
   /** Its disk is full, broken, hung or very slow. The member is treated as unresponsive. */
   readonly hasBadDisk?: boolean;
+  /** The cluster counts it as down or cut off. It may still answer small requests, as with a wrong MTU. */
+  readonly isCutOff?: boolean;
   /** See `DiskRow.isUnverified`. */
   readonly isUnverified?: boolean;
   /** As of its last ping. Absent for nodes of earlier releases. */

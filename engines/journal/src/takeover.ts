@@ -107,14 +107,36 @@ async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow)
   // the more replicas respond, the more disks are known to have a complete copy
   const responses = await gather(clock, fenceCalls, { enough: Math.max(enough, quorum), graceMs: GRACE_MS });
   if (responses.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
+  const succeeded = await withoutCutOff(members, row, responses.succeeded);
   try {
-    return await resolveEnd(options, id, row, { ...responses, damaged });
+    return await resolveEnd(options, id, row, { ...responses, succeeded, damaged });
   } catch (error) {
     if (options.acceptLoss !== true || !isStorageError(error, 'SEGMENT_LOST', 'CORRUPT')) throw error;
     const left = await salvage(members, id, row);
     if (left === undefined) throw error;
     return left;
   }
+}
+
+/**
+ * A node that is cut off may answer the fence, but be unable to send or receive the tail. Its response is treated as
+ * lost if the others are sure to have every acknowledged append, and a quorum can be reached without it.
+ */
+async function withoutCutOff(
+  members: Members,
+  { replicas, quorum }: SegmentRow,
+  responses: readonly FenceResponse[],
+): Promise<readonly FenceResponse[]> {
+  const enough = replicas.length - quorum + 1;
+  if (responses.length <= enough || responses.every(({ end }) => end === responses[0]?.end)) return responses;
+  const reachable = (await members.recent()).filter(({ isCutOff }) => isCutOff !== true);
+  const rest = responses.filter(({ disk }) => isAmong(disk, reachable));
+  const committed = Math.max(...responses.map((response) => response.committed));
+  const isSufficient =
+    rest.filter(({ mayBeShort, isRestored }) => mayBeShort !== true && isRestored !== true).length >= enough &&
+    rest.some(({ end }) => end >= committed) &&
+    countMachines(reachable.filter(({ isJournal }) => isJournal)) >= quorum;
+  return isSufficient ? rest : responses;
 }
 
 /**

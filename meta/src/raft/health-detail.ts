@@ -45,7 +45,7 @@ export function healthDetail({
   if (waitingFor !== undefined)
     return `the metadata of this node may be restored from a backup, so it does not vote until it has compared logs and caught up. It is waiting for ${waitingFor.map((id) => `node ${describe(id)}`).join(', ') || 'the other members'}. Start them. If they are lost for good, start this node once with \`--set node.restoreCheck=off\`: what was acknowledged after the backup may then be lost`;
   const others = otherIds().map(describe);
-  return `there is no leader among the members of the cluster: are most of them reached? The others are ${others.join(', ')}. Start more than half of them, all with one cluster.tls authority; if their addresses have changed, list the new ones in meta.addrs or meta.seeds; if they are lost for good, see \`robust-server cluster recover --help\``;
+  return `there is no leader among the members of the cluster: are most of them reached? The others are ${others.join(', ')}. Start more than half of them, all with one cluster.tls authority; if they run, check the network and its MTU; if their addresses have changed, list the new ones in meta.addrs or meta.seeds; if they are lost for good, see \`robust-server cluster recover --help\``;
 }
 
 function describeLinkError(links: HostState['links'], id: number): string {

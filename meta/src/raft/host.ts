@@ -349,8 +349,10 @@ export class MemberHost {
 
   /** The member, for requests from nodes without the role meta. They fail over to another member if this throws. */
   #serving(): Member {
-    if (!this.#requireMember().isStalled) return this.#requireMember();
-    throw new StorageError('META_UNAVAILABLE', 'the disk of this member of Meta hangs', { outcome: 'unknown' });
+    const member = this.#requireMember();
+    if (!member.isStalled && !member.isLeaderUnreachable) return member;
+    const why = member.isStalled ? 'the disk of this member of Meta hangs' : 'this member does not reach the leader';
+    throw new StorageError('META_UNAVAILABLE', why, { outcome: 'unknown' });
   }
 
   #receive(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {

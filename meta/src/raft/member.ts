@@ -180,6 +180,12 @@ export class Member {
     return this.#disk.isStalled;
   }
 
+  /** The leader has stopped answering this member, so proposals may be lost although its heartbeats still arrive. */
+  get isLeaderUnreachable(): boolean {
+    const { leader } = this.#status;
+    return this.#reports.latest.has(leader) && !this.#isUp(leader);
+  }
+
   /**
    * The members that this one is waiting for after being restored from a backup. `undefined` if this member is trusted.
    */

@@ -3,6 +3,7 @@
  * that it does support.
  */
 import { isStorageError, StorageError } from '@robustmq/core';
+import { MTU_PROBE } from '@robustmq/core/internal';
 import type { NodeLinks } from '@robustmq/proto';
 import type { Channel } from '../grpc/channel.ts';
 import type { Greeting } from './address-book.ts';
@@ -26,10 +27,14 @@ export async function greet(links: NodeLinks, address: string, greeting: Greetin
   }
 }
 
-/** @param connect opens a gRPC channel to the same member */
+/**
+ * The request is padded, and shares its connection with Raft's messages. On a path that drops large packets, it blocks
+ * the heartbeats behind it, so Raft replaces a leader that could not exchange large entries.
+ * @param connect opens a gRPC channel to the same member
+ */
 export async function requestReport(links: NodeLinks, id: number, connect: () => Channel): Promise<Report> {
   try {
-    return fromJson(await links.call(id, REPORT, [], { timeoutMs: TIMEOUT_MS }));
+    return fromJson(await links.call(id, REPORT, MTU_PROBE, { timeoutMs: TIMEOUT_MS }));
   } catch (error) {
     if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
   }

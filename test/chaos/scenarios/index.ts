@@ -14,6 +14,7 @@ import { POWER_CUTS } from './power-cut.ts';
 import { RESTARTS } from './restart.ts';
 import { RESTORES } from './restore.ts';
 import { WIPES } from './wipe.ts';
+import { WRONG_MTUS } from './wrong-mtu.ts';
 
 /** Scenarios named `nats-N` are modelled on Jepsen's findings for NATS 2.12.1, reported as nats-io/nats-server#N. */
 export const SCENARIOS: Scenarios = {
@@ -22,6 +23,7 @@ export const SCENARIOS: Scenarios = {
   ...PARTITIONS,
   ...ISOLATIONS,
   ...DATA_PORT_CUTS,
+  ...WRONG_MTUS,
   ...FULL_DISKS,
   ...BAD_DISKS,
   ...INSTABILITIES,

@@ -41,6 +41,7 @@ export class NodeHealth {
   #ticks = 0;
   #tickedAt: number | undefined;
   #heartbeatTick = 0;
+  #isAnnounced = false;
 
   constructor(options: NodeHealthOptions) {
     const { clock, engines, pings, traits = {} } = options;
@@ -50,7 +51,12 @@ export class NodeHealth {
     const replicated = [...engines.values()].flatMap(({ engine }) => engine.replication ?? []);
     const probe = (): Promise<unknown> => Promise.allSettled(replicated.map((one) => one.probeDisk()));
     this.#disk = replicated.length > 0 && hasRole(traits, 'journal') ? new DiskWatch(clock, probe) : undefined;
-    this.#links = pings && new LinkWatch(pings, MAX_TIMEOUT_FACTOR * failureTimeoutMs, () => this.#hasMeta);
+    this.#links =
+      pings &&
+      new LinkWatch(pings, MAX_TIMEOUT_FACTOR * failureTimeoutMs, (caller) => ({
+        hasMeta: this.#hasMeta,
+        cannotReachCaller: this.#isUnreachable(caller),
+      }));
   }
 
   get impairment(): Impairment | undefined {
@@ -105,8 +111,7 @@ export class NodeHealth {
     this.#disk?.tick(Math.max(0, now - (this.#tickedAt ?? now) - HEARTBEAT_INTERVAL_MS));
     this.#tickedAt = now;
     this.#ticks++;
-    const announced = cluster.living().flatMap(({ id, listeners }) => (Object.keys(listeners).length > 0 ? id : []));
-    this.#links?.tick(announced.includes(cluster.node) ? announced.filter((id) => id !== cluster.node) : []);
+    this.#links?.tick(this.#peers());
     const fresh = [...this.#heartbeats].flatMap(([node, { row, tick }]) =>
       this.#ticks - tick <= FRESH_TICKS && cluster.stateOf(node) === 'up' ? { node, ...row } : [],
     );
@@ -119,12 +124,32 @@ export class NodeHealth {
       isImpaired: cluster.impairmentOf(node) !== undefined,
       isDisposable: cluster.isDisposable(node),
     }));
-    this.#cutOff.observe(cutOffNodes(connectivity).includes(cluster.node));
+    const seesOwnHeartbeats = fresh.some(({ node }) => node === cluster.node);
+    this.#cutOff.observe(seesOwnHeartbeats ? cutOffNodes(connectivity).includes(cluster.node) : this.#isToldCutOff());
     this.#stale.observe(!this.#hasMeta && this.#othersMayHaveMeta());
   }
 
   close(): void {
     this.#links?.close();
+  }
+
+  /** The nodes to ping. Each node begins after its own id, so that not all send their large pings to the same ones. */
+  #peers(): number[] {
+    const { cluster } = this.#options;
+    const announced = cluster.living().flatMap(({ id, listeners }) => (Object.keys(listeners).length > 0 ? id : []));
+    // a node that was declared down still needs its pings to learn that it is isolated
+    this.#isAnnounced ||= announced.includes(cluster.node);
+    if (!this.#isAnnounced) return [];
+    return [...announced.filter((id) => id > cluster.node), ...announced.filter((id) => id < cluster.node)];
+  }
+
+  /**
+   * Whether most members answer that they cannot reach this node. A node that receives no large packets may still store
+   * its heartbeats in Meta, but cannot read the reports of the others there.
+   */
+  #isToldCutOff(): boolean {
+    const members = [...(this.#links?.links() ?? [])].filter(([node]) => !this.#options.cluster.isDisposable(node));
+    return 2 * members.filter(([, link]) => link.hasMeta && link.cannotReachCaller).length > members.length;
   }
 
   get #hasMeta(): boolean {
@@ -146,10 +171,13 @@ export class NodeHealth {
   }
 
   #unreachable(): number[] {
-    return [...(this.#links?.links() ?? [])].flatMap(([node, { missed }]) => {
-      const timeoutMs = Math.max(this.#timeout.ms, this.#heartbeats.get(node)?.row.timeoutMs ?? 0);
-      return missed * HEARTBEAT_INTERVAL_MS > timeoutMs ? node : [];
-    });
+    return [...(this.#links?.links().keys() ?? [])].filter((node) => this.#isUnreachable(node));
+  }
+
+  #isUnreachable(node: number): boolean {
+    const missed = this.#links?.links().get(node)?.missed ?? 0;
+    const timeoutMs = Math.max(this.#timeout.ms, this.#heartbeats.get(node)?.row.timeoutMs ?? 0);
+    return missed * HEARTBEAT_INTERVAL_MS > timeoutMs;
   }
 
   /** An owner's own disk is part of each quorum, so its shards accept no records while that disk is full or broken. */

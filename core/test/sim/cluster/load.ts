@@ -10,9 +10,11 @@ const PAUSE_MS = 400;
 export class Load {
   readonly #cluster;
   readonly #writers = [];
+  readonly #recordBytes;
   #isStopping = false;
 
-  constructor(cluster) {
+  constructor(cluster, { recordBytes = 0 } = {}) {
+    this.#recordBytes = recordBytes;
     this.#cluster = cluster;
   }
 
@@ -97,12 +99,13 @@ export class Load {
     const cluster = this.#cluster;
     for (let via = cluster.pick(cluster.running); !this.#isStopping || writer.isWaiting; ) {
       const sequence = writer.acknowledged.length;
-      const batches = [batch([`r${sequence}`], { id: writer.id, sequence })];
+      const value = `r${sequence}`.padEnd(this.#recordBytes);
+      const batches = [batch([value], { id: writer.id, sequence })];
       writer.isWaiting = true;
       try {
         const { base } = await this.#atOwner(via, writer, (shard) => shard.append(batches));
         const now = cluster.clock.monotonic();
-        writer.acknowledged.push(`${base}:r${sequence}`);
+        writer.acknowledged.push(`${base}:${value}`);
         writer.outageMs = Math.max(writer.outageMs, now - writer.servedAt);
         writer.servedAt = now;
         writer.isWaiting = false;

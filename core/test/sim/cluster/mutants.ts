@@ -48,6 +48,20 @@ export const CLOCK_MUTANTS = [
   ),
 ];
 
+export const MTU_MUTANTS = [
+  mutant('pings are small', 'health/link-watch.ts', 'isLarge ? MTU_PROBE : EMPTY', 'EMPTY'),
+  mutant('a small ping follows a lost one', 'health/link-watch.ts', 'link.hasFailed || ', ''),
+  mutant('a node that is declared down stops pinging', 'health/node-health.ts', '#isAnnounced ||=', '#isAnnounced ='),
+  mutant('a node that cannot follow Meta declares others down', 'member.ts', 'Math.min(seen, ', 'Math.max(seen, '),
+  mutant(
+    'a controller that is cut off keeps its role',
+    'controller.ts',
+    "impairmentOf(holder.node) === 'network'",
+    'node < 0',
+  ),
+  mutant('only Meta tells a node that it is not reached', 'health/node-health.ts', 'this.#isToldCutOff()', 'false'),
+];
+
 export const HALF_DEAD_MUTANTS = [
   mutant('a slow disk goes unnoticed', 'health/node-health.ts', 'this.#disk?.isSlow(peersMs) === true', 'false'),
   mutant(

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
 import { CLOCK_FAULTS, ClockWorld } from './clock-world.ts';
 import { HalfDeadWorld, SCENARIOS } from './half-dead-world.ts';
+import { MTU_FAULTS, MtuWorld } from './mtu-world.ts';
 import { OperatorWorld } from './operator-world.ts';
 
 it('an operator who never forces a command loses no record', async () => {
@@ -13,6 +14,13 @@ it.each(Object.keys(SCENARIOS).map((name, seed) => [name, seed]))(
   'nothing is lost and the cluster stays available when %s',
   async (_name, seed) => {
     expect(await new HalfDeadWorld(seed).run(), `npm run sim -- --only half-dead --seed ${seed}`).toEqual([]);
+  },
+);
+
+it.each(MTU_FAULTS.map(({ name }, seed) => [name, seed]))(
+  'writes resume within 10 s when large messages are lost: %s',
+  async (_name, seed) => {
+    expect(await new MtuWorld(seed).run(), `npm run sim -- --only mtu --seed ${seed}`).toEqual([]);
   },
 );
 

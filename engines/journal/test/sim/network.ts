@@ -7,6 +7,8 @@ const IDLE_TIMEOUT_MS = 5000;
 export class SimNetwork {
   /** Blocked directions, as `from>to`. */
   readonly cuts = new Set();
+  /** By direction: larger messages are lost. */
+  readonly maxBytes = new Map();
   calm = false;
   /** Whether a few messages are randomly lost or delayed, in addition to the cuts. */
   losesAtRandom = true;
@@ -40,6 +42,7 @@ export class SimNetwork {
             .timer(Math.min(timeoutMs, IDLE_TIMEOUT_MS), () =>
               reject(new StorageError('TIMEOUT', `node ${to} has not answered`)),
             );
+          if (this.#isTooLarge(node, to, request)) return;
           this.#deliver(node, to, async () => {
             const target = this.#services.get(`${to}${lane}`);
             const handler = target?.services.get(service);
@@ -47,14 +50,18 @@ export class SimNetwork {
               return this.#deliver(to, node, () => settle(() => reject(new StorageError('NODE_DOWN', `node ${to}`))));
             await target.process.pass();
             const answer = await handler(Uint8Array.from(request), node).then(
-              (value) => () => resolve(Uint8Array.from(value)),
+              (value) => (this.#isTooLarge(to, node, value) ? undefined : () => resolve(Uint8Array.from(value))),
               (error) => () => reject(error),
             );
             await target.process.pass();
-            this.#deliver(to, node, () => settle(answer));
+            if (answer !== undefined) this.#deliver(to, node, () => settle(answer));
           });
         }),
     };
+  }
+
+  #isTooLarge(from, to, message) {
+    return message.length > (this.maxBytes.get(`${from}>${to}`) ?? Number.POSITIVE_INFINITY);
   }
 
   #deliver(from, to, run) {

@@ -126,7 +126,13 @@ export class World {
         logger: silentLogger,
         metrics: noopMetrics,
         registeredNodes: async () =>
-          this.machines.map(({ node: id, isDraining, engine }) => ({ id, isDraining, isUp: engine !== undefined })),
+          this.machines.map(({ node: id, isDraining, engine }) => ({
+            id,
+            isDraining,
+            isUp: engine !== undefined,
+            // a wrong verdict on a node's links must not cost a record
+            ...(!this.isOver && Math.floor(this.clock.monotonic() / 700) % 6 === id && { impairment: 'network' }),
+          })),
         nodes: this.network.of(node, process),
         meta: this.weather.of(this.#meta, process),
       },
