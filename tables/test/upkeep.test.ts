@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { memberClock } from '../../core/test/cluster/member-clock.ts';
 import { DAY_MS } from '../src/days.ts';
 import { decodeManifest } from '../src/iceberg/manifest.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
@@ -42,6 +43,22 @@ test('days past the retention are dropped without traffic, also from full manife
   expect([store.values('t'), store.unused('t')]).toEqual([['2', '1', '0'], []]);
   const bytes = store.plan('t').files.reduce((sum, file) => sum + file.bytes, 0);
   expect(tables.list()).toMatchObject([{ rows: 3, files: 3, bytes }]);
+});
+
+test('one wrong clock expires no snapshot and no day', async () => {
+  const world = await openWorld();
+  const { store } = world;
+  const { clock, jumpAlone, othersFollow } = memberClock(world.clock);
+  await world.create('t', { table: { every: 1000, retention: 2 * DAY_MS } });
+  await world.start({ clock, graceMs: DAY_MS });
+  const values = await commitMany(world, 3);
+  const { snapshots } = store.metadata('t');
+  jumpAlone();
+  await world.clock.advance(3 * GRACE_MS);
+  expect([store.values('t'), store.metadata('t').snapshots]).toEqual([values, snapshots]);
+  othersFollow();
+  await world.clock.advance(3 * GRACE_MS);
+  expect(store.values('t')).toEqual([]);
 });
 
 test('a merge that fails is reported, and new records still arrive', async () => {

@@ -4,6 +4,7 @@ import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { cases } from '../../../test/support/seeds.ts';
+import { memberClock } from '../cluster/member-clock.ts';
 import { batch, type Node, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';
 
 const nodes: Node[] = [];
@@ -331,6 +332,18 @@ describe('A node that crashes and restarts on the same engine', () => {
     expect(await shard.append([batch(['b'], { id: 7, sequence: 1 })])).toMatchObject({ base: 1 });
     await expect.poll(async () => (await shard.segments()).map(({ base }) => base)).toEqual([1]);
     expect(await again()).toMatchObject({ duplicate: true });
+  });
+
+  it('remembers idempotent producers despite one wrong clock', async () => {
+    const { clock, jumpAlone } = memberClock(systemClock);
+    const { storage } = await node({ ...FAST_MAINTENANCE, clock });
+    const shard = await shardOf(storage, 't');
+    const append = () => shard.append([batch(['a'], { id: 7, sequence: 0 })]);
+    await append();
+    jumpAlone();
+    await storage.alterTopic('t', { retention: { ms: 1 } });
+    await expect.poll(async () => (await shard.offsets()).logStart).toBe(1);
+    expect(await append()).toMatchObject({ duplicate: true });
   });
 
   it('keeps no segment past retention for a producer that has been idle for a day', async () => {

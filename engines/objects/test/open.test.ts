@@ -1,7 +1,9 @@
 import { type EngineContext, type EngineHealth, noopMetrics, type StorageError, silentLogger } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
+import { memberClock } from '../../../core/test/cluster/member-clock.ts';
 import type { ObjectBackend } from '../src/backend.ts';
+import { DEAD_PREFIX } from '../src/meta/rows.ts';
 import { openObjects } from '../src/open.ts';
 import type { ObjectSettings } from '../src/settings.ts';
 import { type CallOptions, StoreError } from '../src/store/port.ts';
@@ -57,7 +59,16 @@ function worldOn<S extends MemoryStore>(
     usage: () => {},
     signal: hurry.signal,
   };
-  return { clock, bucket, store, hurry, health, open: (node = 1) => openObjects({ ...ctx, node }, backend) };
+  return {
+    clock,
+    bucket,
+    store,
+    hurry,
+    health,
+    ctx,
+    backend,
+    open: (node = 1) => openObjects({ ...ctx, node }, backend),
+  };
 }
 
 const CREATE_OPTIONS = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) };
@@ -282,6 +293,26 @@ test.each([
   await advanceUntilSettled(clock, maintain());
   expect(segmentObjects()).toEqual([]);
   await Promise.all([writer.close(), controller.close()]);
+});
+
+test('one wrong clock does not end the grace period of orphans', async () => {
+  const { clock: time, ctx, backend, hurry, open } = world({}, { orphanGraceMs: 3_600_000 });
+  const { clock, jumpAlone, othersFollow } = memberClock(time);
+  await open();
+  const engine = await openObjects({ ...ctx, clock }, backend);
+  const unsweptSessions = async (): Promise<number> => {
+    await time.advance(60_000);
+    await advanceUntilSettled(
+      time,
+      Promise.resolve(engine.maintain?.({ requestBudget: 10_000, signal: hurry.signal })),
+    );
+    return (await ctx.meta.list({ prefix: DEAD_PREFIX })).entries.length;
+  };
+  jumpAlone();
+  expect(await unsweptSessions()).toBe(1);
+  othersFollow();
+  expect(await unsweptSessions()).toBe(0);
+  await engine.close();
 });
 
 describe('health', () => {

@@ -36,7 +36,8 @@ async function membersBehindProxies() {
   const network = { isFaulty: (_from, _to) => false };
   const { one, begin } = await createCluster(await startProxy(1, network));
   const metas = [one];
-  for (const nodeId of [2, 3]) metas.push(await open(await node({ begin, nodeId, ...(await startProxy(nodeId, network)) })));
+  for (const nodeId of [2, 3])
+    metas.push(await open(await node({ begin, nodeId, ...(await startProxy(nodeId, network)) })));
   for (const meta of metas) {
     meta.member.letIn();
     await expect.poll(() => votersOf(meta)).toEqual([1, 2, 3]);

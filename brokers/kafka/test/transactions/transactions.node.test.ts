@@ -1,5 +1,6 @@
 import { StorageError, systemClock } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { memberClock } from '../../../../core/test/cluster/member-clock.ts';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { add, init, MAX_EPOCH } from '../../src/transactions/rules.ts';
 import { CoreClient, settled } from '../support/core-client.ts';
@@ -13,9 +14,9 @@ const call = (...request) => client.call(...request);
 const shard = (index) => storage.shard(storage.topic('t'), index);
 const readCommitted = () => Promise.all([0, 1].map((index) => committedValues(shard(index))));
 
-async function restart(settings = {}) {
+async function restart(settings = {}, clock = systemClock) {
   await client?.coordinators.release();
-  client = new CoreClient({ settings }, { storage, clock: systemClock });
+  client = new CoreClient({ settings }, { storage, clock });
   client.coordinators.start();
 }
 
@@ -133,6 +134,24 @@ it('a hanging transaction is aborted on timeout, even after a restart; its produ
     'PRODUCER_FENCED',
     'NONE',
   ]);
+});
+
+it('one wrong clock expires no offset, transaction or transactional id', async () => {
+  const { clock, jumpAlone, othersFollow } = memberClock(systemClock);
+  await write('a', 1);
+  await producer.end(true);
+  await expect.poll(() => producer.offset()).toBe(1);
+  await expect.poll(() => producer.add(0)).toBe('NONE');
+  await producer.send(0, 'b');
+  jumpAlone();
+  await restart({}, clock);
+  await expect.poll(() => producer.end(true)).toBe('NONE');
+  await expect.poll(readCommitted).toEqual([['a', 'b'], ['a']]);
+  await expect.poll(() => producer.offset()).toBe(1);
+  othersFollow();
+  await restart({}, clock);
+  await expect.poll(() => producer.offset()).toBe(-1);
+  await expect.poll(() => producer.end(true)).toBe('INVALID_PRODUCER_ID_MAPPING');
 });
 
 it('an unused transactional id expires', async () => {

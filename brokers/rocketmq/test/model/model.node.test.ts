@@ -3,6 +3,7 @@ import { Access, shardOf } from '@robustmq/broker-common';
 import { decodeRecords, encodeBatch, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
+import { memberClock } from '../../../../core/test/cluster/member-clock.ts';
 import { checkGroup, rocketNameOf, topicNameOf } from '../../src/model/names.ts';
 import { bodyOf, clientOf, closeTestNodes, expectRefusal, message, openTestNode, PEER } from './test-node.ts';
 
@@ -86,6 +87,23 @@ test('a pull waits, skips filtered and expired messages, and reports an out-of-r
   expect(await pull({ offset: max, ...LONG_POLL, signal: AbortSignal.abort() })).toMatchObject({ status: 'none' });
   expect(await pull({ offset: 99 })).toMatchObject({ status: 'moved', next: max });
   expect(await pull({ max: 1 })).toMatchObject({ status: 'found', next: 1 });
+});
+
+test('one wrong clock expires no message, handle or half message', async () => {
+  const { clock, jumpAlone, othersFollow } = memberClock(systemClock);
+  const first = await openTestNode();
+  await first.send('a', { properties: new Map([['robust.expires', `${Date.now() + 3_600_000}`]]) });
+  const [a] = await first.receive();
+  await first.half('b');
+  await first.close();
+  await first.host.close();
+  jumpAlone();
+  const { receive, ack, end, bodies } = await openTestNode({ world: first.world, clock });
+  expect([await receive(), await ack(a)]).toEqual([[], [true]]);
+  await end('b', 'commit');
+  await expect.poll(() => bodies()).toEqual(['a', 'b']);
+  othersFollow();
+  expect(await bodies()).toEqual(['b']);
 });
 
 test('a handle is valid for one delivery, even across a restart; the last failure dead-letters the message', async () => {
