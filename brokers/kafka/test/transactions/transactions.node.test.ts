@@ -137,7 +137,9 @@ it('a hanging transaction is aborted on timeout, even after a restart; its produ
 });
 
 it('one wrong clock expires no offset, transaction or transactional id', async () => {
-  const { clock, jumpAlone, othersFollow } = memberClock(systemClock);
+  // offsets are cleaned up once a minute
+  const timer = (ms, run) => systemClock.timer(ms === 60_000 ? 5 : ms, run);
+  const { clock, jumpAlone, othersFollow } = memberClock({ ...systemClock, timer });
   await write('a', 1);
   await producer.end(true);
   await expect.poll(() => producer.offset()).toBe(1);
@@ -147,6 +149,8 @@ it('one wrong clock expires no offset, transaction or transactional id', async (
   await restart({}, clock);
   await expect.poll(() => producer.end(true)).toBe('NONE');
   await expect.poll(readCommitted).toEqual([['a', 'b'], ['a']]);
+  const cleanups = vi.spyOn(client.coordinators.groups, 'shards');
+  await expect.poll(() => cleanups.mock.calls.length).toBeGreaterThan(3);
   await expect.poll(() => producer.offset()).toBe(1);
   othersFollow();
   await restart({}, clock);
