@@ -72,6 +72,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   sessions: { what: 'ten thousand offline MQTT clients', file: 'protocols/mqtt-sessions.ts' },
   tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold/tenfold.ts' },
   limits: { what: 'the most expensive valid requests, and their effect on another client', file: 'limits/limits.ts' },
+  memory: {
+    what: 'peak memory of a node with a total, under slow consumers',
+    file: 'memory/memory.ts',
+    needs: ['s3-servers minio'],
+  },
   handshakes: {
     what: "one client's latency while ten thousand connections stall at a TLS listener",
     file: 'protocols/handshakes.ts',

@@ -7,6 +7,7 @@ import { RequestShare } from '../src/memory/request-share.ts';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '../src/node/plugins.ts';
 import { connectionTo, withStore } from './engine-stores.ts';
 import { command, configIn, urlOf, withNode } from './node-fixture.ts';
+import { GarbageLimit } from '../src/memory/garbage-limit.ts';
 
 const MiB = 2 ** 20;
 const SMALL = ['memory.totalBytes=512MiB', 'brokers.amqp.port=0'];
@@ -93,6 +94,13 @@ test('a request above a lowered limit is admitted beside others, one at a time',
   expect([20, 100, 8, 1].map((bytes) => share.tryTake(bytes))).toEqual([true, true, false, false]);
   const explicit = new RequestShare(32, 32);
   expect([20, 20].map((bytes) => explicit.tryTake(bytes))).toEqual([true, false]);
+});
+
+test('garbage is collected near the total, but not again for live data, and never by pausing a large heap', () => {
+  const limit = new GarbageLimit(512 * MiB);
+  const run = (heap, ...buffers) => buffers.map((size) => limit.check(heap * MiB, size * MiB) ?? '-').join(' ');
+  expect(run(50, 100, 150, 100, 150, 150, 150, 160, 200)).toBe('- minor - minor major - - minor');
+  expect(run(200, 300, 300)).toBe('- -');
 });
 
 test('status and metrics split the resident memory into pools, heaps and the rest', () =>

@@ -39,7 +39,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const validation = new ValidationThread((err) =>
     ctx.logger.warn({ err }, 'the validation thread failed, so the main thread validates all Kafka batches'),
   );
-  const readAhead = new FetchReadAhead(ctx.clock);
+  const readAhead = new FetchReadAhead(ctx.clock, config.maxResponseBytes / 4);
   registerPools(ctx.metrics, `brokers.${ctx.instance}`, {
     responses: { limit: config.maxResponseBytes, used: () => output.held },
     buffers: frames.memory,

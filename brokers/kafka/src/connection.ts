@@ -281,7 +281,7 @@ export class Connection implements Receiver {
     return (
       !this.#order.isHeld &&
       !this.#outputFull &&
-      this.#heldBytes <= this.#services.settings.maxOutputBytesPerConnection &&
+      this.#heldBytes <= (this.#services.output.isFull ? 0 : this.#services.settings.maxOutputBytesPerConnection) &&
       !this.#waitsForMemory &&
       !this.#draining &&
       this.#slots.length < this.#services.settings.maxInFlightPerConnection

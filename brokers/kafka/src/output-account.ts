@@ -18,6 +18,14 @@ export class OutputAccount {
     return this.#held;
   }
 
+  /**
+   * A fetch returns at least one batch, so the limit can be passed. A connection that holds records then starts no
+   * request until they are sent.
+   */
+  get isFull(): boolean {
+    return this.#held >= this.#limit;
+  }
+
   /** How many bytes the next fetch may read. */
   allowance(): number {
     return Math.max(MIN_FETCH_BYTES, Math.floor((this.#limit - this.#held) / 2));

@@ -2,6 +2,8 @@ import { type ListenerSettings, listenersSchema } from '@robustmq/broker-common'
 import type { JsonSchema } from '@robustmq/core';
 import { INSECURE_SCHEMA } from '@robustmq/core/internal';
 
+const DEFAULT_RESPONSE_BYTES = 268_435_456;
+
 export interface RocketSettings {
   readonly host: string;
   /** The gRPC port. `advertised` and `listeners` also apply to gRPC. */
@@ -17,6 +19,7 @@ export interface RocketSettings {
   readonly secretKeys?: Readonly<Record<string, string>>;
   readonly maxConnections: number;
   readonly maxMessageBytes: number;
+  readonly maxResponseBytes?: number;
   readonly autoCreateTopics: boolean;
   readonly transactionCheckMs: number;
   readonly maxTransactionChecks: number;
@@ -71,6 +74,13 @@ export const settingsSchema: JsonSchema = {
       default: 100_000,
       description: 'Maximum number of connections across both protocols. Further connections are closed immediately.',
     },
+    maxResponseBytes: {
+      type: 'integer',
+      minimum: 1_048_576,
+      default: DEFAULT_RESPONSE_BYTES,
+      description:
+        'Memory for pull responses that clients have not read. Above it, each connection gets one response at a time. A gRPC connection may leave a quarter of this unread.',
+    },
     maxMessageBytes: {
       type: 'integer',
       minimum: 1,
@@ -97,3 +107,7 @@ export const settingsSchema: JsonSchema = {
     },
   },
 };
+
+export function responseBytesOf(settings: { readonly maxResponseBytes?: number }): number {
+  return settings.maxResponseBytes ?? DEFAULT_RESPONSE_BYTES;
+}

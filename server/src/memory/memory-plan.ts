@@ -77,7 +77,8 @@ export class MemoryPlan {
   }
 
   #sizeOf({ explicit, least, full }: Pool): number {
-    return explicit ?? Math.max(least, Math.floor((this.#scale * full) / MiB) * MiB);
+    const step = Math.min(least, MiB);
+    return explicit ?? Math.max(least, Math.floor((this.#scale * full) / step) * step);
   }
 
   #pools(): Pool[] {

@@ -36,6 +36,9 @@ export const POOL_SETTINGS: Readonly<Record<string, readonly PoolSetting[]>> = {
   azure: OBJECT_STORE,
   hdfs: OBJECT_STORE,
   kafka: [{ name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB }],
+  rocketmq: [{ name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB }],
+  // for each slow client
+  mqtt: [{ name: 'maxQueuedBytes', full: MiB, least: MiB / 4, times: 0 }],
   amqp: [
     { name: 'maxQueueMemoryBytes', full: 256 * MiB, least: 20 * MiB, fits: [1.25, 'maxMessageBytes'] },
     { name: 'maxUnacknowledgedBytes', full: 1024 * MiB, least: 16 * MiB },

@@ -24,6 +24,8 @@ export interface QueueServices
    * until it is acknowledged or dropped.
    */
   readonly unfinished: MemoryShare;
+  /** Messages that were read but not delivered yet. Above the limit, a queue reads only when it has none left. */
+  readonly readAhead: MemoryShare;
   /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TimeBudget;
   readonly losses: LostMessageCounters;

@@ -57,7 +57,7 @@ export class LogBacking implements Backing {
   /** The dispatcher epoch, and for each shard the first offset that no earlier dispatcher can have delivered. */
   #epoch: { readonly number: number; untouched(shard: number): number } | undefined;
   #hasConsumers = false;
-  #reportedWeight = 0;
+  readonly #reported = { unfinished: 0, readAhead: 0 };
   #copiedAt = 0;
   #activeAt = -NEVER;
   /** Ends the loop's wait. */
@@ -139,7 +139,7 @@ export class LogBacking implements Backing {
 
   refill(isWanted: boolean): void {
     this.#hasConsumers = isWanted;
-    this.#updateNodeWeight(this.readyLists.reduce((sum, readyList) => sum + readyList.unfinishedWeight, 0));
+    this.#reportWeights();
     if (this.readyLists.some((readyList) => readyList.wantsMore(isWanted))) this.#wake?.();
     if (!this.readyLists.some((readyList) => readyList.hasChanges)) return;
     this.#activeAt = this.#shared.clock.monotonic();
@@ -191,7 +191,7 @@ export class LogBacking implements Backing {
 
   stop(): Promise<void> {
     this.#isStopped = true;
-    this.#updateNodeWeight(0);
+    this.#reportWeights();
     this.#watching?.abort();
     this.#wake?.();
     for (const task of this.#tasks.splice(0)) task.failed(queueMovedError(this.#spec));
@@ -205,10 +205,22 @@ export class LogBacking implements Backing {
     return progressOf(this.#shared, this.#spec.identity).endEpoch(this.#firstShard.topic, turn);
   }
 
-  #updateNodeWeight(weight: number): void {
-    this.#shared.unfinished.give(this.#reportedWeight);
-    this.#shared.unfinished.take(weight);
-    this.#reportedWeight = weight;
+  #reportWeights(): void {
+    const lists = this.#isStopped ? [] : this.readyLists;
+    this.#report(
+      'unfinished',
+      lists.reduce((sum, list) => sum + list.unfinishedWeight, 0),
+    );
+    this.#report(
+      'readAhead',
+      lists.reduce((sum, list) => sum + list.freshWeight, 0),
+    );
+  }
+
+  #report(share: 'unfinished' | 'readAhead', weight: number): void {
+    this.#shared[share].give(this.#reported[share]);
+    this.#shared[share].take(weight);
+    this.#reported[share] = weight;
   }
 
   #runTask<Result>(isCounted: boolean, run: () => Result): Promise<Result> {
@@ -279,7 +291,12 @@ export class LogBacking implements Backing {
     const { storage, clock } = this.#shared;
     const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    const readyList = new LogReadyList(storage.shard(topic, this.readyLists.length), this.#spec, this.#ownership);
+    const readyList = new LogReadyList(
+      storage.shard(topic, this.readyLists.length),
+      this.#spec,
+      this.#ownership,
+      this.#shared.readAhead,
+    );
     this.#epoch ??= await this.#beginEpoch();
     let stored = await progress.resume(readyList.shard);
     if (stored === null) throw queueMovedError(this.#spec);

@@ -8,7 +8,7 @@
  * reading method may run at a time.
  */
 import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
-import type { Clock, Shard, UnreadRange } from '@robustmq/core';
+import type { Clock, MemoryShare, Shard, UnreadRange } from '@robustmq/core';
 import { copyOf } from '../record/record.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
@@ -44,6 +44,7 @@ export class LogReadyList extends ReadyList {
   isHeadOnDisk = false;
   readonly #spec: QueueSpec;
   readonly #ownership: Ownership;
+  readonly #readAhead: MemoryShare;
   #readTo = 0;
   #countedTo = 0;
   readonly #counted = { count: 0, bytes: 0 };
@@ -68,8 +69,9 @@ export class LogReadyList extends ReadyList {
    */
   #taken: Item[] = [];
 
-  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership) {
+  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership, readAhead: MemoryShare) {
     super();
+    this.#readAhead = readAhead;
     this.shard = shard;
     this.#spec = spec;
     this.#ownership = ownership;
@@ -77,6 +79,10 @@ export class LogReadyList extends ReadyList {
 
   override get isStarved(): boolean {
     return this.first === undefined && this.#readTo < this.end;
+  }
+
+  get freshWeight(): number {
+    return this.#freshWeight;
   }
 
   /** The messages from this offset on are not in memory. */
@@ -147,7 +153,8 @@ export class LogReadyList extends ReadyList {
    */
   wantsMore(isWanted: boolean): boolean {
     if (this.isHeadOnDisk && !isWanted) return false;
-    return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && this.#freshWeight < READ_AHEAD_WEIGHT));
+    const hasCapacity = this.#freshWeight < READ_AHEAD_WEIGHT && this.#readAhead.used < this.#readAhead.limit;
+    return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && hasCapacity));
   }
 
   /**

@@ -43,6 +43,7 @@ class Store implements QueueStore {
   constructor(ctx: BrokerContext<StoreSettings>, topologyCallbacks: TopologyCallbacks) {
     const { config, metrics } = ctx;
     this.#broker = ctx.instance;
+    const { maxUnacknowledgedBytes = DEFAULT_UNACKNOWLEDGED_BYTES } = config;
     const queueMemory = openShare(ctx, 'queues', config.maxQueueMemoryBytes);
     this.#shared = {
       ...ctx,
@@ -55,7 +56,8 @@ class Store implements QueueStore {
         retryForMs: RETRY_TIMEOUT_MS,
       }),
       queueMemory,
-      unfinished: openShare(ctx, 'unacknowledged', config.maxUnacknowledgedBytes ?? DEFAULT_UNACKNOWLEDGED_BYTES),
+      unfinished: openShare(ctx, 'unacknowledged', maxUnacknowledgedBytes),
+      readAhead: openShare(ctx, 'read-ahead', maxUnacknowledgedBytes / 4),
       budget: new TimeBudget(ctx.clock),
       losses: new LostMessageCounters(ctx),
       claims: new LateClaims(ctx),

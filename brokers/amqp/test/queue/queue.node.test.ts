@@ -242,6 +242,17 @@ test('a consumer may hold far more unacknowledged messages than fit in a share g
   expect(storage.topic('q')).toBeUndefined();
 });
 
+test('a queue pauses at a quarter of maxUnacknowledgedBytes, and delivers the rest after acknowledgements', async () => {
+  const { declare } = await openTestNode({ config: { maxUnacknowledgedBytes: 2 ** 20 } });
+  const q = await declare('q');
+  await q.putAll(Array(12).fill('x'.repeat(100_000)));
+  const { got } = await q.consume();
+  for (const delivered of [3, 6, 9, 12]) {
+    await expect.poll(() => got.length).toBe(delivered);
+    for (const one of got.slice(-3)) one.settle('ack');
+  }
+});
+
 test('a topic is trimmed up to the oldest message that is not acknowledged', async () => {
   const { declare, storage } = await openTestNode({ config: { keepAcknowledgedMs: 0 } });
   const q = await declare('q');

@@ -90,7 +90,9 @@ export class SocketPort implements ConnectionPort, Flushable {
 
   #checkFull(): void {
     const backlog = this.#queuedBytes + this.#socket.writableLength;
-    if (this.#full || backlog <= this.#services.settings.maxOutputBytesPerConnection) return;
+    const { output, settings } = this.#services;
+    const limit = output.isFull && this.#queuedHeld > 0 ? 0 : settings.maxOutputBytesPerConnection;
+    if (this.#full || backlog <= limit) return;
     this.#full = true;
     this.#connection?.outputFull(true);
   }

@@ -163,9 +163,9 @@ describe('the Kafka listener', () => {
 });
 
 describe('a client that never reads', () => {
-  it('holds a bounded amount of output, and blocks no other client', async () => {
+  it.each([200_000, 20_000_000])('holds bounded output and blocks no other client (own limit %d)', async (own) => {
     const { storage, connect, gauge, memory } = await run({
-      maxOutputBytesPerConnection: 200_000,
+      maxOutputBytesPerConnection: own,
       maxResponseBytes: 1024 * 1024,
     });
     const topic = await storage.createTopic('t');

@@ -10,8 +10,9 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { offsetsIfOpen, registerPools } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
+import { responseBytesOf } from '../settings.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
 import { retryTopicOf } from './names.ts';
 import type { Bounds, Caller, PullRequest, PullResult, Queue, StoredMessage } from './port.ts';
@@ -29,7 +30,7 @@ export class PullService {
 
   constructor(parts: ModelDependencies) {
     this.#parts = parts;
-    this.#readCache = new PullReadCache(parts.ctx.clock);
+    this.#readCache = new PullReadCache(parts.ctx.clock, responseBytesOf(parts.ctx.config) / 4);
     registerPools(parts.ctx.metrics, `brokers.${parts.ctx.instance}`, { 'read-ahead': this.#readCache.memory });
   }
 
@@ -41,6 +42,11 @@ export class PullService {
     callers.requireQuota(caller, 'bytesOut');
     const filter = filters.of(request.filter);
     const max = clamp(request.max, 1, MAX_MESSAGES);
+    const known = offsetsIfOpen(shard);
+    if (request.beforeRead !== undefined && known !== undefined && offset < known.lastStable) {
+      await request.beforeRead();
+      if (signal?.aborted) return { ...boundsOf(known), status: 'none', messages: [], next: offset };
+    }
     const found =
       (await this.#resume(shard, offset)) ??
       (await readAt(shard, offset, {

@@ -100,13 +100,14 @@ export class ReadCursor {
 
 /** Caches the unconsumed rest of reads for up to a second, for the next pull at that offset. */
 export class PullReadCache {
-  readonly memory: MemoryPool = { limit: MAX_CACHED_BYTES, used: () => this.#bytes };
+  readonly memory: Required<MemoryPool>;
   readonly #clock: Clock;
   readonly #cursors = new Map<string, ReadCursor>();
   #bytes = 0;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, maxBytes: number = MAX_CACHED_BYTES) {
+    this.memory = { limit: Math.min(maxBytes, MAX_CACHED_BYTES), used: () => this.#bytes };
     this.#clock = clock;
   }
 
@@ -120,7 +121,7 @@ export class PullReadCache {
 
   keep(shard: Shard, reading: ReadCursor): void {
     const key = keyOf(shard, reading.next);
-    if (reading.isExhausted || this.#cursors.has(key) || this.#bytes + reading.bytes > MAX_CACHED_BYTES) return;
+    if (reading.isExhausted || this.#cursors.has(key) || this.#bytes + reading.bytes > this.memory.limit) return;
     this.#cursors.set(key, reading);
     this.#bytes += reading.bytes;
     this.#timer ??= this.#clock.timer(TTL_MS, () => {

@@ -2,6 +2,7 @@ import type { Peer } from '@robustmq/broker-common';
 import type { Services } from '../frontend.ts';
 import type { Commits } from './commits.ts';
 import type { Fields } from './frame.ts';
+import type { PullTurns } from './pull-turns.ts';
 import type { StoreHost } from './stored.ts';
 
 /** The part of a connection that is needed to send requests to its client and to act on the client's behalf. */
@@ -9,6 +10,7 @@ export interface ClientConnection extends Services {
   readonly peer: Peer;
   readonly storeHost: StoreHost;
   readonly commits: Commits;
+  readonly turns: PullTurns;
   /** Whether the client has too much unread output. */
   readonly isBehind: boolean;
   /** Sends a one-way request to the client. */

@@ -14,6 +14,7 @@ import { Commits } from './commits.ts';
 import { credentialsIn } from './credentials.ts';
 import { type Command, encodeHead, type Fields, FrameError, FrameReader, ONE_WAY, RESPONSE } from './frame.ts';
 import { addressOf } from './names.ts';
+import { PullTurns, type ResponsePool } from './pull-turns.ts';
 import { Registrations, SESSION_TIMEOUT_MS } from './registrations.ts';
 import type { Client, Handlers, Response } from './request.ts';
 import { StoreHost } from './stored.ts';
@@ -35,6 +36,7 @@ export interface SharedServices extends Services {
   readonly cluster: AllClients;
   readonly sweep: DeadlineSweep;
   readonly reading: TickBudget;
+  readonly responses: ResponsePool;
   closed(connection: Connection): void;
 }
 
@@ -52,6 +54,7 @@ export class Connection implements Client, Deadline {
   readonly storeHost: StoreHost;
   readonly registrations: Registrations = new Registrations(this);
   readonly commits: Commits;
+  readonly turns: PullTurns;
   readonly signal: AbortSignal;
   readonly #socket: ClientSocket;
   readonly #shared: SharedServices;
@@ -92,8 +95,10 @@ export class Connection implements Client, Deadline {
     this.storeHost = new StoreHost(isIPv4(host) || !(stream instanceof Socket) ? host : `${stream.localAddress}`, port);
     this.commits = new Commits(model, ctx.clock);
     this.signal = this.#polls.signal;
+    this.signal.addEventListener('abort', () => this.turns.stop());
     setMaxListeners(0, this.signal);
     this.#socket = new ClientSocket(stream);
+    this.turns = new PullTurns(shared.responses, ctx.clock, () => this.#socket.backlog);
     this.#shared = shared;
     this.#log = log;
     this.#reservation = new PacketReservation(ctx.memory, ctx.clock);
@@ -105,7 +110,10 @@ export class Connection implements Client, Deadline {
     });
     shared.sweep.add(this);
     stream.on('data', (chunk: Buffer) => this.#received(chunk));
-    stream.on('drain', () => this.#processRequests());
+    stream.on('drain', () => {
+      this.turns.update();
+      this.#processRequests();
+    });
     stream.on('error', (error) => log.debug({ err: error }, 'a RocketMQ connection has failed'));
     stream.on('end', () => this.#ended());
     stream.on('close', () => this.#ended());
@@ -314,6 +322,7 @@ export class Connection implements Client, Deadline {
       if (isPull) this.#pulls--;
       else this.#requests--;
       this.#requestBytes -= bytes;
+      if (isPull) this.turns.update();
       if (this.#state !== 'open' || this.#socket.isPaused) this.#processRequests();
     };
     response.then(

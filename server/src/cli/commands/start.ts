@@ -58,7 +58,8 @@ export const start: Command = {
     if (node === undefined) return EXIT.ok;
     guard.watch(node);
     io.out(flags.has('json') ? startUpJson(node) : startUpText(node, io.env.ROBUST_SERVER_COMMAND));
-    settleMemory();
+    const stopping = new AbortController();
+    settleMemory(config, stopping.signal);
     io.onHangup?.(() => {
       configure(call)
         .then(async (now) => {
@@ -78,6 +79,7 @@ export const start: Command = {
     ]);
     if (removal)
       logger.error({ code: removal.code }, `${removal.message}: start this broker again to join as a new node`);
+    stopping.abort();
     logger.info({}, 'stopping');
     try {
       await node.stop();
