@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { startMinio } from '../../test/support/servers/s3-server.ts';
@@ -15,7 +16,6 @@ import { machineFacts } from '../support/machine.ts';
 import { describeParts, memoryParts } from '../support/memory-parts.ts';
 import { type Load, loadsOf, readBack } from './loads.ts';
 import { slowLink } from './slow-link.ts';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 const { values: flags } = parseArgs({
   options: {
@@ -118,7 +118,8 @@ async function prepare(load: Load, consumers: number) {
     const nextBody = (): Buffer => Buffer.from(BODY).fill(`${sent++}`.padEnd(NUMBER_BYTES), 0, NUMBER_BYTES);
     const lanes = producers.flatMap((send) =>
       Array.from({ length: MESSAGES_IN_FLIGHT / load.messagesPerSend }, async () => {
-        while (seconds() < Number(flags.seconds)) await retried(send, Array.from({ length: load.messagesPerSend }, nextBody), errors);
+        while (seconds() < Number(flags.seconds))
+          await retried(send, Array.from({ length: load.messagesPerSend }, nextBody), errors);
       }),
     );
     await Promise.race(lanes);

@@ -16,6 +16,7 @@ import { openStored } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { FILE_KINDS, parseSegmentFile, SegmentPaths } from './segment/segment-files.ts';
 import { readFooter } from './segment/stored.ts';
+import { freeChunks } from './segment/tail.ts';
 import { SegmentTable } from './segment-table.ts';
 import { DIRECT_WRITE_BYTES, MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
 import { type SegmentStore, SegmentStoreEngine } from './store.ts';
@@ -209,6 +210,7 @@ async function openLocked(
     onGroup,
   });
   services.engine = engine;
+  registerPools(ctx.metrics, 'node', { 'tail-buffers': freeChunks });
   registerPools(ctx.metrics, `engines.${ctx.instance}`, {
     ring: { limit: settings.ringBytes, used: () => ring.residentBytes },
     tail: { limit: 2 * settings.tailBytes, used: () => writeBack.heldBytes },

@@ -12,7 +12,11 @@ const CHECK_INTERVAL_MS = 25;
  * Makes a process with a small total collect garbage sooner, until `signal` aborts. The heaps' hard limits stay, because
  * reaching one ends the process.
  */
-export function limitHeapGrowth(totalBytes: number, collect: (type: 'minor' | 'major') => void, signal: AbortSignal): void {
+export function limitHeapGrowth(
+  totalBytes: number,
+  collect: (type: 'minor' | 'major') => void,
+  signal: AbortSignal,
+): void {
   const percent = Math.ceil(totalBytes / BYTES_PER_PERCENT);
   if (percent >= FULL_PERCENT) return;
   // another value is the operator's own

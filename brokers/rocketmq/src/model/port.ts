@@ -235,8 +235,8 @@ export interface PullRequest extends Queue {
   readonly maxBytes?: number | undefined;
   readonly maxWaitMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** Awaited before reading messages that are already stored. */
-  beforeRead?(): Promise<void>;
+  /** Awaited before reading messages that are already stored on this engine instance. */
+  beforeRead?(instance: string): Promise<void>;
 }
 
 export interface Bounds {

@@ -2,6 +2,8 @@
  * Pull consumers, which track their own position. Offsets have gaps at transaction markers and at expired or compacted
  * records.
  */
+
+import { Semaphore } from '@robustmq/broker-common/internal';
 import {
   deletionTime,
   expiresAt,
@@ -10,7 +12,7 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
-import { offsetsIfOpen, registerPools } from '@robustmq/core/internal';
+import { instanceAt, offsetsIfOpen, registerPools } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { responseBytesOf } from '../settings.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
@@ -23,10 +25,14 @@ import { parseLocator, toStored } from './record.ts';
 const MAX_BYTES = 1024 * 1024;
 /** The size of one read. Records that do not fit in the response are cached for the next pull. */
 const READ_BYTES = 256 * 1024;
+/** A read returns whole batches, which are often far larger than `READ_BYTES`. */
+const BYTES_PER_READ = 2 * 1024 * 1024;
 
 export class PullService {
   readonly #parts: ModelDependencies;
   readonly #readCache: PullReadCache;
+  /** By engine instance, so that a store that hangs delays only its own readers. */
+  readonly #reads = new Map<string, Semaphore>();
 
   constructor(parts: ModelDependencies) {
     this.#parts = parts;
@@ -36,24 +42,13 @@ export class PullService {
 
   async pull(caller: Caller, request: PullRequest): Promise<PullResult> {
     const { ctx, callers, topics, filters, sent } = this.#parts;
-    const { offset, signal } = request;
+    const { offset } = request;
     callers.requireGroup(caller, 'read', request.group);
     const shard = topics.requireShard(caller, 'read', request);
     callers.requireQuota(caller, 'bytesOut');
     const filter = filters.of(request.filter);
     const max = clamp(request.max, 1, MAX_MESSAGES);
-    const known = offsetsIfOpen(shard);
-    if (request.beforeRead !== undefined && known !== undefined && offset < known.lastStable) {
-      await request.beforeRead();
-      if (signal?.aborted) return { ...boundsOf(known), status: 'none', messages: [], next: offset };
-    }
-    const found =
-      (await this.#resume(shard, offset)) ??
-      (await readAt(shard, offset, {
-        maxBytes: max === 1 && filter === undefined ? 1 : READ_BYTES,
-        maxWaitMs: clamp(request.maxWaitMs, 0, MAX_WAIT_MS),
-        ...(signal && { signal }),
-      }));
+    const found = await this.#read(shard, request, max === 1 && filter === undefined ? 1 : READ_BYTES);
     if (found === undefined) {
       const offsets = await shard.offsets();
       const isInside = offset >= offsets.logStart && offset <= offsets.committed;
@@ -112,6 +107,23 @@ export class PullService {
     const record = found?.records[0];
     if (shard !== undefined && record?.offset === offset) return { shard, record, name };
     throw new RocketError('MESSAGE_NOT_FOUND', `${name} has no message at offset ${offset} of queue ${queue}`);
+  }
+
+  /** A pull that waits for new messages holds nothing meanwhile, so only reads of stored ones are limited. */
+  async #read(shard: Shard, request: PullRequest, maxBytes: number): Promise<ReadResult | undefined> {
+    const { offset, signal } = request;
+    const read = async (maxWaitMs: number): Promise<ReadResult | undefined> =>
+      (await this.#resume(shard, offset)) ??
+      (await readAt(shard, offset, { maxBytes, maxWaitMs, ...(signal && { signal }) }));
+    const known = offsetsIfOpen(shard);
+    const isStored = known !== undefined && offset >= known.logStart && offset < known.lastStable;
+    if (!isStored) return await read(clamp(request.maxWaitMs, 0, MAX_WAIT_MS));
+    const instance = instanceAt(shard, offset);
+    await request.beforeRead?.(instance);
+    const reads =
+      this.#reads.get(instance) ?? new Semaphore(Math.ceil(responseBytesOf(this.#parts.ctx.config) / BYTES_PER_READ));
+    this.#reads.set(instance, reads);
+    return await reads.run(async () => (signal?.aborted ? undefined : await read(0)));
   }
 
   async #resume(shard: Shard, offset: number): Promise<ReadResult | undefined> {

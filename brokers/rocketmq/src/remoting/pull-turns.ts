@@ -4,8 +4,13 @@ import type { Clock, Timer } from '@robustmq/core';
 const READ_BYTES = 512 * 1024;
 /** A client with less unread output counts as keeping up. */
 const MIN_BACKLOG_BYTES = 65_536;
-/** A read from a slow store delays the connection's next pull for this long at most. */
-const TURN_MS = 250;
+/** How often waiting pulls check whether other connections have freed the pool. */
+const RECHECK_MS = 250;
+
+interface Lane {
+  readonly waiting: ((leave: () => void) => void)[];
+  reads: number;
+}
 
 /** The running reads and unread output of all connections. */
 export class ResponsePool {
@@ -27,16 +32,16 @@ export class ResponsePool {
 }
 
 /**
- * While the pool is full, a connection's pulls read one at a time, each after its client has received the previous
- * response. A connection never waits for another, so a client that stops reading delays only itself.
+ * While the pool is full, a connection's pulls read one at a time from each engine instance, after its client has
+ * received the previous response. A client that stops reading therefore delays only itself.
  */
 export class PullTurns {
   readonly #pool: ResponsePool;
   readonly #clock: Clock;
   readonly #backlog: () => number;
-  readonly #waiting: (() => void)[] = [];
+  /** By engine instance. */
+  readonly #lanes = new Map<string, Lane>();
   #reads = 0;
-  #startedAt = 0;
   #timer: Timer | undefined;
   #isStopped = false;
 
@@ -55,28 +60,29 @@ export class PullTurns {
     return this.#backlog() > MIN_BACKLOG_BYTES && this.#pool.used() >= this.#pool.limit;
   }
 
-  /** Resolves when the pull may read. Call {@link leave} afterwards. */
-  enter(): Promise<void> {
-    const turn = new Promise<void>((resolve) => this.#waiting.push(resolve));
+  /** Resolves when the pull may read, with a function that ends its turn. */
+  enter(instance: string): Promise<() => void> {
+    const lane = this.#lanes.get(instance) ?? { waiting: [], reads: 0 };
+    this.#lanes.set(instance, lane);
+    const turn = new Promise<() => void>((resolve) => lane.waiting.push(resolve));
     this.update();
     return turn;
   }
 
-  leave(): void {
-    this.#reads--;
-  }
-
   /** Call after a response was written, and when the socket has drained. */
   update(): void {
-    while (this.#waiting.length > 0 && this.#mayRead()) {
-      this.#reads++;
-      this.#startedAt = this.#clock.monotonic();
-      this.#waiting.shift()?.();
+    let isWaiting = false;
+    for (const lane of this.#lanes.values()) {
+      while (lane.waiting.length > 0 && this.#mayRead(lane)) {
+        this.#count(lane, 1);
+        lane.waiting.shift()?.(() => this.#count(lane, -1));
+      }
+      isWaiting ||= lane.waiting.length > 0;
     }
     if (this.#isStopped) return;
     this.#pool.holders.add(this);
-    if (this.#waiting.length === 0) return;
-    this.#timer ??= this.#clock.timer(TURN_MS, () => {
+    if (!isWaiting) return;
+    this.#timer ??= this.#clock.timer(RECHECK_MS, () => {
       this.#timer = undefined;
       this.update();
     });
@@ -90,9 +96,13 @@ export class PullTurns {
     this.update();
   }
 
-  #mayRead(): boolean {
-    const isReading = this.#reads > 0 && this.#clock.monotonic() - this.#startedAt < TURN_MS;
-    if (this.#isStopped || (!isReading && this.#backlog() <= MIN_BACKLOG_BYTES)) return true;
+  #count(lane: Lane, reads: number): void {
+    lane.reads += reads;
+    this.#reads += reads;
+  }
+
+  #mayRead(lane: Lane): boolean {
+    if (this.#isStopped || (lane.reads === 0 && this.#backlog() <= MIN_BACKLOG_BYTES)) return true;
     this.#pool.holders.add(this);
     return this.#pool.used() < this.#pool.limit;
   }

@@ -128,7 +128,7 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
     sysFlag & FLAG_SUBSCRIPTION
       ? filterOf(fields.expressionType, fields.subscription)
       : await subscribedFilter(fields, caller, client);
-  let hasTurn = false;
+  let leave: (() => void) | undefined;
   const pulling = client.model.pull(caller, {
     topic: queue.topic,
     queue: queue.queue,
@@ -139,15 +139,14 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
     maxBytes: clamp(1, optionalInteger(fields, 'maxMsgBytes') || MAX_PULL_BYTES, MAX_PULL_BYTES),
     maxWaitMs: sysFlag & FLAG_SUSPEND ? clamp(0, integer(fields, 'suspendTimeoutMillis', 0), MAX_WAIT_MS) : 0,
     signal: client.signal,
-    beforeRead() {
-      hasTurn = true;
-      return client.turns.enter();
+    async beforeRead(instance) {
+      leave = await client.turns.enter(instance);
     },
   });
-  const pulled = await pulling.finally(() => hasTurn && client.turns.leave());
+  const pulled = await pulling.finally(() => leave?.());
   if (pulled.status !== 'found') return { status: STATUS[pulled.status], fields: position(pulled, pulled.next) };
   // many long polls may end together, so do not queue more output for a client that is not reading
-  if (client.isBehind || (!hasTurn && client.turns.isFull))
+  if (client.isBehind || (leave === undefined && client.turns.isFull))
     return { status: Status.PULL_RETRY_IMMEDIATELY, fields: position(pulled, from) };
   const body = encodeStored(pulled.messages, { storeHost: client.storeHost, language });
   return { remark: 'FOUND', fields: position(pulled, pulled.next), body };
