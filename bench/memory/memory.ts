@@ -83,6 +83,7 @@ async function runCase(name: string): Promise<boolean> {
     lost += missing;
   }
   const peak = Number(/VmHWM:\s*(\d+)/.exec(await readFile(`/proc/${node.pid}/status`, 'utf8'))?.[1]) / 1024;
+  console.log(`  ${await processorTimes(node)}`);
   console.log(`  highest sample, MiB: ${describeParts(highest)}`);
   console.log(`  peak: ${peak.toFixed(0)} of ${total} MiB${peak < total ? '' : ', EXCEEDED'}`);
   return peak < total && lost === 0;
@@ -148,6 +149,12 @@ async function countMissing(node: ServerProcess, { topics }: Load, sent: number)
         isMissing[Number(String.fromCharCode(...body.subarray(0, NUMBER_BYTES)))] = 0;
     });
   return isMissing.reduce((sum, one) => sum + one, 0);
+}
+
+async function processorTimes(node: ServerProcess): Promise<string> {
+  const text = await (await fetch(`http://127.0.0.1:${node.ports.admin}/metrics`)).text();
+  const lines = text.matchAll(/^(?:process_cpu_seconds_total|nodejs_gc_duration_seconds_sum\{kind="(\w+)"\}) (.+)$/gm);
+  return [...lines].map(([, kind, sum]) => `${kind ? `${kind} GC` : 'CPU'} ${Number(sum).toFixed(1)} s`).join(', ');
 }
 
 function waitForRows(node: ServerProcess, sent: number): Promise<void> {

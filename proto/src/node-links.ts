@@ -4,12 +4,14 @@ import {
   type CallOptions,
   type Clock,
   type Logger,
+  type Metrics,
   type Nodes,
   type Random,
   RobustError,
   StorageError,
   silentLogger,
 } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import type { Address } from './address.ts';
 import { type Body, bytesOf } from './frame.ts';
 import type { Identity } from './hello.ts';
@@ -38,6 +40,7 @@ export interface NodeLinksOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly metrics?: Metrics;
   /** Called when a connection to `node` has closed, which is the first sign that its process has ended. */
   lost?(node: number): void;
   /** Called when a peer has sent its identity and, optionally, the node that it wants. Nothing is verified yet. */
@@ -69,6 +72,7 @@ export class NodeLinks implements Nodes {
   constructor(options: NodeLinksOptions) {
     this.#options = options;
     this.#tls = options.tls;
+    if (options.metrics) registerPools(options.metrics, 'node', { 'link-buffers': receivePool.memory });
   }
 
   /**

@@ -1,5 +1,5 @@
 import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
-import type { Clock, Listener, Logger, Peer, Peers, Random, Storage } from '@robustmq/core';
+import type { Clock, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { NodeLinks, RemotePeer, serveStorage } from '@robustmq/proto';
 
@@ -23,12 +23,13 @@ export interface OpenLinksOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly metrics: Metrics;
 }
 
 /** Opens the inbound and outbound links to the other nodes. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
 export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: OpenLinksOptions): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
-  const { node, secret, clock, random, logger } = world;
+  const { node, secret, clock, random, logger, metrics } = world;
   let storage: Storage | undefined;
   const nodes = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
@@ -37,6 +38,7 @@ export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: Ope
     clock,
     random,
     logger,
+    metrics,
   });
   const bound = await nodes.listen({ host, port, setting: 'cluster' });
   const unwatch =

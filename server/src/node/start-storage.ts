@@ -48,7 +48,7 @@ export async function startLinks(parts: NodeParts, { node, common: { meta } }: N
   const opened = await steps.run('links to other nodes', async () => {
     const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
     const secret = await clusterSecretOf(meta, random);
-    return await openLinks(config, { node, secret, clock: machineClock, random, logger });
+    return await openLinks(config, { node, secret, clock: machineClock, random, logger, metrics: parts.metrics });
   });
   parts.links = opened;
   shutdown.add('links to other nodes', () => opened.close());

@@ -1,4 +1,5 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
+import { registerPools } from '@robustmq/core/internal';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../mapping/names.ts';
 import type { FeedRecord } from './feed-reader.ts';
@@ -52,6 +53,7 @@ export class FeedTails {
   constructor(options: LiveFeedOptions, events: TailEvents) {
     this.#options = options;
     this.#events = events;
+    registerPools(options.metrics, `brokers.${options.protocol}`, { 'name-index': this.#indexes.memory });
   }
 
   get size(): number {

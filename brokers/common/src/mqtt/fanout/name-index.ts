@@ -1,3 +1,4 @@
+import type { MemoryPool } from '@robustmq/core/internal';
 import { hasWildcard } from '../mapping/names.ts';
 
 /** Offsets per block. An entry packs the low 16 bits of an offset and a 32-bit hash into a 48-bit number. */
@@ -45,6 +46,10 @@ export class NameIndexes {
 
   constructor(maxBytes: number = MAX_BYTES) {
     this.#maxBytes = maxBytes;
+  }
+
+  get memory(): MemoryPool {
+    return { limit: this.#maxBytes, used: () => this.#bytes };
   }
 
   /**
