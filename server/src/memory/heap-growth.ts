@@ -9,8 +9,8 @@ const BYTES_PER_PERCENT = 32 * 1024 * 1024;
 const CHECK_INTERVAL_MS = 25;
 
 /**
- * Makes a process with a small total collect garbage sooner, until `signal` aborts. The heaps' hard limits stay, because
- * reaching one ends the process.
+ * Makes a process with a small total collect garbage sooner, until `signal` aborts. The heaps' hard limits stay,
+ * because reaching one ends the process.
  */
 export function limitHeapGrowth(
   totalBytes: number,
