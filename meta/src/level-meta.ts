@@ -55,6 +55,8 @@ export interface MetaHealth {
   readonly status: 'ok' | 'failed';
   /** What is wrong, for an operator; empty when all is well. */
   readonly detail: string;
+  /** Only a new process can use Meta again. */
+  readonly needsRestart?: boolean;
 }
 
 export interface LevelMeta extends Meta {

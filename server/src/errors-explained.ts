@@ -353,7 +353,8 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   NODE_DRAINING: { means: 'The node is stopping.', todo: 'Use another node, or wait until it is back.' },
   NODE_FAILED: {
-    means: 'An error occurred that the node cannot recover from; it stops.',
+    means:
+      'The process, Meta or an engine has failed in a way that only a restart cures. /livez fails, and the node stops.',
     todo: 'Check the log. A supervisor should restart the node; acknowledged records are kept.',
   },
   START_INTERRUPTED: {

@@ -36,8 +36,11 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const { config } = ctx;
   const output = new OutputAccount(config.maxResponseBytes);
   const frames = new FramePool(FREE_FRAME_BYTES);
-  const validation = new ValidationThread((err) =>
-    ctx.logger.warn({ err }, 'the validation thread failed, so the main thread validates all Kafka batches'),
+  const validation = new ValidationThread(ctx.clock, (err) =>
+    ctx.logger.warn(
+      { err },
+      'the validation thread failed, so the main thread validates Kafka batches until it restarts',
+    ),
   );
   const readAhead = new FetchReadAhead(ctx.clock, config.maxResponseBytes / 4);
   registerPools(ctx.metrics, `brokers.${ctx.instance}`, {

@@ -1,10 +1,12 @@
 import { Worker } from 'node:worker_threads';
+import type { Clock } from '../world.ts';
 import type { RecordTimes } from './validate.ts';
 import type { Answer, Job } from './validation-worker.ts';
 
 /** The memory that holds the waiting batches. */
 const RING_BYTES = 8 * 1024 * 1024;
 const MAX_JOBS = 64;
+const RESTART_DELAY_MS = 10_000;
 
 interface PendingJob {
   readonly start: number;
@@ -19,15 +21,18 @@ interface PendingJob {
  * Batches are copied to the thread, which is worthwhile only if they are compressed.
  */
 export class ValidationThread {
+  readonly #clock: Clock;
   readonly #onError: (error: unknown) => void;
   readonly #ring = Buffer.from(new SharedArrayBuffer(RING_BYTES));
   /** In the order of their answers. */
   readonly #jobs: PendingJob[] = [];
   #worker: Worker | undefined;
   #state: 'new' | 'starting' | 'ready' | 'closed' = 'new';
+  #mayStartAt = 0;
 
-  /** `onError` is called if the thread fails. It is not restarted. */
-  constructor(onError: (error: unknown) => void) {
+  /** `onError` is called if the thread fails. A batch that arrives after a delay starts a new one. */
+  constructor(clock: Clock, onError: (error: unknown) => void) {
+    this.#clock = clock;
     this.#onError = onError;
   }
 
@@ -36,7 +41,7 @@ export class ValidationThread {
    * undefined if the batch is invalid or too large, or the thread has stopped.
    */
   validate(batch: Uint8Array): Promise<RecordTimes | undefined> | undefined {
-    if (this.#state === 'new') this.#start();
+    if (this.#state === 'new' && this.#clock.monotonic() >= this.#mayStartAt) this.#start();
     const start = this.#state === 'ready' ? this.#findSpace(batch.length) : undefined;
     if (start === undefined) return undefined;
     const end = start + batch.length;
@@ -82,7 +87,12 @@ export class ValidationThread {
   }
 
   #fail(error: unknown): void {
+    if (this.#state === 'closed') return;
+    // a late answer must not be taken for that of the next thread
+    this.#worker?.removeAllListeners('message');
     void this.close();
+    this.#state = 'new';
+    this.#mayStartAt = this.#clock.monotonic() + RESTART_DELAY_MS;
     this.#onError(error);
   }
 }

@@ -22,8 +22,8 @@ export class EngineHealthTracker {
     this.#log = log;
   }
 
-  report({ status, detail }: EngineHealth): void {
-    this.last = { status, detail };
+  report({ status, detail, needsRestart }: EngineHealth): void {
+    this.last = { status, detail, ...(status === 'failed' && needsRestart === true && { needsRestart }) };
     for (const listener of this.#listeners) listener(this.last);
     if (status !== this.#logged.status) {
       this.close();

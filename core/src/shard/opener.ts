@@ -10,7 +10,7 @@ import type { LogState } from './phase.ts';
 import { needsRecovery, takeOver } from './take-over.ts';
 
 const FIRST_RETRY_MS = 50;
-const MAX_OPEN_RETRY_MS = 30_000;
+const MAX_OPEN_RETRY_MS = 10_000;
 
 /** Loads a shard's chain, and takes the shard over when something must be sealed or appended. */
 export class Opener {

@@ -1,10 +1,11 @@
 import { Worker } from 'node:worker_threads';
 import { CODECS, type Codec, encodeBatch, validateRecords } from '@robustmq/core';
 import { ValidationThread, validateRecordTimes } from '@robustmq/core/internal';
-import { SeededRandom } from '@robustmq/core/testing';
+import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 const MIB = 1024 * 1024;
+const clock = new VirtualClock();
 
 function batchOf(codec: Codec, time: number, value: Uint8Array = Buffer.alloc(100, 'abc')): Uint8Array {
   return encodeBatch(
@@ -14,7 +15,7 @@ function batchOf(codec: Codec, time: number, value: Uint8Array = Buffer.alloc(10
 }
 
 async function startThread(onError: (error: unknown) => void = () => {}): Promise<ValidationThread> {
-  const thread = new ValidationThread(onError);
+  const thread = new ValidationThread(clock, onError);
   onTestFinished(() => thread.close());
   await expect.poll(() => thread.validate(batchOf('lz4', 1)), { timeout: 30_000 }).toBeDefined();
   return thread;
@@ -71,7 +72,7 @@ it('each batch gets its own answer while the queue fills up and wraps around', a
   expect(declined).toBeGreaterThan(10);
 });
 
-it('if the thread fails, the waiting and later batches are left to the caller', async () => {
+it('if the thread fails, batches are left to the caller until a new thread has started', async () => {
   const onError = vi.fn();
   const thread = await startThread(onError);
   const failure = new Error('out of memory');
@@ -81,4 +82,6 @@ it('if the thread fails, the waiting and later batches are left to the caller', 
   expect(await thread.validate(batchOf('lz4', 1))).toBeUndefined();
   expect(onError).toHaveBeenCalledWith(failure);
   expect(thread.validate(batchOf('lz4', 1))).toBeUndefined();
+  await clock.advance(10_000);
+  await expect.poll(() => thread.validate(batchOf('lz4', 1))).toEqual({ min: 1, max: 3 });
 });

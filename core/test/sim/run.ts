@@ -4,11 +4,12 @@
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
 //   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `mtu`,
-//                 `members`, `meta`, `founding` or `journal`
+//                 `members`, `meta`, `founding`, `journal` or `io-errors`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
 import { World as Journal } from '../../../engines/journal/test/sim/world.ts';
+import { loadIoErrorWorld } from '../../../engines/segment-store/test/sim/load.ts';
 import { FOUNDING_MUTANTS } from '../../../meta/test/raft/founding/mutants.ts';
 import { World as Founding } from '../../../meta/test/raft/founding/world.ts';
 import { loadMetaWorld } from '../../../meta/test/raft/sim/load.ts';
@@ -86,6 +87,12 @@ const WORLDS = [
     what: 'segments of the journal on three to six nodes',
     run: async (seed, source, mutant) => runWorld(new Journal(seed, source, mutant?.world)),
     mutants: { folder: join(ROOT, 'engines/journal'), entry: 'open.ts', all: JOURNAL_MUTANTS },
+  },
+  {
+    name: 'io-errors',
+    what: 'a segment store whose disk returns errors and recovers',
+    run: async (seed) => runWorld(new (await loadIoErrorWorld())(seed)),
+    mutants: { all: [] },
   },
 ];
 

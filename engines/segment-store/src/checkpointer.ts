@@ -66,6 +66,7 @@ export class Checkpointer {
   /** Start of the current run of failed rounds. */
   #failingSince: number | undefined;
   #isAlerted = false;
+  #needsRepair = false;
   /** Files were created or removed since the directory was last synced. */
   #directoryChanged = false;
   /** Segments whose files are being written. */
@@ -110,8 +111,8 @@ export class Checkpointer {
     if (this.#expedite !== undefined && !files.spare) this.#expedite();
     if (this.#running !== undefined || this.#retryTimer !== undefined || this.#closed) return;
     if (this.#recordedWalFileCount !== files.made) this.#recordWalFiles();
-    if (files.spare && (this.#startupTimer !== undefined || this.distance < checkpointBytes)) return;
-    void this.run();
+    const isDue = this.#startupTimer === undefined && this.distance >= checkpointBytes;
+    if (isDue || this.#needsRepair || !files.spare) void this.run();
   }
 
   /**
@@ -152,6 +153,16 @@ export class Checkpointer {
     await this.write(this.#place);
   }
 
+  /** Call after a disk error. Runs rounds at intervals until one that began after this call succeeds. */
+  repair(): void {
+    if (this.#closed) return;
+    this.#needsRepair = true;
+    this.#retryTimer ??= this.#options.clock.timer(RETRY_MS, () => {
+      this.#retryTimer = undefined;
+      this.progress();
+    });
+  }
+
   /** Retries now, because disk space may be available again. */
   kick(): void {
     // the caller has also reported the store as healthy, so a continuing failure must be reported again
@@ -190,7 +201,8 @@ export class Checkpointer {
 
   async #round(): Promise<void> {
     const { wal, table, files, logger } = this.#options;
-    // nothing has been written since startup: the first write will go to the first granted file
+    this.#needsRepair = false;
+    // nothing has been written since the log started or stopped: the first write will go to the first granted file
     const place = wal.durable.sequence > 0 ? wal.durable : { ...wal.durable, sequence: files.firstGranted, offset: 0 };
     const failures: unknown[] = [];
     const dirty = table.takeDirty();
@@ -229,11 +241,7 @@ export class Checkpointer {
     } catch (error) {
       this.#failed(error);
       logger.warn({ error }, 'the write-ahead log cannot be truncated yet: segment files are not synced');
-      if (!this.#closed)
-        this.#retryTimer ??= this.#options.clock.timer(RETRY_MS, () => {
-          this.#retryTimer = undefined;
-          void this.run();
-        });
+      this.repair();
     }
   }
 

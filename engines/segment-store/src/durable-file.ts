@@ -22,6 +22,27 @@ export async function replaceFileDurably(fs: FileSystem, path: string, bytes: Ui
   await fs.syncDirectory(dirname(path));
 }
 
+export interface FileRange {
+  readonly path: string;
+  readonly from: number;
+  readonly to: number;
+}
+
+/**
+ * Makes bytes durable that may exist only in the page cache. A sync alone is not enough: after a failed one, the kernel
+ * marks the pages as clean without having written them.
+ */
+export async function rewriteRange(fs: FileSystem, { path, from, to }: FileRange): Promise<void> {
+  const file = await fs.open(path, 'r+');
+  try {
+    const bytes = Buffer.allocUnsafe(to - from);
+    await file.write(bytes.subarray(0, await file.read(bytes, 0, bytes.length, from)), from);
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+}
+
 /** The first `maxBytes` bytes of a file, or `undefined` if it does not exist. */
 export function readFile(
   fs: FileSystem,

@@ -6,7 +6,7 @@ import { Checkpointer } from './checkpointer.ts';
 import { DirectFormat } from './direct-format.ts';
 import { DirectWrites } from './direct-writes.ts';
 import { DiskSpace } from './disk-space.ts';
-import { ioError, isMissing, readFile, removeFile } from './durable-file.ts';
+import { ioError, isMissing, readFile, removeFile, rewriteRange } from './durable-file.ts';
 import { checkDirectWrites } from './fence.ts';
 import { FileCache } from './file-cache.ts';
 import { DIRECT_FORMAT, readInstance, writeInstance } from './instance-file.ts';
@@ -103,6 +103,8 @@ async function openLocked(
   await fs.mkdir(walDir);
   await fs.mkdir(paths.dir);
   await sweepUnfinished(fs, walDir);
+  // no later group proves that the sync of the last one succeeded
+  if (rebuild.lastGroup !== undefined) await rewriteRange(fs, rebuild.lastGroup);
   if (known === undefined) await fs.syncDirectory(dirname(dir));
   const incarnation = known?.incarnation ?? (await writeInstance(fs, dir, ctx.random));
   const generation = Math.max(found.generation, survey.highestGeneration) + 1;
@@ -125,6 +127,7 @@ async function openLocked(
     cache,
     segmentBytes: settings.writeBackBytes,
     totalBytes: settings.tailBytes,
+    onFailure: (): void => checkpointer.repair(),
     onFull: (detail) => space.reportFull(detail),
   });
   const worker = new WalWorker(ring, {
@@ -144,9 +147,14 @@ async function openLocked(
     generation,
     position: end,
     markIdleMs: settings.markIdleMs,
-    onFailure: (code, detail) => walFailure(ctx, walDir, code, detail),
+    onFailure: (code, detail): StorageError => {
+      // the log may have no file left to continue in
+      checkpointer.repair();
+      return walFailure(ctx, walDir, code, detail);
+    },
     onFull: (detail) => space.reportFull(detail),
-    onDead: (error) => services.engine?.failed(error),
+    onDead: (error, isFinal) => services.engine?.failed(error, isFinal),
+    onResumed: () => services.engine?.resumed(),
     onProgress: () => services.engine?.progress(),
   });
   const checkpointer = new Checkpointer({

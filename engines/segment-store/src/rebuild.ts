@@ -1,5 +1,6 @@
 import type { SegmentId } from '@robustmq/core';
 import type { Checkpoint, SegmentRow } from './checkpoint.ts';
+import type { FileRange } from './durable-file.ts';
 import type { FileCache } from './file-cache.ts';
 import { OpenSegment } from './segment/open-segment.ts';
 import type { SegmentPaths } from './segment/segment-files.ts';
@@ -37,6 +38,7 @@ export class Rebuild implements ReplayVisitor {
   readonly leftovers: Leftover[] = [];
   /** The WAL file whose end replay reached. See {@link ReplayVisitor.onEndOfFile}. */
   ranOutIn: string | undefined;
+  lastGroup: FileRange | undefined;
   /** Bytes of the log that replay had to skip because they are damaged. */
   damagedBytes = 0;
   appends = 0;
@@ -71,6 +73,10 @@ export class Rebuild implements ReplayVisitor {
     // data that is already in the segment file does not need the WAL; a `direct` entry has no count
     if (isAppend(header) && header.offset + Math.max(1, header.count) <= segment.log.end) return;
     this.#markCorrupt(segment, `its data from offset ${header.offset} on is damaged in the write-ahead log`);
+  }
+
+  onGroup(range: FileRange): void {
+    this.lastGroup = range;
   }
 
   onEndOfFile(path: string): void {

@@ -95,7 +95,8 @@ export class SegmentSync {
     try {
       await replay(
         logReads,
-        files.from(this.#options.place().sequence),
+        // replay takes each file's end from the first group of the next
+        files.from(this.#options.place().sequence).filter((file) => file.isEmpty !== true),
         this.#options.place(),
         maxGroupBytes,
         {

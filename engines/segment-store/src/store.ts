@@ -12,7 +12,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { unpooledCopy } from '@robustmq/core/internal';
+import { errorMessage, unpooledCopy } from '@robustmq/core/internal';
 import { removeFile } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';
@@ -55,6 +55,7 @@ export class SegmentStoreEngine implements SegmentStore {
   readonly #services: WriterServices;
   readonly #locks = new IdLocks();
   readonly copies: SegmentCopies;
+  #health: EngineHealth = { status: 'ok', detail: '' };
   #closing: Promise<void> | undefined;
 
   constructor(parts: EngineParts) {
@@ -143,13 +144,24 @@ export class SegmentStoreEngine implements SegmentStore {
     this.#parts.checkpointer.progress();
   }
 
-  /** Called when the WAL cannot be written and retries have failed. */
-  failed(error: StorageError): void {
-    this.#parts.ctx.health({ status: 'failed', detail: `${error.message}: check the disk, then start the node again` });
+  /** Called when the WAL refuses all entries. `isFinal`: its thread has ended. */
+  failed(error: StorageError, isFinal: boolean): void {
+    const { ctx } = this.#parts;
+    if (isFinal) {
+      const detail = `The thread of the write-ahead log has ended: ${errorMessage(error.cause)}`;
+      ctx.health({ status: 'failed', detail, needsRestart: true });
+    } else {
+      ctx.health({ status: 'failed', detail: `${error.message}: check the disk. Appends resume once it works` });
+    }
   }
 
-  /** Reports health, unless the WAL has failed permanently, which takes precedence. */
+  resumed(): void {
+    this.report(this.#health);
+  }
+
+  /** Reports health. A WAL that refuses all entries takes precedence. */
   report(health: EngineHealth): void {
+    this.#health = health;
     if (this.#parts.wal.dead === undefined) this.#parts.ctx.health(health);
   }
 

@@ -11,6 +11,8 @@ export interface WriteBackOptions {
   readonly totalBytes: number;
   /** Called when the disk is full. The data stays where it is. */
   onFull(detail: string): void;
+  /** Called after any other failure. Writers may be waiting for this memory, so no commit may come to retry it. */
+  onFailure?(): void;
 }
 
 /** Sync in small steps: a large sync would stall the write-ahead log on the same disk. */
@@ -178,7 +180,10 @@ export class WriteBack {
     } catch (error) {
       const { code, message } = error as { code?: string; message: string };
       if (code === 'ENOSPC' || code === 'EDQUOT') this.#options.onFull(message);
-      else segment.fail(writeError(segment, error));
+      else {
+        segment.fail(writeError(segment, error));
+        this.#options.onFailure?.();
+      }
       throw error;
     } finally {
       if (this.#scratchBuffers.length < MAX_CONCURRENT_WRITES) this.#scratchBuffers.push(scratch);

@@ -50,9 +50,7 @@ export class WalWorker {
   }
 
   async #run(start: WorkerStart): Promise<void> {
-    const module: { createSyncFileSystem(options: unknown): SyncFileSystem | Promise<SyncFileSystem> } = await import(
-      start.fs.module
-    );
+    const module = await loadFileSystem(start.fs.module);
     const writer = new GroupWriter(await module.createSyncFileSystem(start.fs.options), start);
     while (this.#running) {
       const wake = Atomics.load(this.#control, CONTROL.wake);
@@ -127,6 +125,19 @@ export class WalWorker {
       this.#listener(message);
     });
   }
+}
+
+interface FileSystemModule {
+  createSyncFileSystem(options: unknown): SyncFileSystem | Promise<SyncFileSystem>;
+}
+
+const modules = new Map<string, Promise<FileSystemModule>>();
+
+/** Imports a module only once: under vitest each import takes real time, during which a virtual clock runs on. */
+export function loadFileSystem(url: string): Promise<FileSystemModule> {
+  const module = modules.get(url) ?? import(url);
+  modules.set(url, module);
+  return module;
 }
 
 /** The non-blocking form of `Atomics.wait`. Node has it, but the configured TypeScript lib does not declare it. */

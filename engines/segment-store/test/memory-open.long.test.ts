@@ -811,14 +811,16 @@ describe('the health of the directory', () => {
 
   test('is failed when no log file can be written', async () => {
     const disk = new MemoryDisk();
-    const { engine, health } = await openInMemory(disk);
+    const { engine, health } = await openInMemory(disk, { clock: new VirtualClock() });
     await writeSegment(engine, 'a', 2);
     disk.fault = (call) => (call.startsWith('write /r/wal/0') ? errorWithCode('EIO') : undefined);
     for (let i = 0; i < 60 && health.length === 0; i++) {
       await create(engine, `x${i}`).catch(() => {});
       await settle();
     }
-    expect(health).toMatchObject([{ status: 'failed', detail: expect.stringContaining('start the node again') }]);
+    expect(health).toMatchObject([
+      { status: 'failed', detail: expect.stringContaining('Appends resume once it works') },
+    ]);
     disk.fault = () => undefined;
     await expect(create(engine, 'late')).rejects.toMatchObject({ code: 'IO_ERROR' });
     const left = disk.copy();
@@ -831,7 +833,7 @@ describe('the health of the directory', () => {
   test.each([
     ['the log is shortened', []],
     ['a full disk has space again', ['ENOSPC']],
-  ])('stays failed once the log is dead, even if %s', async (_, faults) => {
+  ])('is ok again after the log has stopped, once %s', async (_, faults) => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, health } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
@@ -850,10 +852,12 @@ describe('the health of the directory', () => {
     disk.fault = () => undefined;
     await advance(clock, 3000);
     expect(disk.files.get('/r/segments/a.log')).toEqual(bytesOf(1, 5000));
-    expect(health).toMatchObject([
+    expect(health.slice(0, 2)).toMatchObject([
       { status: 'failed', detail: expect.stringContaining('cannot be truncated') },
-      { status: 'failed', detail: expect.stringContaining('start the node again') },
+      { status: 'failed', detail: expect.stringContaining('Appends resume once it works') },
     ]);
+    expect(health.at(-1)?.status).toBe('ok');
+    await writeSegment(engine, 'b', 2);
     await engine.close();
   });
 });

@@ -257,14 +257,14 @@ test('a failed write fails only the entries that are not durable, and the log co
   expect(ring.free).toBe(4096);
   // The position is published before the worker wakes, so that the failed entries do not look new.
   expect(thread.published).toBe(3 * ENTRY_BYTES);
-  const resume = thread.sent.at(-1);
+  const resume = thread.sent.at(-2);
   expect(resume).toEqual({
     kind: 'resume',
     position: START + 3 * ENTRY_BYTES,
     published: 3 * ENTRY_BYTES,
     ringOffset: 3 * ENTRY_BYTES,
   });
-  // a new file is granted first; the failed file and the one after it are not written again
+  // a new file is granted next; the failed file and the one after it are not written again
   expect(thread.files.slice(-1)).toEqual([2]);
   append(3);
   await thread.writeAndNotify(4 * ENTRY_BYTES, 2);
@@ -284,12 +284,12 @@ test('when the thread exits, nothing more is written and all later entries are r
   await expect(wal.write('seal', FIELDS)).rejects.toBe(wal.dead);
 });
 
-test('repeated file failures kill the log', () => {
+test('repeated file failures stop the log', () => {
   const { wal, thread, told } = setUp();
   for (let sequence = 1; sequence <= 30 && wal.dead === undefined; sequence++)
     thread.say({ kind: 'failed', code: 'EIO', detail: `${sequence}`, sequence });
   expect(wal.dead).toBeDefined();
-  expect(told.at(-1)).toMatch(/^dead 2\d$/);
+  expect(told.at(-1)).toBe('dead 4');
 });
 
 test('writers waiting for capacity are served in order', async () => {

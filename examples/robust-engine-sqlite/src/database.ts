@@ -177,7 +177,8 @@ export class Database {
     this.#onMessage?.({ failed: { code: 'IO_ERROR', detail } });
     if (this.#closing) return;
     this.#closing = true;
-    this.#report('failed', `${detail}: restart the node`);
+    this.#status = 'failed';
+    this.#ctx.health({ status: 'failed', detail: `${detail}: restart the node`, needsRestart: true });
   }
 
   /**

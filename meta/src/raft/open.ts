@@ -185,8 +185,9 @@ class MemberThread {
   }
 
   get health(): ReturnType<LevelMeta['health']> | undefined {
-    const detail = this.#failure ?? (this.#watch.isBlocked ? BLOCKED_DETAIL : undefined);
-    return detail === undefined ? undefined : { status: 'failed', detail };
+    if (this.#failure !== undefined)
+      return { status: 'failed', detail: this.#failure, ...(!this.#isStopping && { needsRestart: true }) };
+    return this.#watch.isBlocked ? { status: 'failed', detail: BLOCKED_DETAIL } : undefined;
   }
 
   useTls(tls: SecureContextOptions): void {

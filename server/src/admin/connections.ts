@@ -30,6 +30,7 @@ export async function listenAt(app: FastifyInstance, host: string, port: number)
   const found = host === 'localhost' ? await dns.lookup(host, { all: true }) : [];
   const [first = host, ...others] = new Set(found.map(({ address }) => address));
   await app.listen({ host: first, port });
+  server.on('error', () => {}); // accept errors (EMFILE) are transient; the port stays bound
   const address = server.address();
   const bound = typeof address === 'object' && address !== null ? address.port : port;
   for (const other of others) {

@@ -13,15 +13,19 @@ import { documented } from './openapi.ts';
 export function healthRoutes(app: FastifyInstance, { status, metrics, readiness }: AdminContext): void {
   const statusFor = (request: FastifyRequest): NodeStatus => visibleReport(request, readiness.storage, status());
 
-  // a node that can respond is alive
   app.get(
     '/livez',
     documented({
-      summary: 'Liveness: returns ok while the process responds',
-      responses: { 200: 'ok' },
+      summary: 'Liveness: fails only if the node needs a restart',
+      responses: { 200: 'ok', 503: 'the parts that have failed' },
       config: { isPublic: true },
     }),
-    async (_request, reply) => reply.type('text/plain').send('ok\n'),
+    async (_request, reply) => {
+      const failures = new Set(readiness.failures().map(({ code, where }) => `${code} ${where}`));
+      const lines = failures.size === 0 ? ['ok'] : ['needs a restart', ...failures];
+      reply.code(failures.size === 0 ? 200 : 503);
+      return reply.type('text/plain').send(`${lines.join('\n')}\n`);
+    },
   );
 
   app.get<{ Querystring: { verbose?: string } }>(

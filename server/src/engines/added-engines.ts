@@ -10,7 +10,7 @@ import type { AddedEngine, AddedEngineRows, AddedEnginesRow } from './rows.ts';
 import { hasOwnDirectory, instantiate, refused } from './templates.ts';
 
 /** How often an instance that did not open is tried again. */
-const RETRY_MS = 60_000;
+const RETRY_MS = 15_000;
 
 export interface AddedEnginesOptions {
   readonly config: Config;

@@ -11,6 +11,13 @@ export function addNodeMetrics(metrics: PrometheusMetrics, memory: MemoryShare, 
   metrics.gauge('robust_memory_limit_bytes', 'Limit for the memory that requests hold', () => memory.limit);
   registerPools(metrics, 'node', { requests: { limit: memory.limit, used: () => memory.used } });
   metrics.gauge('robust_ready', '1 when /readyz reports the node as ready', () => (readiness.get().ready ? 1 : 0));
+  for (const part of ['process', 'meta', 'engine'])
+    metrics.gauge(
+      'robust_restart_needed',
+      '1 when /livez fails because of this `part`: process, meta or engine',
+      () => Number(readiness.failures().some(({ where }) => where === part)),
+      { part },
+    );
   metrics.gauge('robust_warnings', 'Warnings in the body of /readyz', () => readiness.get().warnings.length);
   metrics.gauge(
     'robust_build_info',

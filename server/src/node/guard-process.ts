@@ -5,7 +5,7 @@ import type { RunningNode } from './running-node.ts';
 export interface ProcessGuard {
   /** Sets the node to mark as failed after an uncaught error. */
   watch(node: RunningNode): void;
-  /** Resolves on an uncaught exception or unhandled rejection. */
+  /** Resolves on an uncaught exception or unhandled rejection, and when the node needs a restart. */
   readonly failed: Promise<void>;
   hasFailed(): boolean;
 }
@@ -36,6 +36,10 @@ export function guardProcess(logger: Logger): ProcessGuard {
   return {
     watch: (running) => {
       node = running;
+      void running.failed?.then(() => {
+        failed = true;
+        resolve();
+      });
     },
     failed: promise,
     hasFailed: () => failed,

@@ -14,6 +14,7 @@ import { createLogger } from './logger.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
 import { once } from './once.ts';
 import { reload } from './reload.ts';
+import { watchForRestart } from './restart-watch.ts';
 import type { RunningNode } from './running-node.ts';
 import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
@@ -131,7 +132,10 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     return needRestart;
   };
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;
+  const restart = watchForRestart(readiness, parts.machineClock, logger);
+  parts.shutdown.add('the liveness watch', () => restart.close());
   return {
+    failed: restart.needed,
     ...(removed !== undefined && { removed }),
     config: effectiveConfig,
     clusterId,

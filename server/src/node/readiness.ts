@@ -45,6 +45,7 @@ export class Readiness {
   storage: Storage | undefined;
   meta: Pick<LevelMeta, 'health'> | undefined;
   deletion: { readonly warnings: readonly Problem[] } | undefined;
+  engines: ReadonlyMap<string, { readonly health: EngineHealth }> = new Map();
   listeners: () => readonly Listener[] = () => [];
   /** Further sources of warnings. */
   readonly warningSources: (() => readonly Problem[])[] = [];
@@ -96,9 +97,20 @@ export class Readiness {
     return [...this.#phaseProblems(), ...(this.storage?.nodeProblems?.() ?? [])];
   }
 
+  /** What `/livez` reports: the failures that only a restart cures. `where` is `process`, `meta` or `engine`. */
+  failures(): Problem[] {
+    const code = 'NODE_FAILED';
+    const failures = this.#failure === undefined ? [] : [this.#failure];
+    const meta = this.meta?.health();
+    if (meta?.needsRestart === true) failures.push({ code, where: 'meta', detail: meta.detail });
+    for (const [instance, { health }] of this.engines)
+      if (health.needsRestart === true)
+        failures.push({ code, where: 'engine', detail: `${instance}: ${health.detail}` });
+    return failures;
+  }
+
   #phaseProblems(): Problem[] {
-    const problems: Problem[] = [];
-    if (this.#failure !== undefined) problems.push(this.#failure);
+    const problems = this.failures();
     if (this.phase === 'starting')
       problems.push({ code: 'NODE_STARTING', where: 'node', detail: `the node is starting: opening ${this.step}` });
     if (this.phase === 'draining')

@@ -12,6 +12,8 @@ export interface RunningNode {
   readonly metrics: PrometheusMetrics;
   /** For a disposable broker: resolves when the cluster has removed it. Stop it then, and start a new one. */
   readonly removed?: Promise<RobustError>;
+  /** Resolves when `/livez` has failed for a few seconds. Stop the node then, and start it again. */
+  readonly failed?: Promise<void>;
   status(): NodeStatus;
   listeners(): readonly Listener[];
   /**
@@ -25,7 +27,7 @@ export interface RunningNode {
    * @throws as `reload`, and what a store answers when it is probed
    */
   reloadWithEngines?(config: Config): Promise<readonly string[]>;
-  /** Marks the node as failed, which `/readyz` reports from then on. */
+  /** Marks the node as failed, which `/livez` and `/readyz` report from then on. */
   fail(detail: string): void;
   /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */
   stop(): Promise<void>;

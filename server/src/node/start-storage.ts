@@ -97,6 +97,7 @@ export async function startEngines(
     onStop: (name, close) => shutdown.add(name, close),
   });
   parts.engines = engines;
+  readiness.engines = engines.instances;
   for (const engine of inForce.engines) await steps.run(`engine ${engine.name}`, () => engines.openAtStart(engine));
   shutdown.add('engines opened after the start', () => engines.closeAdded());
   return engines;

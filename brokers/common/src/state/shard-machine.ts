@@ -232,7 +232,7 @@ export class ShardMachine<State, Command, Out> {
     if (!this.#isFailureLogged && !isStorageError(error, 'CLOSED'))
       this.#options.logger.error({ shard: whereOf(this.shard), err: error }, 'cannot load coordinator state; retrying');
     this.#isFailureLogged = true;
-    const isRetryable = error instanceof RobustError && error.retryable;
+    const isRetryable = (error instanceof RobustError && error.retryable) || isStorageError(error, 'IO_ERROR');
     const delayMs = this.#backoff.next();
     this.#scheduleLoad(isRetryable ? delayMs : PERMANENT_ERROR_RETRY_MS);
   }

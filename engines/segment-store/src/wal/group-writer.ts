@@ -70,6 +70,8 @@ export class GroupWriter {
   }
 
   resume(position: number, ringOffset: number): void {
+    // the main thread has retired every file that it granted before it learned of the failure
+    this.#granted.length = 0;
     this.#position = position;
     this.#ringOffset = ringOffset;
     // this offset is newer than a rewind that preceded the failure
@@ -161,7 +163,12 @@ export class GroupWriter {
       if ((error as { code?: string }).code !== 'EEXIST') throw error;
       fd = this.#fs.open(grant.path, 'r+ds');
     }
-    this.#fs.syncDirectory(this.#start.dir);
+    try {
+      this.#fs.syncDirectory(this.#start.dir);
+    } catch (error) {
+      this.#fs.close(fd);
+      throw error;
+    }
     return fd;
   }
 

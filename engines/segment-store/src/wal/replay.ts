@@ -1,3 +1,4 @@
+import type { FileRange } from '../durable-file.ts';
 import { isBodyIntact } from './body-check.ts';
 import {
   ENTRY_HEADER_BYTES,
@@ -27,6 +28,8 @@ export interface ReplayVisitor {
   damaged(header: EntryHeader): void;
   /** Entries were committed in [from, to), but their segments cannot be determined. */
   lost(from: number, to: number): void;
+  /** Called after each group, with the sectors of it that were replayed. */
+  onGroup?(range: FileRange): void;
   /** The log ends exactly at the end of this file, with no zeros after it. */
   onEndOfFile?(path: string): void;
 }
@@ -141,8 +144,11 @@ class FileWalk {
       if (group.previousEnd > position) this.#visitor.lost(position, group.previousEnd);
       const end = Math.min(group.start + group.bytes, this.#bound);
       const reached = await this.#visitEntries(at, group.start, end, group.next);
+      const isFound = header !== undefined || reached > position;
+      if (isFound)
+        this.#visitor.onGroup?.({ path: this.#file.path, from: at, to: at + groupFileBytes(reached - group.start) });
       if (reached < end) {
-        this.torn = header !== undefined || reached > position;
+        this.torn = isFound;
         if ((header?.next ?? at) >= this.#window.size) this.#visitor.onEndOfFile?.(this.#file.path);
         return reached;
       }

@@ -18,6 +18,8 @@ export interface WalFile {
   zeroedBytes: number;
   /** Its directory entry is durable. */
   present: boolean;
+  /** It was retired before any group was committed in it. */
+  isEmpty?: boolean;
   state: 'preparing' | 'free' | 'granted' | 'used' | 'retired';
 }
 
@@ -80,6 +82,10 @@ export class WalFiles {
     return this.#files.some((file) => file.state === 'free');
   }
 
+  get hasRetired(): boolean {
+    return this.#files.some((file) => file.state === 'retired');
+  }
+
   /** Retired files do not count towards the limit, since they are replaced. */
   get #mayGrow(): boolean {
     return this.#files.filter((one) => one.state !== 'retired').length < this.#limit;
@@ -119,7 +125,10 @@ export class WalFiles {
    * @returns false if too many files have failed to continue
    */
   retire(sequence: number): boolean {
-    for (const file of this.#files) if (file.sequence === sequence || file.state === 'granted') file.state = 'retired';
+    for (const file of this.#files) {
+      if (file.state === 'granted') file.isEmpty = true;
+      if (file.state === 'granted' || (file.state === 'used' && file.sequence === sequence)) file.state = 'retired';
+    }
     return this.#files.filter((file) => file.state === 'retired').length <= MAX_RETIRED;
   }
 

@@ -37,11 +37,15 @@ export interface WalOptions {
   /** Called when a write has failed, before all pending entries are rejected. Returns the error to reject them with. */
   onFailure(code: string, detail: string): StorageError;
   onFull(detail: string): void;
-  /** Called when the log has failed permanently. */
-  onDead(error: StorageError): void;
+  /** Called when the log starts to refuse all entries. Unless `isFinal`, the next checkpoint resumes it. */
+  onDead(error: StorageError, isFinal: boolean): void;
+  onResumed?(): void;
   /** Called after each group. */
   onProgress(): void;
 }
+
+/** After this many failed writes in a row, the fault is taken to be the disk's and not that of one file. */
+const MAX_FAILURES_IN_A_ROW = 4;
 
 /** Maximum number of entries settled before yielding to the event loop. */
 const MAX_SETTLED_PER_TICK = 1024;
@@ -76,6 +80,8 @@ export class Wal {
   readonly #idle = new Condition();
   #closed = false;
   #dead: StorageError | undefined;
+  #hasThread = true;
+  #failuresInARow = 0;
   /** The worker is waiting for disk space. */
   #isDiskFull = false;
   #shutdownError: StorageError | undefined;
@@ -105,7 +111,7 @@ export class Wal {
     return this.#durable;
   }
 
-  /** Set when nothing can be written any more. */
+  /** Set while nothing can be written: until a checkpoint replaces the failed files, or for good without a thread. */
   get dead(): StorageError | undefined {
     return this.#dead;
   }
@@ -206,6 +212,11 @@ export class Wal {
   /** Gives the worker files again after some have become free. */
   filesReleased(): void {
     this.#prepareFailed = false;
+    if (this.#dead !== undefined) {
+      if (!this.#hasThread || this.#options.files.hasRetired) return;
+      this.#dead = undefined;
+      this.#options.onResumed?.();
+    }
     this.#grant();
   }
 
@@ -310,6 +321,7 @@ export class Wal {
       this.#durable = { position: settled, sequence, offset };
     }
     this.#isDiskFull = false;
+    this.#failuresInARow = 0;
     this.#ring.consumed(this.#position - settled);
     this.#compact();
     this.#ready.wake();
@@ -364,18 +376,19 @@ export class Wal {
     this.#catchUp();
     const { files, worker } = this.#options;
     const error = this.#options.onFailure(message.code, message.detail);
-    if (message.code === 'THREAD' || !files.retire(message.sequence)) {
+    if (message.code === 'THREAD') this.#hasThread = false;
+    if (!this.#hasThread || !files.retire(message.sequence) || ++this.#failuresInARow >= MAX_FAILURES_IN_A_ROW) {
       this.#dead = error;
-      this.#options.onDead(error);
+      // as after startup, no file is in use, so the next checkpoint releases all of them
+      if (this.#hasThread) this.#durable = { position: this.#durable.position, sequence: 0, offset: 0 };
+      this.#options.onDead(error, !this.#hasThread);
     }
     this.#ring.publish();
     const failed = this.#takePending();
     this.#ring.consumed(0);
     this.#dataEnd = 0;
-    if (this.#dead === undefined) {
-      this.#grant();
-      worker.send({ kind: 'resume', position: this.#position, ...this.#ring.mark() });
-    }
+    if (this.#hasThread) worker.send({ kind: 'resume', position: this.#position, ...this.#ring.mark() });
+    if (this.#dead === undefined) this.#grant();
     for (const pending of failed) pending.failed(error);
     this.#ready.fail(error);
     this.#compact();
