@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { EngineContext } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
@@ -46,13 +47,14 @@ test.each([
     inFolder(async (folder) => {
       const [meta, cluster] = await freePorts(2);
       const options = { data: join(folder, 'data'), flags, sets: [`meta.port=${meta}`, `cluster.port=${cluster}`] };
-      const server = withThreadKiller(thread, () => new ServerProcess(options));
+      const logFile = join(folder, 'log');
+      const server = withThreadKiller(thread, () => new ServerProcess({ ...options, logFile }));
       try {
         await server.ready();
         process.kill(server.pid, 'SIGUSR2');
         await expect.poll(() => server.running, { timeout: 60_000 }).toBe(false);
         expect(await server.stop()).toBe(70);
-        expect(server.log).toMatch(new RegExp(`this node needs a restart.*${reason}`));
+        expect(await readFile(logFile, 'utf8')).toMatch(new RegExp(`this node needs a restart.*${reason}`));
       } finally {
         await server.kill();
       }

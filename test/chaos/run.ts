@@ -18,8 +18,9 @@ import { Network } from './network.ts';
 import { Results } from './results.ts';
 import { type FaultInjectors, pick, RECOVERY_LIMIT_MS, type Scenario, sleepUpTo } from './scenario.ts';
 import { SCENARIOS } from './scenarios/index.ts';
+import { SystemCalls } from './system-calls.ts';
 
-const NEEDS = { network: 'root and nftables', disks: 'root, loop devices and xfs_io' };
+const NEEDS = { network: 'root and nftables', disks: 'root, loop devices and xfs_io', systemCalls: 'root and strace' };
 
 const { values: flags } = parseArgs({
   options: {
@@ -47,7 +48,7 @@ console.log(`seed ${seed}, data and logs in ${folder}`);
 
 const network = isIsolated ? Network.open() : undefined;
 const disks = isIsolated ? await Disks.open(folder) : undefined;
-const injectors = { network, disks };
+const injectors = { network, disks, systemCalls: isIsolated ? SystemCalls.open() : undefined };
 const runnable = selected.filter(([name, { needs }]) => {
   if (needs === undefined || injectors[needs] !== undefined) return true;
   console.log(`LEFT OUT: ${name} needs ${NEEDS[needs]}`);

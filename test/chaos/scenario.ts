@@ -3,6 +3,7 @@ import type { Random } from '@robustmq/core';
 import type { ClusterNodes } from '../support/cluster-nodes.ts';
 import type { Disks } from './disks.ts';
 import type { Network } from './network.ts';
+import type { SystemCalls } from './system-calls.ts';
 import type { Workload } from './workload.ts';
 
 /** Service must resume this soon after a node fails partially. */
@@ -19,6 +20,7 @@ let probeTopics = 0;
 export interface FaultInjectors {
   readonly network: Network;
   readonly disks: Disks;
+  readonly systemCalls: SystemCalls;
 }
 
 export interface ScenarioContext extends FaultInjectors {

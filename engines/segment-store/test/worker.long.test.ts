@@ -167,7 +167,9 @@ test('after a failed write the worker writes nothing until told where to resume,
     },
     () => {
       expect(script.durable()).toBe(10);
-      script.send(script.file('c', 3), { kind: 'resume', position: 500, published: 30, ringOffset: 30 });
+      // a file that was granted before the main thread knew of the failure
+      script.send(script.file('b', 2));
+      script.send({ kind: 'resume', position: 500, published: 30, ringOffset: 30 }, script.file('c', 3));
     },
     () => {
       expect(script.durable()).toBe(10);

@@ -13,6 +13,7 @@ import { PAUSES } from './pause.ts';
 import { POWER_CUTS } from './power-cut.ts';
 import { RESTARTS } from './restart.ts';
 import { RESTORES } from './restore.ts';
+import { STOPS } from './stops.ts';
 import { WIPES } from './wipe.ts';
 import { WRONG_MTUS } from './wrong-mtu.ts';
 
@@ -26,6 +27,7 @@ export const SCENARIOS: Scenarios = {
   ...WRONG_MTUS,
   ...FULL_DISKS,
   ...BAD_DISKS,
+  ...STOPS,
   ...INSTABILITIES,
   ...POWER_CUTS,
   ...DAMAGES,
