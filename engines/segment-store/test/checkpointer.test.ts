@@ -275,6 +275,8 @@ describe('a checkpoint round', () => {
     w.disk.fault = () => undefined;
     w.disk.calls.length = 0;
     w.files.made = 6;
+    // hold back the retried round, which follows the checkpoint that lists the files
+    w.disk.hold = (call) => (call.startsWith('create') && w.written() ? new Promise(() => {}) : undefined);
     w.checkpointer.kick();
     await settle();
     await settle();

@@ -106,6 +106,19 @@ describe('A command', () => {
     coordinator.runOn(0, add);
   });
 
+  it('is served soon after a disk error has failed the load of its state', async () => {
+    const world = new World();
+    const first = await world.host();
+    await first.run(add);
+    await first.until(() => first.answers.length === 1);
+    let calls = 0;
+    const recover = (call) => (calls++ === 0 ? Promise.reject(new StorageError('IO_ERROR', 'EIO')) : call());
+    const host = await world.host({ faults: { recover } });
+    await host.coordinator.loading(0, 30_000);
+    expect(await host.state()).toEqual({ a: '1' });
+    expect(calls).toBeGreaterThan(1);
+  });
+
   it('whose records exceed the batch limit changes nothing', async () => {
     const host = await new World().host();
     await host.run(add);
