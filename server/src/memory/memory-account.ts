@@ -1,6 +1,7 @@
 /** Explains a node's resident memory with the pools that `registerPools` has added and the heaps of its threads. */
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 import { type HeapStatus, measureThreads, threadHeaps, watchThreads } from './thread-heaps.ts';
+import { readResidentBytes } from './resident-bytes.ts';
 
 const USED = 'robust_memory_pool_used_bytes';
 const LIMIT = 'robust_memory_pool_limit_bytes';
@@ -27,7 +28,7 @@ function memoryStatus(metrics: PrometheusMetrics, totalBytes: number | undefined
     return { name, usedBytes, ...(limitBytes !== undefined && { limitBytes }) };
   });
   const heaps = threadHeaps();
-  const residentBytes = process.memoryUsage.rss();
+  const residentBytes = readResidentBytes();
   const explained = [...pools.map(({ usedBytes }) => usedBytes), ...heaps.map(({ heapBytes }) => heapBytes)];
   // a message can be in two pools at once
   const unexplainedBytes = Math.max(0, residentBytes - explained.reduce((sum, bytes) => sum + bytes));

@@ -1,4 +1,5 @@
 import { type Clock, loopUtilization, type Timer } from '@robustmq/core';
+import { readResidentBytes } from '../memory/resident-bytes.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
 const STEP_MS = 5000;
@@ -64,7 +65,7 @@ export class History {
       kafkaConnections: total('robust_kafka_connections'),
       amqpConnections: total('robust_amqp_connections'),
       rocketmqConnections: total('robust_rocketmq_connections'),
-      residentBytes: process.memoryUsage.rss(),
+      residentBytes: readResidentBytes(),
       busy: Math.round(1000 * this.#busy()) / 1000,
     });
     if (this.points.length > MAX_POINTS) this.points.shift();

@@ -20,10 +20,10 @@ export const STOPS: Scenarios = {
     run: (stage) => failDisks(stage, stage.nodes.ids, WRITES, 'EIO', () => sleep(FAULT_MS)),
   },
   'io-errors-open': {
-    what: 'a node can neither write nor open a file for a while (EROFS)',
+    what: 'a node can neither write nor open a file for a while (EMFILE)',
     needs: 'systemCalls',
     maxOutageMs: RECOVERY_LIMIT_MS,
-    run: (stage) => failDisks(stage, [stage.victim], `${WRITES},openat`, 'EROFS', () => expectOthersKeepServing(stage)),
+    run: (stage) => failDisks(stage, [stage.victim], `${WRITES},openat`, 'EMFILE', () => expectOthersKeepServing(stage)),
   },
   'ended-wal-thread': {
     what: "the threads of a node's write-ahead logs end, and a supervisor follows /livez",
