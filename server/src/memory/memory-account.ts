@@ -1,7 +1,7 @@
 /** Explains a node's resident memory with the pools that `registerPools` has added and the heaps of its threads. */
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
-import { type HeapStatus, measureThreads, threadHeaps, watchThreads } from './thread-heaps.ts';
 import { readResidentBytes } from './resident-bytes.ts';
+import { type HeapStatus, measureThreads, threadHeaps, watchThreads } from './thread-heaps.ts';
 
 const USED = 'robust_memory_pool_used_bytes';
 const LIMIT = 'robust_memory_pool_limit_bytes';

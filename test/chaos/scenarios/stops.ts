@@ -23,7 +23,8 @@ export const STOPS: Scenarios = {
     what: 'a node can neither write nor open a file for a while (EMFILE)',
     needs: 'systemCalls',
     maxOutageMs: RECOVERY_LIMIT_MS,
-    run: (stage) => failDisks(stage, [stage.victim], `${WRITES},openat`, 'EMFILE', () => expectOthersKeepServing(stage)),
+    run: (stage) =>
+      failDisks(stage, [stage.victim], `${WRITES},openat`, 'EMFILE', () => expectOthersKeepServing(stage)),
   },
   'ended-wal-thread': {
     what: "the threads of a node's write-ahead logs end, and a supervisor follows /livez",
