@@ -5,7 +5,7 @@ import { IoErrorWorld } from './world.ts';
 vi.mock('../../src/wal/wal-worker.ts', () => import('../inline-wal-worker.ts'));
 
 /** Seeds that have found a stall or a loss. */
-const FIXED_SEEDS = [8, 12, 16, 19, 30, 37, 49, 61, 173];
+const FIXED_SEEDS = [19, 30, 37, 49, 61, 173];
 
 test.each([...Array.from({ length: cases(12) }, (_, at) => at + 1), ...FIXED_SEEDS])(
   'appends resume after disk errors, and a restart and a power cut lose nothing: seed %i',
