@@ -85,6 +85,17 @@ export function failureOf(error: unknown, logger: Logger): KafkaFailure {
 }
 
 /**
+ * Like {@link failureOf}, but does not report REQUEST_TIMED_OUT for a batch that was certainly not stored. librdkafka
+ * before 2.3 counts such a batch as stored, and ends with a fatal error when the next one is refused as out of order
+ * (https://github.com/confluentinc/librdkafka/pull/4438).
+ */
+export function appendFailureOf(error: unknown, logger: Logger): KafkaFailure {
+  const failed = failureOf(error, logger);
+  const isNotStored = isStorageError(error) && error.outcome === 'none';
+  return isNotStored && failed.error === 'REQUEST_TIMED_OUT' ? failure('NOT_ENOUGH_REPLICAS', failed.message) : failed;
+}
+
+/**
  * Whether a store has not answered. Such errors are kept out of responses that also serve other stores, because clients
  * such as kafkajs discard the whole response if one partition has an error.
  */

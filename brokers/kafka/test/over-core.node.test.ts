@@ -1,4 +1,4 @@
-import type { Storage } from '@robustmq/core';
+import { type Storage, StorageError } from '@robustmq/core';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openNode } from '../../../core/test/storage/harness.ts';
 import { ERRORS } from '../src/error-codes.ts';
@@ -72,6 +72,18 @@ describe('the Kafka broker on the real storage layer', () => {
     expect(await produced(batch(5))).toMatchObject({ errorCode: ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER });
     expect(await fetched(0)).toMatchObject({ highWatermark: 2 });
   });
+
+  it.each([
+    ['none', ERRORS.NOT_ENOUGH_REPLICAS],
+    ['unknown', ERRORS.REQUEST_TIMED_OUT],
+  ] as const)(
+    'tells a producer whether a batch that timed out may be stored: outcome %s',
+    async (outcome, errorCode) => {
+      const shard = storage.shard(await storage.ensureTopic('t'), 0);
+      vi.spyOn(shard, 'append').mockRejectedValueOnce(new StorageError('TIMEOUT', 'no recovery', { outcome }));
+      expect(await produced()).toMatchObject({ errorCode });
+    },
+  );
 
   it('refuses a wrong CRC and a batch over the topic limit', async () => {
     const broken = makeBatch();

@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
-import { failure, failureOf, type KafkaFailure, produceFailure } from '../storage-errors.ts';
+import { appendFailureOf, failure, type KafkaFailure, produceFailure } from '../storage-errors.ts';
 import { checkHeader } from './check-header.ts';
 import type { SchemaFailure } from './check-schema.ts';
 import { invalidBatch } from './invalid-batch.ts';
@@ -188,7 +188,7 @@ function appendTo(
     },
     async (error: unknown) => {
       backlog.remove(heldBytes, error);
-      const refused = failureOf(error, context.logger);
+      const refused = appendFailureOf(error, context.logger);
       const failed = refused.error === 'CORRUPT_MESSAGE' ? invalidBatch(batch, refused.message) : refused;
       const moved = failed.error === 'NOT_LEADER_OR_FOLLOWER' && target.owner !== context.services.node.id;
       const currentLeader = moved ? leaderOf(target, context) : undefined;
