@@ -2,6 +2,8 @@
 x-node: &node
   image: robustmq/server:dev
   restart: on-failure
+  # a node may take 28 s to stop, and Docker would kill it after 10 s
+  stop_grace_period: 30s
   depends_on:
     bucket: { condition: service_completed_successfully }
 x-environment: &environment

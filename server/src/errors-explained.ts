@@ -601,7 +601,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   TOO_FEW_MACHINES: {
     means:
-      "Nodes share a machine (`node.machine`), so segments get fewer replicas than configured, or one machine's failure would cost Meta its majority.",
+      "Nodes share a machine (`node.machine` or `node.scheduledOn`), so segments get fewer replicas than configured, or one machine's failure would take several replicas or Meta's majority.",
     todo: 'Run the journal nodes and voters on more machines. If they already are, give each machine its own name in `node.machine`.',
   },
   TOO_MANY_NODES: {

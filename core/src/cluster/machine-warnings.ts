@@ -1,10 +1,10 @@
-/** Warnings about nodes that share a machine (`node.machine`), and so add less redundancy than they appear to. */
+/** Warnings about nodes that share a machine, and so add less redundancy than they appear to. */
 import type { StorageProblem } from '../storage-options.ts';
 import type { QuorumOptions } from './quorums.ts';
 import { countMachines, hasRole } from './roles.ts';
 
 export function machineWarnings(options: QuorumOptions): StorageProblem[] {
-  const details = [missingReplicas(options), sharedVoters(options)];
+  const details = [missingReplicas(options), sharedVoters(options), scheduledTogether(options)];
   return details.flatMap((detail) =>
     detail === undefined ? [] : { code: 'TOO_FEW_MACHINES', where: 'cluster', detail },
   );
@@ -28,6 +28,17 @@ function sharedVoters({ nodes, voters }: QuorumOptions): string | undefined {
     const together = voting.flatMap((node) => (machine !== undefined && node.machine === machine ? node.id : []));
     if (together.length > 1 && 2 * together.length >= voters.length)
       return `Meta loses its majority if machine ${machine} fails, because the voters ${together.join(', ')} run on it. Give the role meta to one node on each machine`;
+  }
+  return undefined;
+}
+
+function scheduledTogether({ nodes, voters }: QuorumOptions): string | undefined {
+  const members = nodes.filter((node) => hasRole(node, 'journal') || voters.includes(node.id));
+  for (const { scheduledOn } of members) {
+    if (scheduledOn === undefined) continue;
+    const together = members.filter((node) => node.scheduledOn === scheduledOn);
+    if (countMachines(together) > 1)
+      return `the members ${together.map(({ id }) => id).join(', ')} all run on machine ${scheduledOn}. Its failure can stop the cluster, and can lose records if it holds their volumes. Give each member its own machine`;
   }
   return undefined;
 }

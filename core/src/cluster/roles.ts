@@ -11,6 +11,11 @@ export interface NodeTraits {
   readonly zone?: string;
   /** Nodes of one machine never share a segment's replicas. If absent, the node has a machine to itself. */
   readonly machine?: string;
+  /**
+   * The machine that a scheduler has chosen for this run. It is used only for warnings: the node's volume moves with
+   * it, so sharing a machine for a while is no reason to drop its replicas.
+   */
+  readonly scheduledOn?: string;
   /** A broker that keeps no state, and is removed from the cluster when it stops. */
   readonly isDisposable?: boolean;
 }
@@ -45,11 +50,12 @@ export function countMachines(nodes: readonly Pick<NodeTraits, 'machine'>[]): nu
 }
 
 /** Picks the traits from a larger object. */
-export function traitsOf({ roles, zone, machine, isDisposable }: NodeTraits): NodeTraits {
+export function traitsOf({ roles, zone, machine, scheduledOn, isDisposable }: NodeTraits): NodeTraits {
   return {
     ...(roles !== undefined && { roles }),
     ...(zone !== undefined && { zone }),
     ...(machine !== undefined && { machine }),
+    ...(scheduledOn !== undefined && { scheduledOn }),
     ...(isDisposable === true && { isDisposable }),
   };
 }

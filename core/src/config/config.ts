@@ -21,6 +21,7 @@ export interface Config {
     readonly drainTimeoutMs: number;
     readonly zone?: string;
     readonly machine?: string;
+    readonly scheduledOn?: string;
     readonly failureTimeoutMs?: number;
     readonly restoreCheck?: RestoreCheck;
     readonly disposable?: boolean;

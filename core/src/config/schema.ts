@@ -77,6 +77,13 @@ export const CORE_SCHEMA: JsonSchema = {
         description:
           'Name of the machine, if several nodes run on it; the journal stores at most one replica of a segment on each machine',
       },
+      scheduledOn: {
+        type: 'string',
+        minLength: 1,
+        maxLength: 253,
+        description:
+          'Name of the machine that a scheduler such as Kubernetes has chosen for this node. The cluster warns if members share one; unlike `machine`, it does not affect replicas',
+      },
     }),
     roles: {
       type: 'array',

@@ -6,12 +6,12 @@ import { Load } from '../sim/cluster/load.ts';
 import { SimCluster } from '../sim/cluster/sim-cluster.ts';
 
 /** Starts one node for each letter of `layout`, on the machine that the letter names. */
-async function withMachines(layout, test) {
+async function withMachines(layout, test, setting = 'machine') {
   const cluster = new SimCluster(1);
   const load = new Load(cluster);
   const violations = await cluster.run(async () => {
     await cluster.bootstrap(0);
-    for (const machine of layout) await cluster.join({ machine });
+    for (const machine of layout) await cluster.join({ [setting]: machine });
     await load.add('orders', { shards: 3 });
     await cluster.pause(4000);
     await test({
@@ -68,6 +68,28 @@ it('with two machines, segments have two replicas, nodes warn, and the only node
     await storage.cluster.drain(2, { decommission: true });
     expect(await cluster.within(60_000, async () => (await cluster.nodeStatus(2, 1)).drain.canRemove)).toBe(true);
   }));
+
+it('members that a scheduler puts on one machine keep all replicas, and nodes warn until they have moved apart', () =>
+  withMachines(
+    'xxx',
+    async ({ cluster, storage, placements }) => {
+      const move = async (node, traits) => {
+        await cluster.stop(node);
+        cluster.machines.get(node).traits = traits;
+        await cluster.start(node);
+        await cluster.pause(20_000);
+      };
+      const shared = () => warningsOf(storage).filter((warning) => warning.startsWith('TOO_FEW_MACHINES'));
+      expect(await placements()).toEqual(['xxx']);
+      expect(shared()).toEqual([expect.stringContaining('the members 1, 2, 3 all run on machine x.')]);
+      await move(3, { scheduledOn: 'y' });
+      expect(shared()).toEqual([expect.stringContaining('the members 1, 2 all run on machine x.')]);
+      await move(2, {});
+      expect(shared()).toEqual([]);
+      expect(await cluster.within(60_000, async () => (await placements()).join() === 'xxx')).toBe(true);
+    },
+    'scheduledOn',
+  ));
 
 /** After the last write, node 3 turns out to run on the machine of node 2. Node 4 is new, and has a slow disk. */
 async function discoverSharedMachine(cluster, load) {

@@ -35,6 +35,8 @@ ROBUST_CLUSTER__TLS__CLIENT_AUTHORITIES: /etc/robustmq/node-tls/ca.crt
 {{- $host := printf "$(POD_NAME).%s-members.%s" (include "robustmq.name" .) (include "robustmq.domain" .) -}}
 ROBUST_ROLES: "[meta, journal]"
 ROBUST_META__ADVERTISED: {{ $host }}:9646
+# node.machine would drop a replica of every segment whenever a drain puts two members on one machine
+ROBUST_NODE__SCHEDULED_ON: $(NODE_NAME)
 # for `kubectl exec POD -- robust-server ...`
 ROBUST_USER: admin
 {{- if .Values.tls.clientSecret }}
