@@ -121,6 +121,7 @@ export interface StorageProblem {
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'
+    | 'VOTER_DOWN'
     | 'TOO_FEW_MACHINES'
     | 'TOO_MANY_NODES'
     | 'TOO_MANY_SHARDS';

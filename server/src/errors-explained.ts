@@ -570,6 +570,10 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'One more failed node would leave too few voters, journal nodes or brokers, and the cluster would stop.',
     todo: 'Start or repair the nodes that are down or impaired, or let more nodes join.',
   },
+  VOTER_DOWN: {
+    means: 'A voter of Meta is down. A member without a vote takes its place after `meta.replaceAfterMs`.',
+    todo: 'Start the node, or remove it if it is lost. If it returns after its replacement, it becomes the spare member.',
+  },
   QUORUM_AT_RISK: {
     means:
       'Stopping this node would leave too few voters, journal nodes or brokers. Other draining nodes count as stopped.',

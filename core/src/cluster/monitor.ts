@@ -4,6 +4,7 @@ import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { machineWarnings } from './machine-warnings.ts';
+import { countSpareMembers, memberWarnings } from './member-warnings.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
@@ -80,7 +81,7 @@ export class ClusterMonitor {
         where: 'cluster',
         detail: `${countSegments(lost)} segments of ${namesOf(lost)} were on disks that were wiped or removed. Put an old disk back, or give them up: robust-server topic recover TOPIC --accept-loss`,
       });
-    return warnings;
+    return [...warnings, ...memberWarnings(this.#options.cluster, this.#voters)];
   }
 
   async close(): Promise<void> {
@@ -130,6 +131,11 @@ export class ClusterMonitor {
       'robust_cluster_nodes_impaired',
       'Nodes that send heartbeats but cannot serve, because of their disk or network',
       () => up().filter(({ impairment }) => impairment !== undefined).length,
+    );
+    metrics.gauge(
+      'robust_cluster_spare_members',
+      'Running members of Meta that can take the vote of a dead voter',
+      () => countSpareMembers(cluster, this.#voters),
     );
     metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
       const healthy = healthyOf(cluster.registered());

@@ -3,6 +3,7 @@ import { hostPortProblem } from './addresses.ts';
 import { type Draft, dotted, type Path } from './draft.ts';
 import { NODE_INSECURE_SCHEMA } from './insecure-schema.ts';
 import type { ConfigIssue } from './issue.ts';
+import { duration } from './schema-builders.ts';
 
 /** `meta` in the config. */
 export interface MetaValues {
@@ -14,6 +15,7 @@ export interface MetaValues {
   readonly addrs?: readonly string[];
   readonly tokenFile?: string;
   readonly seeds?: readonly string[];
+  readonly replaceAfterMs?: number;
   readonly endpoints: readonly string[];
   readonly prefix: string;
   readonly user?: string;
@@ -77,6 +79,11 @@ export const META_SCHEMA: JsonSchema = {
       description:
         'Addresses of members, tried when the stored ones do not answer. `cluster init` on an empty disk refuses while one of them answers. Not needed with meta.addrs',
     },
+    replaceAfterMs: duration(
+      "How long a voter may be down before a member without a vote takes its place. The leader's value applies",
+      300_000,
+      3000,
+    ),
     endpoints: {
       type: 'array',
       default: [],

@@ -67,6 +67,7 @@ export interface HostOptions {
   /** The length of `meta.addrs`. */
   readonly listed?: number | undefined;
   readonly restoreCheck?: RestoreCheck | undefined;
+  readonly replaceAfterMs?: number | undefined;
   readonly session: string;
   readonly port: MessagePort;
   readonly clock: Clock;
@@ -237,6 +238,7 @@ export class MemberHost {
         logger,
         directory: directory.rows,
         marker: this.#marker,
+        replaceAfterMs: this.#options.replaceAfterMs,
         peers: {
           send: (to, kind, bytes) => this.#links.send(to, kind === 'raft' ? RAFT : PROPOSE, bytes),
           copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_PART_TIMEOUT_MS }),

@@ -5,6 +5,7 @@ import type { MemberOptions } from './member-options.ts';
 import { type MemberRows, nextChange } from './member-rows.ts';
 import type { PeerReports } from './peer-reports.ts';
 import { tryPropose } from './unless-dropped.ts';
+import { VoterWatch } from './voter-watch.ts';
 
 /** A new member counts as caught up when it lags by at most this many entries. */
 const MAX_CAUGHT_UP_LAG = 1000;
@@ -35,12 +36,14 @@ interface Leader {
 export class LeaderDuties {
   readonly #options: MemberOptions;
   readonly #member: Leader;
+  readonly #voters: VoterWatch;
   #proposedChange = { members: undefined as Members | undefined, at: 0 };
   #handoverAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: MemberOptions, member: Leader) {
     this.#options = options;
     this.#member = member;
+    this.#voters = new VoterWatch(options.clock);
   }
 
   /** Every commit waits for the leader's disk, so a leader hands over to a voter with a clearly better one. */
@@ -60,7 +63,9 @@ export class LeaderDuties {
 
   /** On the leader, reconciles Raft's configuration with the membership rows, one change at a time. */
   changeMembers(): void {
-    const { role, progress, commit } = this.#member.status();
+    const { role, leader, progress, commit } = this.#member.status();
+    const silent = this.#member.config.others.filter((id) => !this.#member.isUp(id));
+    this.#voters.observe(silent, leader !== 0);
     if (role !== 'leader') return;
     const now = this.#options.clock.monotonic();
     const asked = this.#proposedChange;
@@ -68,7 +73,8 @@ export class LeaderDuties {
     const hasCaughtUp = (id: number): boolean =>
       progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
     const spare = now - this.#member.config.changedAt < DEMOTE_MS ? undefined : this.#votersByHealth().at(-1);
-    const change = nextChange(this.#member.rows.all, this.#member.config.members, hasCaughtUp, spare);
+    const dead = this.#deadVoter(hasCaughtUp);
+    const change = nextChange(this.#member.rows.all, this.#member.config.members, hasCaughtUp, spare, dead);
     if (change === undefined) {
       this.#member.endRemovedSessions();
       return;
@@ -79,7 +85,21 @@ export class LeaderDuties {
       void this.#member.resign(); // the next leader removes this member
       return;
     }
+    if (kind === 'learner' && id === dead)
+      this.#options.logger.warn({ node: id }, 'a voter has been down for meta.replaceAfterMs: it becomes a learner');
     tryPropose(() => this.#member.core.change(kind, id));
+  }
+
+  /** A voter that has been silent for too long, provided that a majority of the voters is healthy. */
+  #deadVoter(hasCaughtUp: (id: number) => boolean): number | undefined {
+    const { config, reports } = this.#member;
+    const dead = this.#voters.silentFor(this.#options.replaceAfterMs ?? Number.POSITIVE_INFINITY);
+    if (dead === undefined || hasCaughtUp(dead)) return undefined;
+    const healthy = config.others.filter((id) => {
+      const report = reports.fresh(id);
+      return report !== undefined && report.isCopy !== true && report.isStalled !== true && hasCaughtUp(id);
+    });
+    return 2 * (healthy.length + 1) > config.members.voters.length ? dead : undefined;
   }
 
   /** The other voters: those that are up first, then by the length of their logs. */

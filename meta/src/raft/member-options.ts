@@ -29,6 +29,8 @@ export interface MemberOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly tickMs?: number;
+  /** How long a voter may be down before a learner takes its vote. Without it, voters are not replaced. */
+  readonly replaceAfterMs?: number | undefined;
   committed(commits: readonly PublishedCommit[]): void;
   /** Called when the rows were replaced by a copy. Changes up to `revision` are not passed to `committed`. */
   skipped(revision: number): void;

@@ -56,13 +56,18 @@ const MAX_VOTERS = 5;
  * The next single change to Raft's configuration. A new member gets a vote only once it has caught up. Since two voters
  * tolerate no more failures than one, the second is promoted only when the third is ready too. For the same reason, one
  * of four voters is demoted to a learner.
+ *
+ * A dead voter is demoted once a learner is ready, and the even number of voters then gets that learner promoted. In
+ * the opposite order, the majority would for a moment depend on the learner.
  * @param spare the voter to demote, if necessary
+ * @param dead a voter to replace, without which the others have a majority
  */
 export function nextChange(
   rows: ReadonlyMap<number, MemberRow>,
   { voters, learners }: Members,
   hasCaughtUp: (id: number) => boolean,
   spare?: number,
+  dead?: number,
 ): MemberChange | undefined {
   const known = new Set([...voters, ...learners]);
   for (const id of known)
@@ -71,6 +76,7 @@ export function nextChange(
   const ready = learners.filter(hasCaughtUp);
   const [first] = ready;
   const isOdd = voters.length % 2 === 1;
+  if (first !== undefined && isOdd && dead !== undefined) return ['learner', dead];
   if (first === undefined && !isOdd && voters.length > 2 && spare !== undefined) return ['learner', spare];
   if (first === undefined || voters.length >= MAX_VOTERS || (isOdd && ready.length < 2)) return undefined;
   return ['add', first];

@@ -42,6 +42,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
     seeds: seedsOf(options),
     listed: options.addrs?.length,
     restoreCheck: options.restoreCheck,
+    replaceAfterMs: options.replaceAfterMs,
     session,
     port: port2,
   });

@@ -30,6 +30,8 @@ export interface RaftMetaOptions {
   readonly seeds?: readonly string[] | undefined;
   /** When `dir` is suspected of being restored from a backup; `copies` by default. */
   readonly restoreCheck?: RestoreCheck | undefined;
+  /** How long a voter may be down before a learner takes its vote. Without it, voters are not replaced. */
+  readonly replaceAfterMs?: number | undefined;
   /** Mutual TLS. The CAs must sign only this cluster's nodes. */
   readonly tls?: SecureContextOptions | undefined;
   /** Set only if the id is configured explicitly. */

@@ -7,8 +7,7 @@ import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';
 import { HEARTBEAT_MS } from './thread-watch.ts';
 
-export interface WorkerStart
-  extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'listed' | 'restoreCheck' | 'session' | 'port'> {
+export interface WorkerStart extends Omit<HostOptions, 'directory' | 'clock' | 'random' | 'logger'> {
   readonly dir: string;
   readonly alone: string;
 }

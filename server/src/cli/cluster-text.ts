@@ -73,6 +73,7 @@ export function statusText(cluster: ClusterJson): string {
       lines.push(
         `\nNode ${id} was stopped for its decommission. Remove it, or start it again if \`cluster remove\` refuses.\n`,
       );
+  lines.push(replacementsText(cluster));
   if (cluster.disposable !== undefined)
     lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
   if (cluster.features?.length) lines.push(`\nFeatures that every node needs: ${cluster.features.join(', ')}.\n`);
@@ -102,6 +103,17 @@ export function drainText({
   if (risks.length > 0) return `stopping it would cause an outage: ${risks.join('; ')}`;
   if (!canStop || segmentsLeft > 0) return `${shardsLeft} shards to move, ${segmentsLeft} segments to copy`;
   return isDecommission && canRemove ? 'it can be stopped and removed' : 'it can be stopped';
+}
+
+function replacementsText({ nodes, meta }: ClusterJson): string {
+  const isVoter = (node: number): boolean | undefined => meta?.members.find(({ id }) => id === node)?.isVoter;
+  const hasSpare = meta?.leader !== 0 && nodes.some(({ id, state }) => state === 'up' && isVoter(id) === false);
+  const lines: string[] = [];
+  for (const { id, state } of nodes) {
+    if (state === 'down' && hasSpare && isVoter(id) === true)
+      lines.push(`\nNode ${id} is down. A learner takes its vote after meta.replaceAfterMs.\n`);
+  }
+  return lines.join('');
 }
 
 function disksText({ nodes }: ClusterJson): string {

@@ -79,6 +79,7 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     nodeId: isNodeIdExplicit ? node.id : undefined,
     isDisposable: node.disposable === true,
     restoreCheck: node.restoreCheck,
+    replaceAfterMs: meta.replaceAfterMs,
     ...(tls && { tls: readTlsFiles(tls, TLS) }),
   }).catch((error: unknown) => {
     unwatch();

@@ -145,6 +145,14 @@ export class MetaWorld {
     await this.start(node);
   }
 
+  /** Adds a member unless there is one without a vote. */
+  async ensureSpare() {
+    if (this.nodes.size % 2 === 0) return;
+    const id = this.nodes.size + 1;
+    await this.#add(id, []);
+    await this.#admit(id);
+  }
+
   async start(node) {
     this.say(`${node.id} starts`);
     await node.start();

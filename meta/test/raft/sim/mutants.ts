@@ -70,6 +70,10 @@ export const META_MUTANTS = [
     changes: [{ file: 'raft/member.ts', from: ' || this.#rejectsUnknownSender(from)', to: '' }],
   },
   {
+    name: 'a spare member is promoted before the dead voter is demoted',
+    changes: [{ file: 'raft/member-rows.ts', from: "['learner', dead]", to: "['add', first]" }],
+  },
+  {
     name: 'a leader with a slow or stalled disk does not hand over leadership',
     changes: [{ file: 'raft/member.ts', from: 'this.#duties.watchDisk();', to: '' }],
   },

@@ -13,6 +13,8 @@ import { Level } from './memory-level.ts';
 const LIMITS = { fileBytes: 32_768, keepBytes: 32_768, cacheBytes: 16_384 };
 const SEARCH_INTERVAL_MS = 500;
 const CALL_TIMEOUT_MS = 2000;
+/** Short, so that random faults also cause replacements. */
+export const REPLACE_AFTER_MS = 3000;
 export const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
 /** A node's real Meta member and client, with simulated threads, disks and connections. */
@@ -93,6 +95,7 @@ export class Node {
       logger: silentLogger,
       clock,
       marker: this.marker,
+      replaceAfterMs: REPLACE_AFTER_MS,
       committed: (commits) => service.committed(commits),
       skipped: (revision) => service.tell({ kind: 'skipped', revision }),
       failed: (error) => this.#failed(error, process),

@@ -3,7 +3,7 @@
  * keep checking that nothing is lost.
  */
 import { admit } from '../../../src/raft/join.ts';
-import { KILLED, Node } from './node.ts';
+import { KILLED, Node, REPLACE_AFTER_MS } from './node.ts';
 
 /** Writes must resume within this time. */
 const RESUME_MS = 10_000;
@@ -19,6 +19,8 @@ export const SCENARIOS = [
   slowLeader,
   hangingDatabase,
   frozenLeader,
+  voterStaysDead,
+  spareDiesDuringReplacement,
 ];
 
 /**
@@ -114,6 +116,34 @@ async function frozenLeader(world) {
   leader.process.pause();
   await expectHandover(world, leader);
   leader.process.resume();
+}
+
+/** After the replacement, the cluster tolerates as many failures as before. The former voter returns during them. */
+async function voterStaysDead(world) {
+  await world.ensureSpare();
+  const [dead] = world.voters();
+  kill([dead]);
+  await world.pause(REPLACE_AFTER_MS + RESUME_MS);
+  const voters = world.voters();
+  if (voters.includes(dead)) world.blame(`${dead.id} is dead, and still has its vote`);
+  kill(voters.splice(0, voters.length / 2));
+  await world.expectWrites(voters, RESUME_MS);
+  await world.start(dead);
+  await world.expectWrites([dead], RESUME_MS);
+  await startAll(world);
+}
+
+async function spareDiesDuringReplacement(world) {
+  await world.ensureSpare();
+  const leader = world.leader();
+  const voters = world.voters();
+  const followers = voters.filter((node) => node !== leader);
+  kill(followers.splice(0, followers.length / 2));
+  while (world.voters().length === voters.length) await world.pause(10);
+  kill([...world.nodes.values()].filter((node) => !voters.includes(node)));
+  await world.pause(IDLE_MS);
+  await world.expectWrites([leader, ...followers], 1000);
+  await startAll(world);
 }
 
 async function expectHandover(world, leader) {
