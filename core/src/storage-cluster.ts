@@ -3,9 +3,11 @@ import type { Background } from './background.ts';
 import type { Listener } from './broker.ts';
 import type { ClusterClock } from './cluster/cluster-clock.ts';
 import { Member } from './cluster/member.ts';
+import { RESTORING } from './cluster/member-warnings.ts';
 import { ClusterMonitor } from './cluster/monitor.ts';
 import { refuseStrandedRecords } from './cluster/only-copies.ts';
 import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
+import { Restoration } from './cluster/restoration.ts';
 import { hasRole } from './cluster/roles.ts';
 import { SharedPolicy } from './cluster/shared-policy.ts';
 import { clusterWarnings, nodeLimitWarnings } from './cluster/warnings.ts';
@@ -30,6 +32,7 @@ interface StorageParts {
 export class StorageCluster {
   member: Member | undefined;
   monitor: ClusterMonitor | undefined;
+  restoration: Restoration | undefined;
   sharedPolicy: SharedPolicy | undefined;
   operator: ClusterOperator | undefined;
   /** Set when another process has taken this node's place in the cluster. */
@@ -75,6 +78,7 @@ export class StorageCluster {
     const { voters = async () => [] } = this.#options;
     const parts = { ...this.#environment, cluster, topics, topicById, voters, configs: this.#parts.background.configs };
     this.monitor = new ClusterMonitor(parts);
+    if (this.member.isRestoring) this.restoration = new Restoration(parts);
     this.operator = clusterOperator({
       ...parts,
       policy,
@@ -102,6 +106,7 @@ export class StorageCluster {
     // A broker with a bad disk still serves clients. Any other node is then missing from the journal's quorum.
     if (this.member?.health.impairment === 'disk' && !hasRole(traits ?? {}, 'broker'))
       return [{ code: 'NODE_IMPAIRED', where, detail: 'its journal disk is full, broken or slow' }];
+    if (this.restoration?.isInProgress === true) return [{ code: 'NODE_RESTORING', where, detail: RESTORING }];
     return [];
   }
 

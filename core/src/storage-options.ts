@@ -122,6 +122,8 @@ export interface StorageProblem {
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'
     | 'VOTER_DOWN'
+    | 'REJOIN_BLOCKED'
+    | 'NODE_RESTORING'
     | 'TOO_FEW_MACHINES'
     | 'TOO_MANY_NODES'
     | 'TOO_MANY_SHARDS';

@@ -611,6 +611,7 @@ class NodeStorage implements Storage {
     this.#scanTimer?.cancel();
     // not awaited: a replica count in progress may wait for an engine, which is closed after this
     void this.#cluster.monitor?.close();
+    void this.#cluster.restoration?.close();
     this.#draining = true;
     this.#stopping.abort();
     const unwatched = this.#table.close();

@@ -1,5 +1,6 @@
 import type { SecureContextOptions } from 'node:tls';
 import type { RobustError } from '@robustmq/core';
+import type { JoinRules } from './raft/join.ts';
 import type { MemberStatus } from './raft/member-status.ts';
 
 /** This node's cluster membership, and the operator's commands for managing members. */
@@ -16,7 +17,7 @@ export interface MetaMember {
   /** Clears `isRecovered`. */
   passed(): Promise<void>;
   /** Starts accepting join requests. A new node is refused if the cluster has `maxNodes` already. */
-  letIn(limits?: { readonly maxNodes?: number | undefined }): void;
+  letIn(rules?: JoinRules): void;
   /**
    * Present if this node founded the cluster for `addrs` and may still be its only member. Resolves once a second
    * member has the log. Call it after `letIn`, and serve no clients before: only this node knows of the cluster.

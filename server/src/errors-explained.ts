@@ -574,6 +574,14 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'A voter of Meta is down. A member without a vote takes its place after `meta.replaceAfterMs`.',
     todo: 'Start the node, or remove it if it is lost. If it returns after its replacement, it becomes the spare member.',
   },
+  REJOIN_BLOCKED: {
+    means: 'A member has returned with an empty data directory, and its old one had records that no healthy node has.',
+    todo: 'Mount its disk, or start the other nodes. If the records are lost, delete their topics or run `cluster remove ID --machine-is-off --accept-data-loss`. The node then joins by itself.',
+  },
+  NODE_RESTORING: {
+    means: 'A new node is taking over the replicas and the vote of a removed one. It fails `/readyz/node` meanwhile.',
+    todo: 'Wait before you stop another member. If it lasts, start the nodes that are down, including a broker, and read the log of the new node.',
+  },
   QUORUM_AT_RISK: {
     means:
       'Stopping this node would leave too few voters, journal nodes or brokers. Other draining nodes count as stopped.',

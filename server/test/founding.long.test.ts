@@ -65,6 +65,8 @@ test('three nodes with one command form a cluster around the data of the first, 
       const waiting = start(2);
       await standalone.ready();
       expect((await run(0, 'topic', 'create', 'orders', '--engine', 'memory')).code).toBe(0);
+      await run(0, 'topic', 'create', 'only', '--engine', 'local');
+      expect((await run(0, 'pub', 'only', 'a record')).code).toBe(0);
       await standalone.stop();
 
       await expect.poll(() => readyz(2)).toContain(`${addrs[0]} refuses connections; ${addrs[1]} refuses connections`);
@@ -84,11 +86,12 @@ test('three nodes with one command form a cluster around the data of the first, 
       await rm(dataOf(0), { recursive: true });
       const wiped = start(0);
       const ready = wiped.ready();
-      await expect.poll(() => readyz(0)).toContain('`robust-server cluster remove 1 --machine-is-off`');
-      await expect
-        .poll(async () => (await run(1, 'cluster', 'remove', '1', '--machine-is-off', '--accept-data-loss')).error)
-        .toBe('');
+      await expect.poll(() => readyz(0)).toMatch(/no healthy node has all records.*cluster remove 1 --machine-is-off/);
+      await expect.poll(() => readyz(1)).toContain('REJOIN_BLOCKED node 1');
+      expect((await run(1, 'cluster', 'status')).out).toContain('Node 1 has returned with an empty disk');
+      expect((await fetch(`${url(1)}/api/v1/topics/only`, { method: 'DELETE' })).ok).toBe(true);
       await ready;
+      await expect.poll(async () => (await fetch(`${url(0)}/readyz/node`)).status).toBe(200);
       await expect.poll(voters).toEqual([2, 3, 4]);
     } finally {
       await Promise.all(servers.map((server) => server.kill()));

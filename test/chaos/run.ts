@@ -130,7 +130,7 @@ async function startCluster(): Promise<LoadedCluster> {
   const name = `cluster-${++clusters}`;
   cluster = new LoadedCluster(seed + 1, {
     folder: join(folder, name),
-    sets: await objectStore(name),
+    sets: ['meta.replaceAfterMs=10000', ...(await objectStore(name))],
     gidOf: network && ((id) => network.attach(id)),
     prepare: (disk) => disks?.make(disk),
   });

@@ -172,6 +172,16 @@ export class ClusterNodes {
     await this.grow(1);
   }
 
+  /** Starts a node with an empty disk on the ports of a dead one, which nobody has removed. @returns its ID */
+  async rejoin(former: number): Promise<number> {
+    const addrs = this.ids.map((one) => `127.0.0.1:${this.portsOf(one).meta}`);
+    this.forget(former);
+    const id = await this.#add();
+    this.#ports.set(id, this.portsOf(former));
+    await this.start(id, ['--token-file', this.#token], [`meta.addrs=${addrs}`]);
+    return id;
+  }
+
   /** Removes a node that no longer runs, without accepting data loss. */
   async remove(id: number): Promise<void> {
     this.forget(id);

@@ -86,9 +86,16 @@ export async function drainProgress(
 /**
  * The segments that removing `node` would lose. Replicas on nodes that are down do not count, since those may never
  * return.
+ * @param among if given, only these nodes' replicas count
  */
-export async function lossesOfRemoval(options: DepartureOptions, node: number): Promise<TopicSegments[]> {
-  const up = (await registeredNodes(options.meta)).flatMap(({ id, isUp }) => (isUp && id !== node ? id : []));
+export async function lossesOfRemoval(
+  options: DepartureOptions,
+  node: number,
+  among?: readonly number[],
+): Promise<TopicSegments[]> {
+  const up = (await registeredNodes(options.meta)).flatMap(({ id, isUp }) =>
+    isUp && id !== node && among?.includes(id) !== false ? id : [],
+  );
   const lost = new Set<string>();
   for await (const segment of replicatedSegments(options))
     if (segment.nodes.includes(node) && countVerifiedReplicas(segment, up) < segment.minimum) lost.add(segment.id);

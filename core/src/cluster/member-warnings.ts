@@ -3,16 +3,28 @@ import type { StorageProblem } from '../storage-options.ts';
 import type { Cluster } from './cluster.ts';
 import { hasRole } from './roles.ts';
 
+export const RESTORING =
+  'it is taking over the replicas and the vote of a removed node. Do not stop another member yet';
+
 /** @param voters empty with etcd */
 export function memberWarnings(cluster: Cluster, voters: readonly number[]): StorageProblem[] {
   const hasSpare = countSpareMembers(cluster, voters) > 0;
   const warnings: StorageProblem[] = [];
-  for (const [id, { state }] of cluster.nodes()) {
-    const warn = (code: StorageProblem['code'], detail: string): void => {
-      warnings.push({ code, where: `node ${id}`, detail });
-    };
+  for (const [id, { state, segmentsAtRisk, restoring }] of cluster.nodes()) {
+    const where = `node ${id}`;
     if (state === 'down' && hasSpare && voters.includes(Number(id)))
-      warn('VOTER_DOWN', 'a spare member takes its vote in Meta once it has been down for meta.replaceAfterMs');
+      warnings.push({
+        code: 'VOTER_DOWN',
+        where,
+        detail: 'a spare member takes its vote in Meta once it has been down for meta.replaceAfterMs',
+      });
+    if (segmentsAtRisk !== undefined)
+      warnings.push({
+        code: 'REJOIN_BLOCKED',
+        where,
+        detail: `it has returned with an empty disk, and no healthy node has all records of ${segmentsAtRisk} of its segments. Mount its disk, start the other nodes, or remove it with --accept-data-loss`,
+      });
+    if (state === 'up' && restoring === true) warnings.push({ code: 'NODE_RESTORING', where, detail: RESTORING });
   }
   return warnings;
 }

@@ -11,6 +11,7 @@ import { Controller } from './controller.ts';
 import { Disposal } from './disposal.ts';
 import { NODE_FEATURES } from './features.ts';
 import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
+import { hasRole } from './roles.ts';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEATS,
@@ -125,6 +126,11 @@ export class Member {
     member.#controllerLoop.run();
     member.#disposal.start();
     return member;
+  }
+
+  /** See {@link NodeRow.restoring}. */
+  get isRestoring(): boolean {
+    return this.#row?.restoring === true;
   }
 
   /** Publishes the addresses at which clients reach this node. */
@@ -264,6 +270,7 @@ export class Member {
         ...(this.#options.commit !== undefined && { commit: this.#options.commit }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),
         ...persistentFieldsOf({ ...row, failures: this.#failuresAfter(row) }),
+        ...(row === undefined && mayBeReplacement(this.#options) && { restoring: true }),
         ...(isDraining && { draining: true }),
         ...(impairment !== undefined && { impaired: impairment, unwritable: true }),
       };
@@ -313,9 +320,18 @@ export async function isSendingHeartbeats(meta: Meta, node: number, clock: Clock
   return true;
 }
 
+function mayBeReplacement({ cluster, traits = {} }: MemberOptions): boolean {
+  if (!hasRole(traits, 'meta') && !hasRole(traits, 'journal')) return false;
+  return [...cluster.nodes()].some(([, { state, isDisposable }]) => state === 'removed' && isDisposable !== true);
+}
+
 /** The fields of a node's row that survive restarts. */
-function persistentFieldsOf({ decommissioning, failures = 0 }: Partial<NodeRow>): Partial<NodeRow> {
-  return { ...(decommissioning === true && { decommissioning }), ...(failures > 0 && { failures }) };
+function persistentFieldsOf({ decommissioning, restoring, failures = 0 }: Partial<NodeRow>): Partial<NodeRow> {
+  return {
+    ...(decommissioning === true && { decommissioning }),
+    ...(restoring === true && { restoring }),
+    ...(failures > 0 && { failures }),
+  };
 }
 
 function nodeRemovedError(node: number): StorageError {

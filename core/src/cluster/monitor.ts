@@ -8,6 +8,7 @@ import { countSpareMembers, memberWarnings } from './member-warnings.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
+import type { NodeRow } from './rows.ts';
 
 const INTERVAL_MS = 2000;
 /**
@@ -136,6 +137,18 @@ export class ClusterMonitor {
       'robust_cluster_spare_members',
       'Running members of Meta that can take the vote of a dead voter',
       () => countSpareMembers(cluster, this.#voters),
+    );
+    const count = (matches: (row: NodeRow) => boolean) => () =>
+      [...cluster.nodes()].filter(([, row]) => matches(row)).length;
+    metrics.gauge(
+      'robust_cluster_blocked_rejoins',
+      'Members that have returned with an empty disk, and cannot be replaced without losing records',
+      count(({ segmentsAtRisk }) => segmentsAtRisk !== undefined),
+    );
+    metrics.gauge(
+      'robust_cluster_nodes_restoring',
+      'New nodes that are taking over the replicas and the vote of a removed node',
+      count(({ restoring }) => restoring === true),
     );
     metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
       const healthy = healthyOf(cluster.registered());

@@ -5,12 +5,14 @@ import type { DiskUse } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
+import type { Logger } from '../world.ts';
 import type { Balancer } from './balancer.ts';
 import { type DepartureOptions, type DrainProgress, drainProgress } from './departure.ts';
 import { readDisposableIds } from './disposable-rows.ts';
 import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
+import { Replacements } from './replacements.ts';
 import { type ReplicaCensus, statusCensus } from './replica-census.ts';
 import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
 import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
@@ -32,6 +34,10 @@ export interface NodeInCluster extends NodeTraits {
   readonly drain?: DrainProgress;
   /** A decommission has been started. It remains in effect while the node is down. */
   readonly isDecommissioning?: boolean;
+  /** Set if it has returned with an empty disk, and cannot be replaced without losing this many segments. */
+  readonly segmentsAtRisk?: number;
+  /** It is taking over the replicas and the vote of a removed node. */
+  readonly isRestoring?: boolean;
   /** Set if the node sends heartbeats but cannot serve. */
   readonly impaired?: Impairment;
   /** The number of recent failures. From the second one on, the node waits longer before it gets shards again. */
@@ -80,6 +86,11 @@ export interface ClusterOperator {
    * be lost
    */
   remove(node: number, options?: { readonly acceptDataLoss?: boolean }): Promise<void>;
+  /**
+   * Removes a node that has returned with an empty disk, if healthy nodes have all its records.
+   * @returns why it was not removed
+   */
+  removeReplaced?(node: number): Promise<string | undefined>;
   /** The cluster-wide topic rules and defaults, and those in this node's configuration. */
   rules(): { readonly shared: TopicPolicy; readonly own: TopicPolicy; readonly areSame: boolean };
   /** Makes the rules in this node's configuration the cluster-wide ones. */
@@ -89,6 +100,7 @@ export interface ClusterOperator {
 }
 
 export interface OperatorOptions extends DepartureOptions {
+  readonly logger: Logger;
   readonly balancer: Balancer;
   /** How far the clocks are ahead, by node. */
   ahead(): ReadonlyMap<string, number>;
@@ -100,6 +112,7 @@ const MOVES_PER_COMMIT = 50;
 
 export function clusterOperator(options: OperatorOptions): ClusterOperator {
   const { cluster, balancer, policy } = options;
+  const replacements = new Replacements(options);
   return {
     status: async ({ withoutMeta = false } = {}) => {
       const ifMetaAvailable = <T>(query: () => Promise<T>): Promise<T | undefined> | undefined =>
@@ -126,6 +139,7 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     undrain: (node) => undrainNode(options, node),
     handOverShards: (timeoutMs) => handOverShards(options, timeoutMs),
     remove: (node, how = {}) => removeNode(options, node, how),
+    removeReplaced: (node) => replacements.remove(node),
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
     balance: async () => {
@@ -178,7 +192,10 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
   };
   const disks = disksByNode(options);
   const nodes = [...cluster.nodes()].map(
-    ([id, { state, draining, decommissioning, version, commit, failures, listeners = {} }]) => ({
+    ([
+      id,
+      { state, draining, decommissioning, restoring, segmentsAtRisk, version, commit, failures, listeners = {} },
+    ]) => ({
       id: Number(id),
       state: state === 'up' && draining === true ? ('draining' as const) : state,
       ...(version !== undefined && { version }),
@@ -186,6 +203,8 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
       ...traitsOf(cluster.traitsOf(Number(id))),
       ...impairment(id),
       ...(decommissioning === true && { isDecommissioning: true }),
+      ...(restoring === true && { isRestoring: true }),
+      ...(segmentsAtRisk !== undefined && { segmentsAtRisk }),
       ...(failures !== undefined && { failures }),
       listeners,
       shards: cluster.owned.countOf(Number(id)),

@@ -39,6 +39,13 @@ export interface NodeRow extends NodeTraits {
   readonly draining?: boolean;
   /** The node is being drained for removal. Unlike `draining`, this persists across restarts. */
   readonly decommissioning?: boolean;
+  /**
+   * A node with an empty disk has asked to replace this one, which is down, and was refused because of this many
+   * segments.
+   */
+  readonly segmentsAtRisk?: number;
+  /** The node has joined after another was removed, and has not taken over its replicas and its vote yet. */
+  readonly restoring?: boolean;
   /** Set if the node cannot serve, so that other nodes take its shards over. */
   readonly impaired?: Impairment;
   /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */

@@ -4,7 +4,7 @@
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
 //   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `mtu`,
-//                 `members`, `meta`, `founding`, `journal` or `io-errors`
+//                 `members`, `meta`, `founding`, `rejoin`, `journal` or `io-errors`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
@@ -23,6 +23,7 @@ import { HalfDeadWorld } from './cluster/half-dead-world.ts';
 import { MtuWorld } from './cluster/mtu-world.ts';
 import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, MTU_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
 import { OperatorWorld } from './cluster/operator-world.ts';
+import { REJOIN_MUTANTS, RejoinWorld } from './cluster/rejoin-world.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
 
@@ -81,6 +82,12 @@ const WORLDS = [
     what: 'nodes that found a cluster from meta.addrs',
     run: async (seed, source) => runWorld(new Founding(seed, source)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/founding.ts', all: FOUNDING_MUTANTS },
+  },
+  {
+    name: 'rejoin',
+    what: 'members that return with an empty disk',
+    run: async (seed, core) => runWorld(new RejoinWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: REJOIN_MUTANTS },
   },
   {
     name: 'journal',

@@ -26,7 +26,11 @@ export async function joinWith(
   const disk = await directory.disk(random);
   // loaded lazily: a member's main thread needs gRPC only to join
   const { joinWhenUp } = await import('./join-when-up.ts');
-  const { id, seeds } = await joinWhenUp(joinRequestOf({ disk, address }, options), { members, token }, options);
+  const { id, seeds } = await joinWhenUp(
+    joinRequestOf({ disk, address }, options),
+    { members, token, directory },
+    options,
+  );
   logger.info({ id }, 'this node has joined the cluster');
   return { id, disk, seeds, token };
 }

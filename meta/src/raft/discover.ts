@@ -10,7 +10,7 @@ import { INQUIRE, inquire } from './inquiry.ts';
 import type { Admission } from './join.ts';
 import { type MemberDirectory, nameOfCluster, readToken } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
-import { toJson } from './peer-calls.ts';
+import { DISK, toJson } from './peer-calls.ts';
 import { NoResponseError, requestJoin } from './request-join.ts';
 
 const ROUND_MS = 300;
@@ -34,7 +34,7 @@ export async function discover(
   address: string,
   options: RaftMetaOptions,
 ): Promise<Discovery> {
-  const { addrs = [], tokenFile, random = systemRandom } = options;
+  const { addrs = [], tokenFile, nodeId, random = systemRandom } = options;
   if (tokenFile === undefined)
     throw new RobustError('TOKEN_INVALID', 'meta.addrs needs a token', {
       hint: 'Set meta.tokenFile or --token-file to a file with a secret that is the same on all nodes',
@@ -42,8 +42,8 @@ export async function discover(
   const token = await readToken(tokenFile);
   if (address === '') await directory.refuseOwnData();
   const disk = await directory.disk(random);
-  const self = { addrs, session: random.uuid(), disk, address, hasOwnData: await directory.hasOwnData() };
-  return { token, disk, admission: await new Search(self, token, options).run() };
+  const self = { addrs, session: random.uuid(), disk, address, nodeId, hasOwnData: await directory.hasOwnData() };
+  return { token, disk, admission: await new Search(self, token, options).run(directory) };
 }
 
 class Search {
@@ -76,10 +76,11 @@ class Search {
         if (caller.cluster === cluster && caller.to !== undefined) this.#founding.called(clock.monotonic());
       },
     });
+    this.#links.serve(DISK, async () => toJson(self.disk));
     this.#links.serve(INQUIRE, async () => toJson(this.#founding.answer(clock.monotonic())));
   }
 
-  async run(): Promise<Admission | undefined> {
+  async run(directory: MemberDirectory): Promise<Admission | undefined> {
     const { host, port, alone, clock, signal, opening, renewable } = this.#options;
     opening?.({ health: () => ({ status: this.#detail === '' ? 'ok' : 'failed', detail: this.#detail }) });
     renewable?.((now) => {
@@ -93,6 +94,7 @@ class Search {
       if (this.#self.address !== '') await this.#links.listen({ host, port, setting: 'meta' });
       for (; ; await sleep({ clock, ...(signal && { signal }) }, ROUND_MS)) {
         const decision = await this.#round();
+        await directory.refuseOtherDisk(this.#self.disk);
         if (decision.kind === 'found') return undefined;
         if (decision.kind === 'refuse') throw ownDataError(dirname(alone), decision.reason);
         if (decision.kind === 'wait') this.#report(decision.reason);
@@ -135,7 +137,9 @@ class Search {
     } catch (error) {
       signal?.throwIfAborted();
       if (!(error instanceof NoResponseError || (isStorageError(error) && error.retryable))) throw error;
-      this.#report(`the member at ${where} has not admitted this node yet`);
+      this.#report(
+        error instanceof NoResponseError ? `the member at ${where} has not admitted this node yet` : error.message,
+      );
       return undefined;
     }
   }

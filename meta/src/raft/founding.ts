@@ -22,6 +22,8 @@ export interface MemberAnswer {
   readonly hasLeader: boolean;
   /** Whether the cluster admits nodes that are not in the list. See {@link isEstablished}. */
   readonly isEstablished: boolean;
+  /** Whether it replaces a member whose address a joining node has. Earlier releases would keep both. */
+  readonly canReplace?: boolean;
   readonly members: readonly { readonly id: number; readonly address: string; readonly disk: string }[];
 }
 
@@ -41,6 +43,8 @@ export interface Candidate {
   readonly address: string;
   /** Whether the node has run standalone before. */
   readonly hasOwnData: boolean;
+  /** Set only if the id is configured explicitly. */
+  readonly nodeId?: number | undefined;
 }
 
 /** How long a node listens before it founds a cluster. Members redial a missing member at least twice a second. */
@@ -101,7 +105,12 @@ export class Founding {
     const position = answers.findIndex((answer) => answer.kind === 'candidate' && answer.session === session);
     const [newest] = answers
       .flatMap((answer, index) => (answer.kind === 'member' ? [{ ...answer, at: addrs[index] ?? '' }] : []))
-      .sort((a, b) => Number(b.hasLeader) - Number(a.hasLeader) || b.commit - a.commit);
+      .sort(
+        (a, b) =>
+          Number(b.hasLeader) - Number(a.hasLeader) ||
+          Number(b.canReplace === true) - Number(a.canReplace === true) ||
+          b.commit - a.commit,
+      );
     if (hasOwnData && newest !== undefined) return { kind: 'refuse', reason: `a cluster exists at ${newest.at}` };
     if (hasOwnData && position !== 0 && answers[0]?.kind === 'candidate')
       return { kind: 'refuse', reason: 'it is not first in meta.addrs' };
@@ -150,14 +159,26 @@ export class Founding {
         `the cluster at ${at} has no leader. Start most of its members. If their disks are lost, see \`robust-server cluster recover --help\``,
       );
     const former = members.find((member) => member.disk !== disk && [address, listedAs].includes(member.address));
-    if (former !== undefined)
-      return wait(
-        `node ${former.id} is a member at this node's address, ${former.address}, with another data directory. If that directory is lost, run \`robust-server cluster remove ${former.id} --machine-is-off\` on a running node. This node then joins with a new id, so node.id must not be ${former.id}`,
-      );
+    const obstacle = former && this.#whyCannotReplace(former, cluster);
+    if (former !== undefined && obstacle !== undefined)
+      return wait(describeFormer(former.id, former.address, obstacle));
     if (listedAs === undefined && !cluster.isEstablished)
       return wait(`the cluster at ${at} admits other nodes once the nodes of its meta.addrs have joined`);
     return { kind: 'join', at };
   }
+
+  /** Without such a reason the node asks to join, and the member checks that no records would be lost. */
+  #whyCannotReplace(former: MemberAnswer['members'][number], { canReplace }: MemberAnswer): string | undefined {
+    const { address, nodeId } = this.#self;
+    if (nodeId === former.id) return `node.id is ${nodeId}, and a new directory needs a new id. Unset node.id`;
+    if (address !== former.address) return `this node advertises another address, ${address}`;
+    return canReplace === true ? undefined : 'the members run an older release';
+  }
+}
+
+/** Explains to a node with an empty data directory why it has not replaced the member `id`. */
+export function describeFormer(id: number, address: string, obstacle: string): string {
+  return `node ${id} is a member at this node's address, ${address}, with another data directory, and cannot be replaced yet: ${obstacle}. If that directory still exists, mount it. To give it up, run \`robust-server cluster remove ${id} --machine-is-off\` on a running node`;
 }
 
 /**

@@ -34,7 +34,7 @@ import type { MemberLog } from './member-log.ts';
 import { addressOf } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
-import { fromJson, GREET, greet, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
+import { fromJson, GREET, greet, isListeningAt, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -124,7 +124,7 @@ export class MemberHost {
     this.#feed = new ChangeFeed(clock);
     const handlers = metaHandlers({
       member: () => this.#serving(),
-      admit: (request) => this.#service.requestAdmission(request),
+      admit: (request) => this.#admit(request),
       feed: this.#feed,
       clock,
     });
@@ -199,9 +199,18 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(JOIN, async (request) => {
-      const answer = await this.#service.requestAdmission(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
+      const answer = await this.#admit(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
       return Buffer.from(JSON.stringify(answer));
     });
+  }
+
+  async #admit(request: JoinRequest): Promise<JoinAnswer> {
+    const { address, disk } = request;
+    // a member that announces a new address replaces nobody
+    const isTaken =
+      this.#others().some((other) => other.address === address) && this.#member?.diskOf(request.id ?? 0) !== disk;
+    const isAtAddress = isTaken && (await isListeningAt(this.#links, address, disk));
+    return await this.#service.requestAdmission({ ...request, isAtAddress });
   }
 
   useTls(tls: SecureContextOptions): void {

@@ -41,6 +41,7 @@ export function answerOf(member: Member | undefined, links: NodeLinks, listed: n
   return {
     kind: 'member',
     commit,
+    canReplace: true,
     // a new member hears from the leader before it has the list of members, and a learner never forgets a dead leader
     hasLeader: leader !== 0 && voters.length > 0 && links.lastError(leader) === undefined,
     isEstablished: isEstablished(listed, { voters: voters.length, isVoter: voters.some(({ id }) => id === own) }),

@@ -2,6 +2,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom } from '@robustmq/core';
 import { errorToJson } from '@robustmq/core/internal';
 import type { Admission, JoinRequest } from './join.ts';
+import type { MemberDirectory } from './member-directory.ts';
 import type { RaftMetaOptions } from './options.ts';
 import { type JoinOptions, NoResponseError, requestJoin } from './request-join.ts';
 
@@ -12,13 +13,19 @@ const RETRY_MS = 400;
  */
 const MAX_DROPPED = 4;
 
+interface JoinTarget {
+  readonly members: readonly Pick<JoinOptions, 'at' | 'where'>[];
+  readonly token: string;
+  readonly directory: MemberDirectory;
+}
+
 /**
  * Tries `members` in turn until one responds. Messages refer to the first, which the operator specified.
  * @throws the errors of `requestJoin`
  */
 export async function joinWhenUp(
   request: JoinRequest,
-  { members, token }: { readonly members: readonly Pick<JoinOptions, 'at' | 'where'>[]; readonly token: string },
+  { members, token, directory }: JoinTarget,
   options: RaftMetaOptions,
 ): Promise<Admission> {
   const { host, port, tls, signal, clock = systemClock, random = systemRandom, logger } = options;
@@ -35,6 +42,7 @@ export async function joinWhenUp(
       for (const member of members)
         try {
           signal?.throwIfAborted();
+          await directory.refuseOtherDisk(request.disk);
           return await requestJoin(request, { ...member, ...asking });
         } catch (error) {
           signal?.throwIfAborted();
@@ -42,9 +50,9 @@ export async function joinWhenUp(
           if (member !== members[0]) continue;
           dropped = error instanceof NoResponseError && error.wasDropped ? dropped + 1 : 0;
           if (dropped >= MAX_DROPPED) throw error;
-          const isFirst = detail === '';
+          const before = detail;
           detail = `waiting to join the cluster: ${messageWithHint(errorToJson(error))}`;
-          if (isFirst) logger.warn({}, detail);
+          if (before === '' || (detail !== before && !(error instanceof NoResponseError))) logger.warn({}, detail);
         }
   } finally {
     detail = '';

@@ -23,6 +23,7 @@ import {
   wasDisposed,
 } from '@robustmq/core/internal';
 import { disposablesUnsupported, IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
+import { describeFormer } from './founding.ts';
 import type { JoinFence } from './join-fence.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
@@ -39,6 +40,18 @@ export interface JoinRequest {
   readonly isDisposable?: boolean;
   /** What the node's release supports. Commit a633bc55 and earlier ones omit this. */
   readonly features?: readonly string[];
+  /** Set by the member that received the request, if it has reached the requesting node at `address`. */
+  readonly isAtAddress?: boolean;
+}
+
+export interface JoinRules {
+  /** Applies only to new nodes, and concurrent requests can exceed it. */
+  readonly maxNodes?: number | undefined;
+  /**
+   * Removes a node whose address a new member has taken, unless that could lose records.
+   * @returns why it was not removed
+   */
+  readonly removeReplaced?: (id: number) => Promise<string | undefined>;
 }
 
 export interface Admission {
@@ -47,7 +60,7 @@ export interface Admission {
   readonly seeds: Readonly<Record<string, string>>;
 }
 
-export type JoinAnswer = Admission | { readonly refused: ErrorJson };
+export type JoinAnswer = Admission | { readonly refused: ErrorJson & { readonly retryable?: boolean } };
 
 export const JOIN = 'meta.join';
 const REMOVE_TIMEOUT_MS = 10_000;
@@ -56,7 +69,7 @@ const MAX_ATTEMPTS = 10;
 
 /**
  * Handles a join request: assigns a node id and stores the node's membership row. Idempotent: the same data directory
- * always gets the same id. `maxNodes` applies only to new nodes, and concurrent requests can exceed it.
+ * always gets the same id. A new member at the address of an existing one replaces it.
  */
 export async function admit(
   meta: Meta,
@@ -64,6 +77,7 @@ export async function admit(
   request: JoinRequest,
   maxNodes: number = Number.POSITIVE_INFINITY,
   fence?: JoinFence,
+  removeReplaced?: JoinRules['removeReplaced'],
 ): Promise<JoinAnswer> {
   const { disk, address } = request;
   // an older release would assign shards, replicas and the Raft log to every node, regardless of roles
@@ -82,13 +96,15 @@ export async function admit(
     // read the counter first: the guard on it then covers every disposable broker that the list may lack
     const ids = await readDisposableIds(meta);
     const members = await readMembers(meta);
-    const seeds = Object.fromEntries(
-      [...members].filter(([, row]) => isInRaft(row)).map(([id, row]) => [id, row.address]),
-    );
     const [known] = [...members].find(([, row]) => row.disk === disk) ?? [];
+    const inRaft = [...members].filter(([, row]) => isInRaft(row));
+    const former = inRaft.filter(([, row]) => known === undefined && row.address === address);
+    const seeds = Object.fromEntries(
+      inRaft.filter((one) => !former.includes(one)).map(([id, row]) => [id, row.address]),
+    );
     const count = [...members].filter(([id, { isRemoved }]) => isRemoved !== true && !ended.has(id)).length;
     const isNew = known === undefined && !members.has(request.id ?? 0);
-    if (isNew && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
+    if (isNew && former.length === 0 && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
     // a disposable broker is at least of a633bc55, and has no vote; it stops at startup if it lacks a feature
     const lacking = isNew && request.isDisposable !== true && fence?.refusal(await readUsedFeatures(meta), request);
     if (lacking) return { refused: lacking };
@@ -104,15 +120,34 @@ export async function admit(
     if (row !== undefined && row.disk !== disk) return { refused: idTaken(id, row.address) };
     if (row !== undefined && isInRaft(row) !== isInRaft(request)) return { refused: rolesChanged(id) };
     if (row?.address === address) return { id, seeds };
-    const key = `${MEMBER_PREFIX}${id}`;
+    const rows: [number, MemberRow][] = [[id, { address, disk }]];
+    for (const [other, { disk: lost }] of former) {
+      const obstacle = await replace(other, request, removeReplaced);
+      if (obstacle !== undefined)
+        return {
+          refused: { code: 'META_UNAVAILABLE', message: describeFormer(other, address, obstacle), retryable: true },
+        };
+      rows.push([other, { address, disk: lost, isRemoved: true }]);
+    }
+    const guards = rows.map(([one]) => ({ key: `${MEMBER_PREFIX}${one}`, revision: members.get(one)?.revision ?? 0 }));
     const result = await meta.commit({
       id: random.uuid(),
-      guards: [{ key, revision: row?.revision ?? 0 }, ...(id >= FIRST_DISPOSABLE_ID ? [ids.guard] : [])],
-      puts: [{ key, value: memberCodec.encode({ address, disk }) }],
+      guards: [...guards, ...(id >= FIRST_DISPOSABLE_ID ? [ids.guard] : [])],
+      puts: rows.map(([one, value]) => ({ key: `${MEMBER_PREFIX}${one}`, value: memberCodec.encode(value) })),
     });
     if (result.ok) return { id, seeds };
   }
   throw new StorageError('META_UNAVAILABLE', 'the list of members keeps changing', { outcome: 'none' });
+}
+
+/** @returns why the requesting node cannot replace the member `id` */
+async function replace(
+  id: number,
+  { isAtAddress }: JoinRequest,
+  remove: JoinRules['removeReplaced'],
+): Promise<string | undefined> {
+  if (isAtAddress !== true) return 'the members do not reach this node at that address, or it runs an older release';
+  return remove === undefined ? 'the members cannot check its records' : await remove(id);
 }
 
 /** The id after the highest one of a node that is not disposable, but none that the counter has passed. */

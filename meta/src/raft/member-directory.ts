@@ -205,7 +205,16 @@ export class MemberDirectory {
     });
   }
 
+  /** @throws DATA_FOREIGN if a volume was mounted over the directory after `disk` was read */
+  async refuseOtherDisk(disk: string): Promise<void> {
+    if ((await readFile(join(this.#dir, 'DISK'), 'utf8').catch(() => disk)).trim() === disk) return;
+    throw new RobustError('DATA_FOREIGN', `${dirname(this.#dir)} was replaced while this node waited for its cluster`, {
+      hint: 'Start the node again, so that it uses the data that is there now',
+    });
+  }
+
   async #begin(identity: Identity, token: string): Promise<void> {
+    await this.refuseOtherDisk(identity.disk);
     // remove leftovers of an interrupted attempt
     for (const name of ['log', 'rows.new']) await rm(join(this.#dir, name), { recursive: true, force: true });
     await write(join(this.#dir, 'MEMBER'), `${JSON.stringify(identity)}\n`);

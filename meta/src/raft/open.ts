@@ -74,7 +74,8 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       isRecovered: identity.isRecovered === true,
       passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
-      letIn: (limits) => client.letIn((request) => admit(client, random, request, limits?.maxNodes, fence)),
+      letIn: ({ maxNodes, removeReplaced } = {}) =>
+        client.letIn((request) => admit(client, random, request, maxNodes, fence, removeReplaced)),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       status: () => client.status(),
       remove: (member) => removeMember(client, member, { clock, random }),

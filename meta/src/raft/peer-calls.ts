@@ -13,6 +13,8 @@ import type { Report } from './peer-reports.ts';
 export const WHO = 'meta.who';
 export const GREET = 'meta.greet';
 export const REPORT = 'meta.report';
+/** A node that is joining answers with the id of its data directory. */
+export const DISK = 'meta.disk';
 
 const TIMEOUT_MS = 2000;
 
@@ -47,6 +49,13 @@ export async function requestReport(links: NodeLinks, id: number, connect: () =>
   } finally {
     channel.close();
   }
+}
+
+/** Whether the node with this data directory listens at `address`. Its `meta.advertised` may be another node's. */
+export async function isListeningAt(links: NodeLinks, address: string, disk: string): Promise<boolean> {
+  const at = addressOf(address);
+  const answer = at && (await links.callAt(at, DISK, [], { timeoutMs: TIMEOUT_MS }).catch(() => undefined));
+  return answer !== undefined && fromJson(answer) === disk;
 }
 
 export function toJson(value: unknown): Uint8Array {

@@ -5,6 +5,7 @@ import { Channel } from '../grpc/channel.ts';
 import { disposablesUnsupported } from './disposable-ids.ts';
 import { type Admission, admitted, JOIN, type JoinAnswer, type JoinRequest, otherToken, refusal } from './join.ts';
 import { nameOfCluster } from './member-directory.ts';
+import { DISK, toJson } from './peer-calls.ts';
 
 const TIMEOUT_MS = 15_000;
 const NOT_RUNNING_PATTERN =
@@ -41,6 +42,7 @@ export async function requestJoin(request: JoinRequest, options: JoinOptions): P
   const self = { cluster: nameOfCluster(token), node, session: world.random.uuid(), secret: token };
   // no logging: failures are reported in the thrown error
   const links = new NodeLinks({ ...world, self, logger: silentLogger, address: () => undefined });
+  links.serve(DISK, async () => toJson(request.disk));
   const channel = new Channel(where, { ...world, token, node });
   // a separate call, because an older member would ignore a flag and admit an ordinary broker
   const call = request.isDisposable === true ? 'JoinDisposable' : 'Join';

@@ -73,7 +73,13 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   // other nodes may share this etcd, or join this member
   if (config.meta.use === 'etcd' || member?.isFounder === true)
     await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
-  member?.letIn({ maxNodes: config.cluster.maxNodes });
+  member?.letIn({
+    maxNodes: config.cluster.maxNodes,
+    removeReplaced: async (id) => {
+      const remove = readiness.storage?.cluster?.removeReplaced;
+      return remove === undefined ? `node ${parts.nodeId} is still starting` : await remove(id);
+    },
+  });
   return { meta, fence, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
 }
 

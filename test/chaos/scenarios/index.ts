@@ -11,6 +11,7 @@ import { MEMBERSHIP_CHANGES } from './membership.ts';
 import { PARTITIONS } from './partition.ts';
 import { PAUSES } from './pause.ts';
 import { POWER_CUTS } from './power-cut.ts';
+import { REPLACEMENTS } from './replacement.ts';
 import { RESTARTS } from './restart.ts';
 import { RESTORES } from './restore.ts';
 import { STOPS } from './stops.ts';
@@ -35,5 +36,6 @@ export const SCENARIOS: Scenarios = {
   ...RESTORES,
   ...RESTARTS,
   ...MEMBERSHIP_CHANGES,
+  ...REPLACEMENTS,
   ...DISPOSABLE_BROKERS,
 };

@@ -73,7 +73,7 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
 };
 
 /** Uses the commands in the manual, and none that accepts data loss. */
-async function retire({ nodes, workload }: ScenarioContext, ids: readonly number[]): Promise<void> {
+export async function retire({ nodes, workload }: ScenarioContext, ids: readonly number[]): Promise<void> {
   for (const id of ids) {
     await nodes.command(id, 'cluster', 'drain', `${id}`, '--decommission');
     await nodes.stop(id);

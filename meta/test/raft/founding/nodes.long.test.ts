@@ -1,3 +1,4 @@
+import { rename } from 'node:fs/promises';
 import { expect, it } from 'vitest';
 import { freePort } from '../../../../test/support/free-port.ts';
 import { realNodes, TOKEN, tlsOf, votersOf } from '../real-nodes.ts';
@@ -81,4 +82,35 @@ it('a founder serves only once a second node has joined, also after a restart, a
 it('a list without a token is refused', async () => {
   const { nodes } = await listed(1, { tokenFile: undefined });
   await expect(start(nodes[0]).opened).rejects.toMatchObject({ code: 'TOKEN_INVALID' });
+});
+
+it.each(['addrs', 'join'])('with %s, only a node that listens at the address of a member replaces it', async (how) => {
+  const { nodes, addrs, tokenFile } = await listed(3);
+  const [first, second, third] = await Promise.all(nodes.map((one) => start(one).opened));
+  await expect.poll(() => votersOf(first)).toHaveLength(3);
+  await third.close();
+  let obstacle: string | undefined;
+  for (const { member } of [first, second]) member.letIn({ maxNodes: 3, removeReplaced: async () => obstacle });
+  const joining = how === 'addrs' ? { addrs, tokenFile } : { begin: { kind: 'join', at: addrs[0], tokenFile } };
+
+  const misconfigured = start(await node({ ...joining, advertised: addrs[2] }));
+  await expect.poll(misconfigured.detail).toContain('do not reach this node at that address');
+  await misconfigured.stop();
+
+  obstacle = 'it has records';
+  const unmounted = await node({ ...joining, port: nodes[2].port });
+  const waiting = start(unmounted);
+  await expect.poll(waiting.detail).toContain(obstacle);
+  await rename(unmounted.dir, `${unmounted.dir}.hidden`);
+  await rename(nodes[2].dir, unmounted.dir);
+  await expect(waiting.opened).rejects.toThrow('was replaced while this node waited');
+
+  const wiped = start(await node({ ...joining, port: nodes[2].port }));
+  await expect.poll(wiped.detail).toContain(obstacle);
+  obstacle = undefined;
+  const replacement = await wiped.opened;
+  await expect.poll(() => votersOf(first)).toEqual([1, second.member.nodeId, 4]);
+
+  await replacement.close();
+  await expect(start(unmounted).opened).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
 });

@@ -120,6 +120,7 @@ export class World {
     return {
       kind: 'member',
       commit: this.#now,
+      canReplace: true,
       hasLeader: this.#hasQuorum(cluster),
       isEstablished: this.#source.isEstablished(this.#addrs.length, { voters: voters.length, isVoter }),
       members: [...voters, ...learners].map((id) => ({ id, ...cluster.rows.get(id) })),
@@ -128,7 +129,14 @@ export class World {
 
   #admit({ disk: { cluster }, address }, row) {
     if (cluster === undefined || !this.#hasQuorum(cluster)) return undefined;
-    if (![...cluster.rows.values()].some(({ disk }) => disk === row.disk)) cluster.rows.set(cluster.rows.size + 1, row);
+    const rows = [...cluster.rows.values()];
+    if (!rows.some(({ disk }) => disk === row.disk)) {
+      const former = rows.filter((one) => one.address === row.address && !one.isRemoved);
+      // the member calls the address back, because a late request may come from a disk that is gone too
+      if (former.length > 0 && this.#nodeAt(row.address).disk.id !== row.disk) return undefined;
+      for (const one of former) one.isRemoved = true;
+      cluster.rows.set(cluster.rows.size + 1, row);
+    }
     this.#log(`${address} admits ${row.address} to cluster ${cluster.name}`);
     this.#maybeCrash(this.#nodes[0]);
     return cluster;
@@ -155,10 +163,8 @@ export class World {
       for (const { address, isRemoved } of cluster.rows.values())
         if (!isRemoved) this.#nodeAt(address).process?.founding.called(this.#now);
     const isOperatorIn = this.#now > FAULTS_MS + JOIN_TIMEOUT_MS + 10_000;
-    if (this.#hasQuorum(cluster)) {
-      this.#changeMembers(cluster);
-      if (isOperatorIn) this.#removeFormerSelves(cluster);
-    } else if (isOperatorIn) this.#giveUp(cluster);
+    if (this.#hasQuorum(cluster)) this.#changeMembers(cluster);
+    else if (isOperatorIn) this.#giveUp(cluster);
   }
 
   #changeMembers(cluster): void {
@@ -169,14 +175,6 @@ export class World {
     if (kind !== 'remove') members[kind === 'add' ? 'voters' : 'learners'].push(id);
     cluster.members = members;
     this.#log(`cluster ${cluster.name} has ${JSON.stringify(members)}`);
-  }
-
-  /** Runs the command that a waiting node names. */
-  #removeFormerSelves(cluster): void {
-    for (const { disk, process } of this.#nodes) {
-      const id = /cluster remove (\d+)/.exec(process?.reason ?? '')?.[1];
-      if (id !== undefined && disk.cluster === undefined) cluster.rows.get(Number(id)).isRemoved = true;
-    }
   }
 
   /** Most voters have lost their disks, so the operator empties the other nodes too. */
