@@ -2,6 +2,7 @@ import { Loop } from './async/loop.ts';
 import { isStorageError } from './errors.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import { erasureDelayMs } from './shard/segment-age.ts';
+import { droppedBytes } from './topics/dropped-segments.ts';
 
 /** After the delay, one check finds a shared object's neighbors and the next has it deleted. Two more are spare. */
 const CHECKS_PER_DELAY = 4;
@@ -47,13 +48,14 @@ export class ErasureChecks {
   }
 
   async #check(): Promise<void> {
-    const { engines, neighbors, logger } = this.#environment;
+    const { engines, neighbors, meta, logger } = this.#environment;
     for (const { name, engine } of [...engines.values()]) {
       if (engine.erasure === undefined) continue;
       try {
         engine.erasure.expedite();
+        const dropped = await droppedBytes(meta, name);
         const { bytes, neighbors: ids } = await engine.erasure.pending();
-        this.#measure(name, bytes);
+        this.#measure(name, dropped + bytes);
         if (ids.length === 0) neighbors.delete(name);
         else neighbors.set(name, new Set(ids));
       } catch (error) {

@@ -53,7 +53,7 @@ import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './
 import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
-import { droppedSegments } from './topics/dropped-segments.ts';
+import { droppedBytes } from './topics/dropped-segments.ts';
 import { HeldRules } from './topics/held-rules.ts';
 import { policyFor, settingsOfPolicy, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
@@ -211,9 +211,7 @@ class NodeStorage implements Storage {
   async unerasedBytes(instance: string): Promise<number | undefined> {
     const erasure = this.erasureOf(instance);
     if (erasure === undefined) return undefined;
-    // read first, so that a segment that is deleted meanwhile is not missed
-    const dropped = await droppedSegments(this.#environment.meta, instance);
-    return dropped.reduce((sum, { bytes }) => sum + bytes, (await erasure.pending()).bytes);
+    return (await droppedBytes(this.#environment.meta, instance)) + (await erasure.pending()).bytes;
   }
 
   async start(holdsRiskyRules: boolean): Promise<void> {

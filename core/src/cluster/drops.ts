@@ -17,6 +17,8 @@ interface Drop {
   readonly id: string;
   /** Do not delete before this wall time, because the former owner may still create the segment until then. */
   readonly after?: number;
+  /** The segment's size, if it is known. */
+  readonly bytes?: number;
 }
 
 /** All segments that a deleted topic may have left on a node's disk. */
@@ -24,10 +26,10 @@ interface DropTopic {
   readonly prefix: string;
 }
 
-export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, prefix, after }) => {
+export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, prefix, after, bytes }) => {
   if (typeof prefix === 'string') return { prefix };
   if (typeof instance !== 'string' || typeof id !== 'string') throw new Error('a field is missing');
-  return { instance, id, ...(typeof after === 'number' && { after }) };
+  return { instance, id, ...(typeof after === 'number' && { after }), ...(typeof bytes === 'number' && { bytes }) };
 });
 
 const CONTROLLER = 'controller';
@@ -43,7 +45,7 @@ type Put = { readonly key: string; readonly value: Uint8Array };
 /** The row that delegates a segment's deletion to the node that can do it, or `undefined` if this node can. */
 export function delegateDeletion(
   environment: Pick<ShardEnvironment, 'cluster' | 'engines'>,
-  { instance, id, node }: { readonly instance: string; readonly id: string; readonly node?: number | undefined },
+  { instance, id, node, bytes = 0 }: Omit<Drop, 'after'> & { readonly node?: number | undefined },
 ): Put | undefined {
   const { cluster, engines } = environment;
   if (cluster === undefined) return undefined;
@@ -52,7 +54,7 @@ export function delegateDeletion(
   // a segment that only a removed node held is already gone
   if (disk !== undefined && cluster.stateOf(disk) === 'removed') return undefined;
   const by = disk ?? (isShelved && !cluster.isController ? CONTROLLER : undefined);
-  return by === undefined ? undefined : { key: `drop/${by}/${id}`, value: dropCodec.encode({ instance, id }) };
+  return by === undefined ? undefined : { key: `drop/${by}/${id}`, value: dropCodec.encode({ instance, id, bytes }) };
 }
 
 /**

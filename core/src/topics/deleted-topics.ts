@@ -168,12 +168,12 @@ async function deleteSegments(
  */
 async function deleteSegment(
   environment: ShardEnvironment,
-  { id, instance: name, incarnation, node }: Partial<SegmentRow>,
+  { id, instance: name, incarnation, node, state, bytes = 0 }: Partial<SegmentRow>,
   left: Puts[number][],
 ): Promise<boolean> {
   if (id === undefined || name === undefined) return true;
   environment.readers.drop(id);
-  const elsewhere = delegateDeletion(environment, { instance: name, id, node });
+  const elsewhere = delegateDeletion(environment, { instance: name, id, node, bytes: state === 'LOST' ? 0 : bytes });
   if (elsewhere !== undefined) {
     left.push(elsewhere);
     return true;

@@ -29,7 +29,22 @@ export async function droppedSegments(meta: Meta, instance: string): Promise<Dro
   }
   for await (const { key, value } of rowsOf(meta, 'drop/')) {
     const drop = dropCodec.decode(value, key);
-    if ('instance' in drop && drop.instance === instance) found.push({ key, bytes: 0 });
+    if ('instance' in drop && drop.instance === instance) found.push({ key, bytes: drop.bytes ?? 0 });
   }
   return found;
+}
+
+/**
+ * Their size, with that of the segments that retention or a rewrite has dropped from existing topics. Call it before
+ * asking the engine for its deleted bytes, so that a segment that is deleted in between is not missed.
+ */
+export async function droppedBytes(meta: Meta, instance: string): Promise<number> {
+  const sizes = new Map<string, number>();
+  for await (const { key, value } of rowsOf(meta, 'chain/')) {
+    const row = segmentCodec.decode(value, key);
+    // a copy that is kept for `archive.keepLocal` counts as its topic's
+    if (row.instance === instance && row.state === 'DELETING' && row.kept !== true) sizes.set(key, row.bytes);
+  }
+  for (const { key, bytes } of await droppedSegments(meta, instance)) sizes.set(key, bytes);
+  return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
 }

@@ -1,8 +1,10 @@
 import { type EngineInstance, type MaintainOptions, noopMetrics, StorageError } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
+import { delegateDeletion } from '../../src/cluster/drops.ts';
 import { segmentIdPrefix } from '../../src/shard/chain.ts';
 import type { LogShard } from '../../src/shard/shard.ts';
+import { unerasedBytes } from '../../src/storage.ts';
 import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openNode } from './harness.ts';
 
@@ -225,6 +227,46 @@ it('deleted bytes that are still stored have a metric', async () => {
   pending.bytes = 0;
   await world.clock.advance(180 * MINUTE);
   expect(unerased()).toBe(0);
+});
+
+describe('Segments that their engine has yet to delete count as unerased', () => {
+  const counted = async () => [
+    world.gauges.get('robust_unerased_bytes bad')(),
+    await unerasedBytes(world.node.storage, 'bad'),
+  ];
+
+  async function start() {
+    world = await new World().start();
+    const value = { pending: async () => ({ bytes: 0, objects: 0, neighbors: [] }), expedite: () => {} };
+    Object.defineProperty(world.engines.get('bad').engine, 'erasure', { value });
+  }
+
+  it.each(['retention', 'deletion', 'retention and deletion'])('after %s', async (cause) => {
+    await start();
+    const [shard] = await world.topic('t', { engine: 'bad', retention: { ms: MINUTE } });
+    await shard.log.rollNow();
+    const [{ bytes }] = shard.log.rows;
+    world.fault = 'refuses';
+    if (cause.includes('retention')) await world.clock.advance(5 * MINUTE);
+    if (cause.includes('deletion')) void world.node.storage.deleteTopic('t');
+    await world.clock.advance(11 * MINUTE);
+    expect(await counted()).toEqual([bytes, bytes]);
+    world.fault = undefined;
+    await world.clock.advance(180 * MINUTE);
+    expect(await counted()).toEqual([0, 0]);
+  });
+
+  it('while their deletion is left to the controller', async () => {
+    await start();
+    const engines = new Map([['bad', { engine: { shelf: {} }, capabilities: { placement: 'cluster' } }]]);
+    const put = delegateDeletion(
+      { cluster: { isController: false, diskOf: () => undefined }, engines },
+      { instance: 'bad', id: 's', bytes: 70 },
+    );
+    await world.meta.commit({ id: 'drop', puts: [put] });
+    await world.clock.advance(11 * MINUTE);
+    expect(await counted()).toEqual([70, 70]);
+  });
 });
 
 describe('Engine maintenance', () => {
