@@ -352,3 +352,51 @@ describe.each(['a single node', 'a cluster'])('QoS 2 messages that wait for a st
     await run(Promise.all(acks));
   });
 });
+
+describe('a subscription made while the read of committed records hangs gets exactly the later messages', () => {
+  let older: Awaited<ReturnType<typeof connect>>;
+  let release: () => void;
+  beforeEach(async () => {
+    await publish('bad/a', 'first');
+    // the cache would serve these records, so delay the shard's reads instead of the store's
+    const [shard] = world.shards('bad');
+    const read = shard.read.bind(shard);
+    const released = new Promise<void>((resolve) => (release = resolve));
+    shard.read = (...args) => read(...args).finally(() => released);
+    older = await connect();
+    await run(older.subscribe('bad/b'));
+    for (const name of ['bad/a', 'bad/b', 'bad/a']) await publish(name, 'before');
+  });
+  afterEach(() => release());
+
+  async function messagesOf({ until }) {
+    await publish('bad/a', 'after');
+    await publish('good/a', 'live');
+    await run(until('good/a live'));
+    release();
+    await run(until('bad/a after'));
+    await publish('bad/a', 'live');
+    return (await run(until('bad/a live'))).slice(1, -1);
+  }
+
+  describe.each(['+/a', '$share/group/+/a', ['good/b', '+/a']].map((filter) => [filter]))('%s', (filter) => {
+    test.each(['stays', 'returns'])('if its session %s', async (kind) => {
+      const first = await connect(PERSISTENT);
+      await world.within(1000, first.subscribe(filter));
+      if (kind === 'returns') await first.leave();
+      expect(await messagesOf(kind === 'returns' ? await connect(PERSISTENT) : first)).toEqual(['bad/a after']);
+    });
+  });
+
+  test('and an older subscription gets those records', async () => {
+    await world.within(1000, older.subscribe('+/a'));
+    expect(await messagesOf(older)).toEqual(['bad/b before', 'bad/a after']);
+  });
+
+  test('and the history that it asks for', async () => {
+    const added = await connect({ protocolVersion: 5 });
+    const properties = { userProperties: { from: 'earliest' } };
+    await world.within(1000, added.client.subscribeAsync('+/a', { qos: 1, properties }));
+    expect(await messagesOf(added)).toEqual(['bad/a first', 'bad/a before', 'bad/a before', 'bad/a after']);
+  });
+});

@@ -109,8 +109,12 @@ export class TailReader {
   /**
    * Resolves when everything committed now has been delivered, or immediately if the shard is unreadable. Waits at most
    * `transactionMs` for records behind an open transaction, and only once per transaction.
+   * @param waitForRead replaces the wait for the records below `end`, and resolves to false if it gives up
    */
-  async caughtUp(transactionMs = 0): Promise<void> {
+  async caughtUp(
+    transactionMs = 0,
+    waitForRead?: (end: number, read: () => Promise<void>) => Promise<boolean>,
+  ): Promise<void> {
     await this.#started;
     if (this.#failing || this.#stop.signal.aborted) return;
     let offsets: ShardOffsets;
@@ -122,8 +126,10 @@ export class TailReader {
       return; // the read loop will get the same error and report it
     }
     const { committed, lastStable } = offsets;
-    const stable = this.#waitForPosition(lastStable);
-    if (stable !== undefined) await stable;
+    if (this.#position < lastStable) {
+      const read = async (): Promise<void> => await this.#waitForPosition(lastStable);
+      if ((await (waitForRead?.(lastStable, read) ?? read())) === false) return;
+    }
     if (transactionMs === 0 || lastStable === this.#stalledAt) return;
     const all = this.#waitForPosition(committed);
     if (all !== undefined && !(await settlesWithin(this.#options.clock, transactionMs, all)))

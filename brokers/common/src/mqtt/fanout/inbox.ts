@@ -57,6 +57,8 @@ export class Inbox {
   #startEpochs: LazyMap<string, StartEpochs> = EMPTY_MAP;
   /** By filter. */
   #lateHistory: LazyMap<string, LateHistory> = EMPTY_MAP;
+  /** By {@link shardKey}: the highest late start. The tail's messages below it are not due to every subscription. */
+  #lateStarts: LazyMap<string, number> = EMPTY_MAP;
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -97,6 +99,9 @@ export class Inbox {
   setStartEpochs(filter: string, epochs: StartEpochs | undefined): void {
     if (epochs === undefined) this.#startEpochs.delete(filter);
     else this.#startEpochs = withEntry(this.#startEpochs, filter, epochs);
+    for (const [key, start] of Object.entries(epochs ?? {}))
+      if (typeof start !== 'number')
+        this.#lateStarts = withEntry(this.#lateStarts, key, Math.max(start.minOffset, this.#lateStarts.get(key) ?? 0));
   }
 
   lateHistory(filter: string): LateHistory | undefined {
@@ -184,6 +189,11 @@ export class Inbox {
       if (!behind.ahead || offset < behind.cursor) return; // delivered from the log instead
       this.caughtUp(tail);
     }
+    if (this.#lateStarts.size > 0 && this.#isBeforeLateStart(tail, offset)) {
+      // only the scan applies each subscription's own start
+      this.#fallBehind(tail, { cursor: offset });
+      return;
+    }
     if (this.sink.hasRoom(tail.shard)) {
       this.sink.take(delivery);
       return;
@@ -234,6 +244,14 @@ export class Inbox {
     this.#cursors = withEntry(this.#cursors, tail, behind);
     if (!behind.ahead && !behind.full && this.#hasLateStart(tail)) void this.#joinAtLateStarts(tail, behind);
     else this.#feed.scan(tail).join(this, behind);
+  }
+
+  /** Forgets a start that the tail has reached. */
+  #isBeforeLateStart({ shard }: TailReader, offset: number): boolean {
+    const key = shardKey(shard);
+    if (offset < (this.#lateStarts.get(key) ?? 0)) return true;
+    this.#lateStarts.delete(key);
+    return false;
   }
 
   #hasLateStart({ shard }: TailReader): boolean {

@@ -121,11 +121,24 @@ export class LiveFeed {
     inbox.joined(subscription);
     if (from !== undefined) {
       const late = tails.filter((_, at) => starts[at] === undefined);
-      const ends = Object.fromEntries(late.map(({ shard, position }) => [shardKey(shard), position]));
-      inbox.setStartEpochs(filter, this.#starts.epochsOfUnstarted(late));
+      const ends = Object.fromEntries(
+        late.map((tail) => [shardKey(tail.shard), this.#starts.unreadEnd(tail) ?? tail.position]),
+      );
+      inbox.setStartEpochs(filter, this.#starts.startEpochs(late));
       inbox.setLateHistory(filter, late.length === 0 ? undefined : { from, ends });
       for (const [at, tail] of tails.entries()) if (!tail.stopped) inbox.rewind(tail, starts[at] ?? 0, subscription);
-    } else if (before === undefined) inbox.setStartEpochs(filter, this.#starts.epochsOfUnstarted(tails));
+    } else if (before === undefined) {
+      inbox.setStartEpochs(filter, this.#starts.startEpochs(tails));
+      for (const tail of tails) {
+        const end = this.#starts.unreadEnd(tail);
+        if (end === undefined || tail.stopped || inbox.isPast(tail, end)) continue;
+        // a shared group has one subscription, and stores only its position
+        if (inbox.subscriptions.size === 1 && inbox.position(tail) === tail.position) {
+          inbox.caughtUp(tail);
+          inbox.resume(tail, end);
+        } else inbox.rewind(tail, end, subscription);
+      }
+    }
     return before === undefined;
   }
 

@@ -8,6 +8,7 @@ import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type HistoryStart, type StartEpochs, shardKey } from './subscription.ts';
 
 const OPEN_WAIT_MS = 500;
+const READ_WAIT_MS = 400;
 const META_WAIT_MS = 500;
 const HISTORY_WAIT_MS = 400;
 
@@ -18,6 +19,8 @@ export class SubscriptionStarts {
   readonly #lateTails = new WeakSet<TailReader>();
   /** For the tails whose owner was down before they began. */
   readonly #minOffsets = new WeakMap<TailReader, { offset: number; readonly read: Promise<unknown> }>();
+  /** For the tails whose read at `position` was late: where their shard ended for the latest subscription. */
+  readonly #lateReads = new WeakMap<TailReader, { readonly position: number; readonly end: number }>();
 
   constructor(options: Pick<LiveFeedOptions, 'clock' | 'storage'>) {
     this.#options = options;
@@ -25,15 +28,18 @@ export class SubscriptionStarts {
 
   /**
    * With several instances, a subscriber does not wait long for a shard that its owner is opening, since its store may
-   * hang. Until the shard is open, it commits nothing that the subscriber could miss.
+   * hang. Until the shard is open, it commits nothing that the subscriber could miss. Nor does it wait long for a
+   * tail to read older records: it starts at {@link unreadEnd} instead.
    */
   caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
     const { clock, storage } = this.#options;
     let isMixed: boolean | undefined;
+    const unlessLate = (tail: TailReader): Promise<void> =>
+      tail.caughtUp(transactionMs, (end, read) => this.#waitForRead(tail, end, read));
     const unlessOpening = async (tail: TailReader): Promise<void> => {
       if (this.#lateTails.has(tail) && (await tail.isOpening())) return;
       this.#lateTails.delete(tail);
-      const caughtUp = tail.caughtUp(transactionMs);
+      const caughtUp = unlessLate(tail);
       while (!(await settlesWithin(clock, OPEN_WAIT_MS, caughtUp)) && !tail.stopped) {
         isMixed ??= usesSeveralInstances(storage);
         if (!isMixed) return caughtUp;
@@ -45,16 +51,22 @@ export class SubscriptionStarts {
         if (isOpeningHere(tail.shard) || isRemote(tail.shard))
           return unlessOpening(tail).then(() => this.#noteOwnerDown(tail));
         this.#lateTails.delete(tail);
-        return tail.caughtUp(transactionMs);
+        return unlessLate(tail);
       }),
     );
+  }
+
+  /** Where a new subscription starts, if the tail is late and has yet to get there. */
+  unreadEnd(tail: TailReader): number | undefined {
+    const end = this.#lateReads.get(tail)?.end ?? 0;
+    return end > tail.position ? end : undefined;
   }
 
   /** The offset at which history begins in each shard, or `undefined` where a store is late. */
   history(tails: readonly TailReader[], from: HistoryStart): Promise<(number | undefined)[]> {
     const { clock, storage } = this.#options;
     const unlessLate = async (tail: TailReader): Promise<number | undefined> => {
-      if (this.#lateTails.has(tail)) return undefined;
+      if (this.#lateTails.has(tail) || this.unreadEnd(tail) !== undefined) return undefined;
       const start = startIn(tail.shard, from);
       const isFinal = await settlesWithin(clock, HISTORY_WAIT_MS, start).catch(
         (error: unknown) => !(isStorageError(error) && error.retryable),
@@ -65,11 +77,12 @@ export class SubscriptionStarts {
   }
 
   /** Whatever is published from now on has at least the shard's current epoch. */
-  epochsOfUnstarted(tails: readonly TailReader[]): StartEpochs | undefined {
+  startEpochs(tails: readonly TailReader[]): StartEpochs | undefined {
     const epochs = tails
-      .filter((tail) => !tail.hasBegun && !tail.stopped)
+      .filter((tail) => (!tail.hasBegun || this.unreadEnd(tail) !== undefined) && !tail.stopped)
       .map((tail) => {
         const { shard } = tail;
+        if (tail.hasBegun) return [shardKey(shard), { epoch: 0, minOffset: this.unreadEnd(tail) }];
         const { epoch } = this.#options.storage.ownerOf(shard.topic, shard.index);
         const minOffset = this.#minOffsets.get(tail)?.offset ?? 0;
         return [shardKey(shard), minOffset === 0 ? epoch : { epoch, minOffset }];
@@ -90,6 +103,18 @@ export class SubscriptionStarts {
     // the messages that were published since are due whatever their timestamps are
     const live = Math.max(end, epochStart);
     return inbox.position(tail) >= live ? live : Math.min(live, await startIn(shard, history.from));
+  }
+
+  /** @returns false if the read is late. Later subscriptions do not wait for the same read again. */
+  async #waitForRead(tail: TailReader, end: number, read: () => Promise<void>): Promise<boolean> {
+    const { clock, storage } = this.#options;
+    if (this.#lateReads.get(tail)?.position !== tail.position) {
+      const reading = read();
+      if (await settlesWithin(clock, READ_WAIT_MS, reading)) return true;
+      if (!hasOtherStores(storage, tail.shard)) return reading.then(() => true);
+    }
+    this.#lateReads.set(tail, { position: tail.position, end: Math.max(end, this.unreadEnd(tail) ?? 0) });
+    return false;
   }
 
   /** Takes from Meta what it knows about the end of a shard whose owner cannot be asked. */

@@ -34,7 +34,8 @@ export interface LateHistory {
 
 /**
  * By {@link shardKey}: the first epoch whose records a subscription receives. An owner that is down may only be cut off
- * and continue its epoch, so `minOffset` excludes the part that is known to be older.
+ * and continue its epoch, so `minOffset` excludes the part that is known to be older. With epoch 0, it is the
+ * end of a shard whose tail reader was late.
  */
 export type StartEpochs = Readonly<Record<string, number | { readonly epoch: number; readonly minOffset: number }>>;
 
