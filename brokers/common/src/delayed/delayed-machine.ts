@@ -6,6 +6,7 @@
  * - taken or publishing -> waiting, if its delivery is postponed
  * - publishing -> waiting, if it repeats and has a next due time
  * - taken -> held, if its author may not write to the target; held -> waiting, when it is released
+ * - taken -> parked, if its target's store is slow; parked -> taken, as the store accepts messages
  *
  * Only deletions and next due times are stored, so the shard's next owner sees every undeleted message as waiting.
  */
@@ -25,7 +26,7 @@ import {
 import { compareDue, type DueEntry, DueHeap } from './due-heap.ts';
 
 const MAX_TAKEN_PER_TICK = 512;
-/** Includes the messages that wait for a slow store. The loader and the publisher limit how many have been read. */
+/** Leaves room beside the publications that wait for a slow store, which the publisher limits. */
 const MAX_TAKEN = 32_768;
 const MAX_RELEASED_PER_TICK = 10_000;
 /** Maximum messages in one `deliver`, so that their deletions fit in a publication's step. */
@@ -39,6 +40,8 @@ export class DelayedState {
   readonly repeating: DueHeap = new DueHeap();
   readonly heldOnce: DueHeap = new DueHeap();
   readonly heldRepeating: DueHeap = new DueHeap();
+  /** Due messages that wait for a slow store, by the number of their backlog. */
+  readonly parked: Map<number, Heaps> = new Map();
   /** Due messages that are being read or published, by offset. */
   readonly taken: Map<number, Taken> = new Map();
   /** How far each shard of the intake topic has been copied, by record key. */
@@ -50,12 +53,20 @@ export class DelayedState {
   toRelease = 0;
 
   get size(): number {
-    return this.once.size + this.repeating.size + this.taken.size + this.held;
+    return waitingHeaps(this).reduce(
+      (sum, heap) => sum + heap.once.size + heap.repeating.size,
+      this.taken.size + this.held,
+    );
   }
 
   get held(): number {
     return this.heldOnce.size + this.heldRepeating.size;
   }
+}
+
+interface Heaps {
+  readonly once: DueHeap;
+  readonly repeating: DueHeap;
 }
 
 interface Taken extends Arrival {
@@ -96,6 +107,9 @@ export type DelayedCommand =
   | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly DueMessage[] }
   | { readonly type: 'postpone'; readonly message: DueEntry; readonly error: unknown }
   | { readonly type: 'hold'; readonly offset: number; readonly user: string | undefined; readonly topic: string }
+  | { readonly type: 'park'; readonly backlog: number; readonly offsets: readonly number[] }
+  /** Takes the backlog's next messages. */
+  | { readonly type: 'unpark'; readonly backlog: number; readonly to: Reply<readonly DueEntry[]> }
   /** Returns all held messages to waiting. */
   | { readonly type: 'release' }
   /** The target was deleted or, without `key`, the message is no longer in the log. */
@@ -145,6 +159,10 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
         return postpone(state, [command.message], command.error, nowMs);
       case 'hold':
         return hold(state, command);
+      case 'park':
+        return park(state, command.backlog, command.offsets);
+      case 'unpark':
+        return { records: [], out: [answer(command.to, unpark(state, command.backlog))] };
       case 'release':
         state.toRelease = state.held;
         return EMPTY_STEP;
@@ -166,14 +184,7 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
     const out = state.isAnnounced ? [] : serving(state);
     state.isAnnounced = true;
     releaseSome(state);
-    const due: DueEntry[] = [];
-    while (due.length < MAX_TAKEN_PER_TICK && state.toRelease === 0) {
-      const repeats = state.repeating.next < state.once.next;
-      const entry = heapOf(state, repeats).take(nowMs);
-      if (entry === undefined) break;
-      state.taken.set(entry.offset, { ...entry, repeats, isPublishing: false });
-      due.push(entry);
-    }
+    const due = state.toRelease === 0 ? takeDue(state, state, nowMs) : [];
     if (due.length > 0) out.push({ type: 'due', shard: state.log?.shard ?? 0, due });
     return { records: [], out };
   },
@@ -184,8 +195,24 @@ function serving(state: DelayedState): DelayedOut[] {
   return state.log === undefined ? [] : [{ type: 'serving', ...state.log, state }];
 }
 
-function heapOf(state: DelayedState, repeats: boolean): DueHeap {
-  return repeats ? state.repeating : state.once;
+function takeDue(state: DelayedState, from: Heaps, nowMs: number): DueEntry[] {
+  const due: DueEntry[] = [];
+  while (due.length < MAX_TAKEN_PER_TICK) {
+    const repeats = from.repeating.next < from.once.next;
+    const entry = heapOf(from, repeats).take(nowMs);
+    if (entry === undefined) break;
+    state.taken.set(entry.offset, { ...entry, repeats, isPublishing: false });
+    due.push(entry);
+  }
+  return due;
+}
+
+function waitingHeaps(state: DelayedState): Heaps[] {
+  return [state, ...state.parked.values()];
+}
+
+function heapOf(heaps: Heaps, repeats: boolean): DueHeap {
+  return repeats ? heaps.repeating : heaps.once;
 }
 
 function heldHeapOf(state: DelayedState, repeats: boolean): DueHeap {
@@ -262,6 +289,24 @@ function hold(
   return { records: [], out: [{ type: 'held', user, topic }] };
 }
 
+function park(state: DelayedState, backlog: number, offsets: readonly number[]): Step<DelayedOut> {
+  const heaps = state.parked.get(backlog) ?? { once: new DueHeap(), repeating: new DueHeap() };
+  state.parked.set(backlog, heaps);
+  for (const offset of offsets) {
+    const taken = state.taken.get(offset);
+    if (taken !== undefined) heapOf(heaps, taken.repeats).push(taken.dueAt, offset);
+    state.taken.delete(offset);
+  }
+  return EMPTY_STEP;
+}
+
+function unpark(state: DelayedState, backlog: number): DueEntry[] {
+  const heaps = state.parked.get(backlog);
+  const due = heaps === undefined ? [] : takeDue(state, heaps, Number.MAX_SAFE_INTEGER);
+  if (due.length === 0) state.parked.delete(backlog);
+  return due;
+}
+
 function releaseSome(state: DelayedState): void {
   for (let count = 0; count < MAX_RELEASED_PER_TICK && state.toRelease > 0; count++, state.toRelease--) {
     const repeats = state.heldRepeating.size > 0;
@@ -280,7 +325,8 @@ function drop(state: DelayedState, offset: number, key: string | undefined): Ste
 function cancel(state: DelayedState, offset: number, key: string, to: Reply<CancelResult>): Step<DelayedOut> {
   for (const repeats of [true, false]) {
     if (state.taken.has(offset)) break;
-    const found = heapOf(state, repeats).remove(offset) ?? heldHeapOf(state, repeats).remove(offset);
+    let found = heldHeapOf(state, repeats).remove(offset);
+    for (const heaps of waitingHeaps(state)) found ??= heapOf(heaps, repeats).remove(offset);
     if (found !== undefined) state.taken.set(offset, { ...found, repeats, isPublishing: false });
   }
   const taken = state.taken.get(offset);
@@ -307,8 +353,9 @@ function list(state: DelayedState, { limit, after, onlyRepeating }: PageQuery): 
   return [
     ...held.map((entry): ListedMessage => ({ ...entry, held: true })),
     ...taken.map(({ dueAt, offset }) => ({ dueAt, offset })),
-    ...state.repeating.first(limit, isAfterCursor),
-    ...(onlyRepeating ? [] : state.once.first(limit, isAfterCursor)),
+    ...waitingHeaps(state)
+      .flatMap(({ once, repeating }) => (onlyRepeating ? [repeating] : [repeating, once]))
+      .flatMap((heap) => heap.first(limit, isAfterCursor)),
   ]
     .sort(compareDue)
     .slice(0, limit);

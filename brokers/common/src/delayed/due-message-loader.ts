@@ -23,12 +23,18 @@ const MISSING_TOPIC_TIMEOUT_MS = 60_000;
 /** How long one engine instance may hold up the messages for the others. */
 const SLOW_INSTANCE_MS = 250;
 
-/** The due messages for a slow engine instance. A separate loader reads them again as the instance accepts them. */
+/**
+ * The due messages for a slow engine instance. They are parked in the state machine, and a separate loader reads them
+ * again as the instance accepts them.
+ */
 interface Backlog {
+  readonly number: number;
   readonly instance: string;
   /** A topic stays in the backlog when its engine changes, to keep its messages in order. */
   readonly topicIds: Set<string>;
   readonly loader: DueMessageLoader;
+  /** Whether messages may be parked. */
+  hasMore: boolean;
 }
 
 /** The messages for one target shard. */
@@ -47,6 +53,7 @@ export class DueMessageLoader {
   readonly #waiting: DueEntry[] = [];
   /** Undefined in the loader of a backlog. */
   readonly #backlogs: Set<Backlog> | undefined;
+  #backlogCount = 0;
   #isRunning = false;
 
   constructor(port: ShardPort, parent?: DueMessageLoader) {
@@ -61,10 +68,25 @@ export class DueMessageLoader {
   }
 
   /** Messages that become due meanwhile share the next reads and transactions, which lets the loader catch up. */
-  async #run(after?: Promise<unknown>): Promise<void> {
+  async #run(): Promise<void> {
     this.#isRunning = true;
-    if (after !== undefined) await Promise.allSettled([after]);
     while (this.#waiting.length > 0) await this.#load(this.#waiting.splice(0, MAX_MESSAGES_PER_ROUND));
+    this.#isRunning = false;
+  }
+
+  async #drain(backlog: Backlog, after?: Promise<unknown>): Promise<void> {
+    this.#isRunning = true;
+    await Promise.allSettled([after]);
+    while (backlog.hasMore) {
+      backlog.hasMore = false;
+      const due = await new Promise<readonly DueEntry[]>((answered) => {
+        // a failure discards the state, with its parked messages
+        const to = { answered, failed: () => answered([]) };
+        void this.#port.run({ type: 'unpark', backlog: backlog.number, to });
+      });
+      backlog.hasMore ||= due.length > 0;
+      await this.#load(due);
+    }
     this.#isRunning = false;
   }
 
@@ -157,7 +179,9 @@ export class DueMessageLoader {
     const backlog = this.#backlogOf(topic);
     if (backlog === undefined) return this.#waitUnlessSlow(topic, this.#port.run({ type: 'deliver', shard, parcels }));
     backlog.topicIds.add(topic.id);
-    backlog.loader.enqueue(parcels.map(({ dueAt, offset }) => ({ dueAt, offset })));
+    await this.#port.run({ type: 'park', backlog: backlog.number, offsets: parcels.map(({ offset }) => offset) });
+    backlog.hasMore = true;
+    if (!backlog.loader.#isRunning) void backlog.loader.#drain(backlog);
   }
 
   /** If the work is slow, starts a backlog for the topic's instance, which continues after the work. */
@@ -166,8 +190,10 @@ export class DueMessageLoader {
     if (backlogs === undefined) return work;
     if (await settlesWithin(this.#port.clock, SLOW_INSTANCE_MS, work)) return;
     const loader = new DueMessageLoader(this.#port, this);
-    backlogs.add({ instance: settings.engine, topicIds: new Set([id]), loader });
-    void loader.#run(work);
+    const number = this.#backlogCount++;
+    const backlog = { number, instance: settings.engine, topicIds: new Set([id]), loader, hasMore: false };
+    backlogs.add(backlog);
+    void loader.#drain(backlog, work);
   }
 
   /** Also removes the backlogs that are finished. */

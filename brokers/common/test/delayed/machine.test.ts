@@ -179,3 +179,16 @@ test('the heap returns the same order as a sorted list, across its pages', () =>
   expect(kept.length).toBeLessThan(4000);
   expect(Array.from({ length: heap.size }, () => heap.take(1000))).toEqual(kept.sort(compareDue));
 });
+
+test('parked messages are counted, listed and cancelled, and return in order', () => {
+  const shard = new Shard();
+  const offsets = [shard.add(START - 3), shard.add(START - 2, '* * * * *'), shard.add(START - 1), shard.add(START)];
+  const offsetsOf = (entries) => entries.map(({ offset }) => offset);
+  const unpark = () => offsetsOf(shard.run({ type: 'unpark', backlog: 0 })[0].answer);
+  machine.tick(shard.state, START);
+  shard.run({ type: 'park', backlog: 0, offsets });
+  expect([shard.state.taken.size, shard.state.size]).toEqual([0, 4]);
+  expect(offsetsOf(shard.list({ limit: 10 }))).toEqual(offsets);
+  expect(shard.cancel(offsets.pop())).toBe('cancelled');
+  expect([unpark(), unpark(), shard.state.parked.size]).toEqual([offsets, [], 0]);
+});

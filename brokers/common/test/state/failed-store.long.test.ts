@@ -2,6 +2,8 @@ import { encodeBatch, noopMetrics, silentLogger, sleep } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { TwoStores } from '../../../../core/test/storage/two-stores.ts';
+// otherwise it is loaded on first use, in real time, while the virtual clock runs on
+import '../../src/delayed/delayed-host.ts';
 import { DelayedMessages } from '../../src/delayed/delayed-messages.ts';
 import { Coordinator } from '../../src/state/coordinator.ts';
 import { publishing } from './publishing.ts';
@@ -55,7 +57,7 @@ test('publications for a store that hangs are limited, and delay no others', asy
 
 test.each([
   ['one message', 1, 0],
-  ['many messages', 13_000, 0],
+  ['many messages', 34_000, 0],
   ['large messages', 20, 500_000],
 ])('a delayed message overtakes %s for a store that hangs, whose order is kept', async (_, count, bytes) => {
   const later = new DelayedMessages({ ...context(), random: new SeededRandom(1), node: 1 });

@@ -14,7 +14,10 @@ import { decodeRecords, type Shard } from '@robustmq/core';
 import { answer, type CommandOf, type DueHalf, type ShardRef } from './commands.ts';
 import { type Half, halfRecord, type Progress, progressRecord } from './records.ts';
 
-/** The memory limit for each shard. Every message counts as its size plus {@link OVERHEAD_BYTES}. */
+/**
+ * The memory limit for each shard and target engine instance, so that commits that wait for one store leave room for
+ * the others. Every message counts as its size plus {@link OVERHEAD_BYTES}.
+ */
 const MAX_BYTES = 16 * 1024 * 1024;
 const OVERHEAD_BYTES = 512;
 /**
@@ -50,6 +53,7 @@ export class HalfMessages {
   readonly #progress = new Map<string, Progress>();
   /** Messages being published, with the commands that wait for the result. Not stored. */
   readonly #publishing = new Map<string, CommandOf<'end'>[]>();
+  readonly #bytesByTopicId = new Map<string, number>();
   #bytes = 0;
 
   constructor(options: HalfOptions) {
@@ -57,7 +61,8 @@ export class HalfMessages {
   }
 
   applyHalf(id: string, half: Half | null): void {
-    this.#bytes += bytesOf(half) - bytesOf(this.#halves.get(id));
+    this.#count(this.#halves.get(id), -1);
+    this.#count(half, 1);
     if (half === null) {
       this.#halves.delete(id);
       this.due.delete(id);
@@ -88,8 +93,7 @@ export class HalfMessages {
     if (known !== undefined)
       return answer(command, known.topicId === about.topicId && known.digest === about.digest ? 'stored' : 'taken');
     const half = { about, batch, storedAt: now, checkAt: now + checkAfterMs };
-    const exceedsLimit = this.#bytes > 0 && this.#bytes + bytesOf(half) > MAX_BYTES;
-    if (exceedsLimit || this.#options.isDiskFull()) return answer(command, 'full');
+    if (this.#exceedsLimit(half) || this.#options.isDiskFull()) return answer(command, 'full');
     return answer(command, 'stored', [halfRecord(id, half)]);
   }
 
@@ -164,6 +168,27 @@ export class HalfMessages {
     };
   }
 
+  #count(half: Half | null | undefined, sign: 1 | -1): void {
+    if (!half) return;
+    const { topicId } = half.about;
+    const bytes = (this.#bytesByTopicId.get(topicId) ?? 0) + sign * bytesOf(half);
+    if (bytes === 0) this.#bytesByTopicId.delete(topicId);
+    else this.#bytesByTopicId.set(topicId, bytes);
+    this.#bytes += sign * bytesOf(half);
+  }
+
+  /** A topic that is deleted or not known yet counts as being on every instance. */
+  #exceedsLimit(half: Half): boolean {
+    if (this.#bytes + bytesOf(half) <= MAX_BYTES) return false;
+    const instanceOf = (topicId: string): string | undefined =>
+      this.#options.shardAt({ topicId, shard: 0 })?.topic.settings.engine;
+    const instance = instanceOf(half.about.topicId);
+    let used = 0;
+    for (const [topicId, bytes] of this.#bytesByTopicId)
+      if (instance === undefined || (instanceOf(topicId) ?? instance) === instance) used += bytes;
+    return used > 0 && used + bytesOf(half) > MAX_BYTES;
+  }
+
   #deletion(id: string): StateRecord[] {
     return [halfRecord(id, null), ...(this.#progress.has(id) ? [progressRecord(id, null)] : [])];
   }
@@ -177,6 +202,6 @@ export class HalfMessages {
   }
 }
 
-function bytesOf(half: Half | null | undefined): number {
-  return half ? half.batch.length + OVERHEAD_BYTES : 0;
+function bytesOf(half: Half): number {
+  return half.batch.length + OVERHEAD_BYTES;
 }
