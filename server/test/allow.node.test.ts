@@ -70,7 +70,7 @@ async function serverFor(login) {
     groups,
     queues: () => ({ list: async () => [{ name: 'q', members: 0 }] }),
     status,
-    readiness: { nodeProblems: () => [] },
+    readiness: { nodeProblems: () => [], failures: () => [] },
     schemas,
     later,
     retained,
