@@ -81,7 +81,10 @@ test('an archive is listed, read, checked and restored from its store alone', ()
     expect(restored).toMatchObject({ code: 0, error: '' });
     const [shard] = JSON.parse(restored.out).topics[0].shards;
     expect(shard).toMatchObject({ logStart: 0, holes: [{ base: 10 }] });
-    expect(JSON.parse(restored.out).unlisted).toMatchObject({ objects: 0, later: 0 });
+    // the node may have stopped during a merge, which leaves its sources or its result unlisted
+    const [cluster = ''] = await readdir(join(cwd, 'cold'));
+    const unlisted = (await readdir(join(cwd, 'cold', cluster, 'seg'))).length - shard.segments;
+    expect(JSON.parse(restored.out).unlisted).toMatchObject({ objects: unlisted, later: unlisted });
     expect(await archive('restore', '--data', 'new', '--old-cluster-is-gone')).toMatchObject({
       code: 1,
       error: expect.stringMatching(/^TOPIC_EXISTS/),
