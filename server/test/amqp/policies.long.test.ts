@@ -207,6 +207,8 @@ test('a restored snapshot has the policies and the consistent hash exchanges', a
   const before = await channelOn(old);
   await declareHashed(before);
   const expected = await sendHashed(before);
+  // a queue's progress is stored a moment after a delivery, and a purge waits for that
+  for (const queue of ['h1', 'h2']) await before.purgeQueue(queue);
   await put(old, 'p', '^short', { 'max-length': 1 });
   await site.create(old, 'one');
   const channel = await channelOn(await site.restored('one', 'new', sets));
