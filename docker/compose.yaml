@@ -25,6 +25,7 @@ services:
   node:
     image: robustmq/server:dev
     command: ['start', '-c', '/etc/robust.yaml']
+    restart: on-failure
     # a node may take 28 s to stop, and Docker would kill it after 10 s
     stop_grace_period: 30s
     environment:

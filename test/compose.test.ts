@@ -3,9 +3,12 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 
-test.each(['compose.yaml', 'compose.cluster.yaml'])('%s waits for the 28 s that a node may take to stop', (file) => {
+test.each(['compose.yaml', 'compose.cluster.yaml'])('%s restarts a failed node, and gives it 28 s to stop', (file) => {
   const { services } = parse(readFileSync(join(import.meta.dirname, '../docker', file), 'utf8'), { merge: true });
   const nodes = Object.values(services).filter(({ image, entrypoint }) => image.includes('/server:') && !entrypoint);
   expect(nodes).not.toEqual([]);
-  for (const node of nodes) expect(Number.parseInt(node.stop_grace_period, 10)).toBeGreaterThan(28);
+  for (const node of nodes) {
+    expect(node.restart).toBe('on-failure');
+    expect(Number.parseInt(node.stop_grace_period, 10)).toBeGreaterThan(28);
+  }
 });
