@@ -2,9 +2,10 @@ import type { Core, Members, Status } from '@robustmq/raft-core';
 import type { Configuration } from './configuration.ts';
 import type { DiskWatch } from './disk-watch.ts';
 import type { MemberOptions } from './member-options.ts';
-import { type MemberRows, nextChange } from './member-rows.ts';
+import { type MemberChange, type MemberRows, nextChange } from './member-rows.ts';
 import type { PeerReports } from './peer-reports.ts';
 import { tryPropose } from './unless-dropped.ts';
+import { overlap } from './voter-spread.ts';
 import { VoterWatch } from './voter-watch.ts';
 
 /** A new member counts as caught up when it lags by at most this many entries. */
@@ -72,9 +73,14 @@ export class LeaderDuties {
     if (asked.members === this.#member.config.members && now - asked.at < RESEND_MS) return;
     const hasCaughtUp = (id: number): boolean =>
       progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
-    const spare = now - this.#member.config.changedAt < DEMOTE_MS ? undefined : this.#votersByHealth().at(-1);
+    const { config, rows } = this.#member;
+    const isSettled = now - config.changedAt >= DEMOTE_MS;
+    const spare = isSettled ? this.#leastNeededVoter() : undefined;
     const dead = this.#deadVoter(hasCaughtUp);
-    const change = nextChange(this.#member.rows.all, this.#member.config.members, hasCaughtUp, spare, dead);
+    const learners = config.members.learners.toSorted((a, b) => this.#overlap(a) - this.#overlap(b));
+    const change =
+      nextChange(rows.all, { ...config.members, learners }, hasCaughtUp, spare, dead) ??
+      (isSettled && silent.length === 0 ? this.#spreadVoters(learners.filter(hasCaughtUp)) : undefined);
     if (change === undefined) {
       this.#member.endRemovedSessions();
       return;
@@ -100,6 +106,30 @@ export class LeaderDuties {
       return report !== undefined && report.isCopy !== true && report.isStalled !== true && hasCaughtUp(id);
     });
     return 2 * (healthy.length + 1) > config.members.voters.length ? dead : undefined;
+  }
+
+  /**
+   * Promotes a learner that is better placed than some voter, which the even number of voters then gets demoted.
+   * Otherwise the replacement of a voter could leave the majority in one zone for good.
+   */
+  #spreadVoters(ready: readonly number[]): MemberChange | undefined {
+    const { config, rows } = this.#member;
+    if (config.members.voters.length % 2 === 0) return undefined;
+    const better = ready.find(
+      (id) => rows.locations.has(id) && config.others.some((voter) => this.#overlap(voter, id) > this.#overlap(id)),
+    );
+    return better === undefined ? undefined : ['add', better];
+  }
+
+  /** A voter that is down, or else the one that shares the most with the others. */
+  #leastNeededVoter(): number | undefined {
+    const voters = this.#votersByHealth();
+    const down = voters.findLast((id) => !this.#member.isUp(id));
+    return down ?? voters.sort((a, b) => this.#overlap(a) - this.#overlap(b)).at(-1);
+  }
+
+  #overlap(id: number, ...promoted: number[]): number {
+    return overlap(this.#member.rows.locations, id, [...this.#member.config.members.voters, ...promoted]);
   }
 
   /** The other voters: those that are up first, then by the length of their logs. */

@@ -3,10 +3,19 @@
  * an operator requests a change with one commit at any member, and it survives leader changes.
  */
 import { type Meta, type RowCodec, rowCodec } from '@robustmq/core';
-import { DISPOSABLE_IDS_KEY, disposableIdsCodec, isSpentId, MEMBER_PREFIX, rowsOf } from '@robustmq/core/internal';
+import {
+  DISPOSABLE_IDS_KEY,
+  disposableIdsCodec,
+  isSpentId,
+  MEMBER_PREFIX,
+  NODES,
+  nodeCodec,
+  rowsOf,
+} from '@robustmq/core/internal';
 import type { Address } from '@robustmq/proto';
 import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';
+import type { Location } from './voter-spread.ts';
 
 /** The `disk` of the row that reserves the next disposable broker's id. */
 export const PLACEHOLDER_DISK = 'next disposable broker';
@@ -77,8 +86,9 @@ export function nextChange(
   const [first] = ready;
   const isOdd = voters.length % 2 === 1;
   if (first !== undefined && isOdd && dead !== undefined) return ['learner', dead];
-  if (first === undefined && !isOdd && voters.length > 2 && spare !== undefined) return ['learner', spare];
-  if (first === undefined || voters.length >= MAX_VOTERS || (isOdd && ready.length < 2)) return undefined;
+  const canGrow = first !== undefined && voters.length < MAX_VOTERS;
+  if (!canGrow && !isOdd && voters.length > 2 && spare !== undefined) return ['learner', spare];
+  if (!canGrow || (isOdd && ready.length < 2)) return undefined;
   return ['add', first];
 }
 
@@ -86,6 +96,12 @@ export function nextChange(
 export class MemberRows {
   #rows = new Map<number, MemberRow>();
   #disposableIds = { next: 0 };
+  #locations = new Map<number, Location>();
+
+  /** Lacks a member until its first start has completed. */
+  get locations(): ReadonlyMap<number, Location> {
+    return this.#locations;
+  }
 
   get all(): ReadonlyMap<number, MemberRow> {
     return this.#rows;
@@ -105,6 +121,9 @@ export class MemberRows {
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {
     const ids = await replica.get(DISPOSABLE_IDS_KEY);
+    const locations = new Map<number, Location>();
+    for await (const { key, value } of rowsOf(replica, NODES)) noteLocation(locations, key, value);
+    this.#locations = locations;
     this.#rows = await readMembers(replica);
     this.#disposableIds = ids === undefined ? { next: 0 } : disposableIdsCodec.decode(ids.value, ids.key);
   }
@@ -115,10 +134,21 @@ export class MemberRows {
         const { key } = event;
         if (event.type === 'put' && key === DISPOSABLE_IDS_KEY)
           this.#disposableIds = disposableIdsCodec.decode(event.value, key);
+        if (key.startsWith(NODES)) noteLocation(this.#locations, key, event.type === 'put' ? event.value : undefined);
         if (!key.startsWith(MEMBER_PREFIX)) continue;
         if (event.type === 'put') this.#rows.set(idOf(key), memberCodec.decode(event.value, key));
         else this.#rows.delete(idOf(key));
       }
+  }
+}
+
+function noteLocation(locations: Map<number, Location>, key: string, value: Uint8Array | undefined): void {
+  const id = Number(key.slice(NODES.length));
+  locations.delete(id);
+  try {
+    if (value !== undefined) locations.set(id, nodeCodec.decode(value, key));
+  } catch {
+    // the row belongs to core, which reports it; an unknown location must not stop Meta
   }
 }
 

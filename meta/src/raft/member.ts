@@ -518,6 +518,7 @@ export class Member {
 
   #processReady(): void {
     const before = this.#leader;
+    const { voters } = this.#config.members;
     for (let todo = this.#core.ready(); todo !== undefined; todo = this.#core.ready()) {
       for (const message of todo.messages) if (message.early) this.#send(message);
       if (todo.snapshot !== undefined) {
@@ -544,6 +545,11 @@ export class Member {
     const { leader, role } = this.#status;
     if (leader !== 0) this.#leaderSeenAt = this.#options.clock.monotonic();
     if (role !== 'leader') this.#resigned?.();
+    else if (this.#config.members.voters.length < voters.length) {
+      // until a learner has the vacant vote, the majority depends on fewer members: do not wait for a tick
+      this.#duties.changeMembers();
+      this.#wake();
+    }
     if (this.#leader === before) return;
     this.#isLeaderSuspect = false;
     if (leader === 0) this.#scheduleTick(this.#tickMs);

@@ -1,3 +1,4 @@
+import { NODES, nodeCodec } from '@robustmq/core/internal';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LevelRows } from '../../src/level-rows.ts';
@@ -83,3 +84,50 @@ it('a dead voter keeps its vote until a learner is running', async () => {
   await pass(10_000);
   expect(voters()).toEqual(replaced);
 });
+
+it('the spare is promoted without a tick after the demotion, so a second voter may then fail', async () => {
+  const { local, memberOf, pass, voters, leader, dead, other, replaced } = await startMembers();
+  await local.stop(dead);
+  while (voters(leader).includes(dead)) await pass(50);
+  await expect.poll(() => voters(leader)).toEqual(replaced);
+  await local.stop(other);
+  await pass(10_000);
+  expect(memberOf(SPARE).status().leader).toBe(leader);
+});
+
+it.each(['zone', 'machine'])('a voter gets its vote back if its replacement shares a %s', async (kind) => {
+  const { local, pass, voters, leader, dead, other, replaced } = await startMembers();
+  await locate(local, kind, { [leader]: 'a', [other]: 'b', [dead]: 'c', [SPARE]: 'a' });
+  await local.stop(dead);
+  await pass(REPLACE_AFTER_MS + 10_000);
+  expect(voters()).toEqual(replaced);
+  await local.restart(dead);
+  await pass(15_000);
+  for (let seconds = 0; seconds < 10; seconds++, await pass(1000)) expect(voters()).toEqual([1, 2, 3]);
+});
+
+it('five voters spread over the zones, and the spare in the zone of a dead voter replaces it', async () => {
+  const { local, memberOf, pass, voters, leader, dead, other } = await startMembers();
+  for (const id of [5, 6, 7]) {
+    await local.start(id);
+    await local.admit(local.members.get(leader).client, id);
+    while (memberOf(id).status().members.length < id) await pass(50);
+    await pass(2000);
+  }
+  const zones = { [leader]: 'a', [other]: 'b', [dead]: 'c', 4: 'd', 5: 'a', 6: 'e', 7: 'c' };
+  await locate(local, 'zone', zones);
+  await pass(15_000);
+  expect(voters()).toEqual([1, 2, 3, 4, 6]);
+  await local.stop(dead);
+  while (voters().includes(dead)) await pass(50);
+  await pass(1000);
+  expect(voters()).toEqual([leader, other, 4, 6, 7].sort());
+});
+
+function locate(local, kind, names) {
+  const puts = Object.entries(names).map(([id, name]) => ({
+    key: `${NODES}${id}`,
+    value: nodeCodec.encode({ session: '', state: 'up', [kind]: name }),
+  }));
+  return local.members.get(1).client.commit({ id: 'locations', puts });
+}

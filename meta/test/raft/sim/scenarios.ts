@@ -139,7 +139,7 @@ async function spareDiesDuringReplacement(world) {
   const voters = world.voters();
   const followers = voters.filter((node) => node !== leader);
   kill(followers.splice(0, followers.length / 2));
-  while (world.voters().length === voters.length) await world.pause(10);
+  while (new Set(world.voters()).symmetricDifference(new Set(voters)).size === 0) await world.pause(2);
   kill([...world.nodes.values()].filter((node) => !voters.includes(node)));
   await world.pause(IDLE_MS);
   await world.expectWrites([leader, ...followers], 1000);
