@@ -20,6 +20,8 @@ interface Link extends Answer {
    * broken link.
    */
   missed: number;
+  /** Those of the missed ticks at which the node had just sent a heartbeat, and so had time to answer. */
+  missedAwake: number;
   isWaiting: boolean;
   /** The last ping failed. Only a large one can show that the link works again. */
   hasFailed: boolean;
@@ -43,12 +45,13 @@ export class LinkWatch {
   }
 
   /** Pings each of `peers` that has no ping in flight, and forgets all other nodes. */
-  tick(peers: readonly number[]): void {
+  tick(peers: readonly number[], isAwake: (node: number) => boolean): void {
     for (const node of this.#links.keys()) if (!peers.includes(node)) this.#links.delete(node);
     this.#turn += LARGE_PINGS_PER_TICK;
     for (const [index, node] of peers.entries()) {
       const link = this.#links.get(node) ?? {
         missed: 0,
+        missedAwake: 0,
         isWaiting: false,
         hasFailed: false,
         hasMeta: false,
@@ -56,6 +59,7 @@ export class LinkWatch {
       };
       this.#links.set(node, link);
       link.missed++;
+      if (isAwake(node)) link.missedAwake++;
       const isLarge = link.hasFailed || (index + this.#turn) % peers.length < LARGE_PINGS_PER_TICK;
       if (!link.isWaiting) void this.#ping(node, link, isLarge ? MTU_PROBE : EMPTY);
     }
@@ -78,6 +82,7 @@ export class LinkWatch {
       link.hasMeta = false;
     } finally {
       link.hasFailed = link.missed > 0;
+      if (!link.hasFailed) link.missedAwake = 0;
       link.isWaiting = false;
     }
   }

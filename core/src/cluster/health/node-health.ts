@@ -111,7 +111,7 @@ export class NodeHealth {
     this.#disk?.tick(Math.max(0, now - (this.#tickedAt ?? now) - HEARTBEAT_INTERVAL_MS));
     this.#tickedAt = now;
     this.#ticks++;
-    this.#links?.tick(this.#peers());
+    this.#links?.tick(this.#peers(), (node) => this.#heartbeats.get(node)?.tick === this.#ticks - 1);
     const fresh = [...this.#heartbeats].flatMap(([node, { row, tick }]) =>
       this.#ticks - tick <= FRESH_TICKS && cluster.stateOf(node) === 'up' ? { node, ...row } : [],
     );
@@ -175,7 +175,9 @@ export class NodeHealth {
   }
 
   #isUnreachable(node: number): boolean {
-    const missed = this.#links?.links().get(node)?.missed ?? 0;
+    const { missed = 0, missedAwake = 0 } = this.#links?.links().get(node) ?? {};
+    // a raised timeout allows for overload, which would delay the heartbeats too
+    if (missedAwake * HEARTBEAT_INTERVAL_MS > this.#timeout.settingMs) return true;
     const timeoutMs = Math.max(this.#timeout.ms, this.#heartbeats.get(node)?.row.timeoutMs ?? 0);
     return missed * HEARTBEAT_INTERVAL_MS > timeoutMs;
   }

@@ -3,6 +3,8 @@ import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';
 
 const MAX_OUTAGE_MS = 10_000;
+/** Nodes whose heartbeats are on time again must not wait for this. */
+const RAISED_TIMEOUT_MS = 6000;
 const TOPIC = 'orders';
 /** Only the full-size packets of a network with jumbo frames exceed this. */
 const MAX_BYTES = 8900;
@@ -31,6 +33,7 @@ export const MTU_FAULTS = [
   },
   { name: 'the controller receives none, and cannot follow Meta', loses: ['in'], meta: ['list', 'watch'], victim: 1 },
   { name: 'one of nine members receives none', loses: ['in'], members: 9 },
+  { name: 'a member receives none, after an outage of Meta', loses: ['in'], hasRaisedTimeouts: true },
 ];
 
 /**
@@ -61,6 +64,7 @@ export class MtuWorld {
       const load = new Load(cluster, { recordBytes: MAX_BYTES });
       await load.add(TOPIC, { shards: members, segment: { bytes: 50 * MAX_BYTES }, engineSettings });
       await cluster.pause(3000 + cluster.random.next() * 3000);
+      if (this.#fault.hasRaisedTimeouts) await this.#raiseTimeouts(load);
 
       const victim = this.#fault.victim ?? cluster.pick(isDisposable ? disposables.ids : cluster.ids);
       const { process } = cluster.machines.get(victim);
@@ -72,12 +76,22 @@ export class MtuWorld {
       await this.#expectExcluded(victim);
       const { ms, what } = load.takeOutage([TOPIC]);
       cluster.say(`longest outage: ${ms} ms`);
-      if (ms > MAX_OUTAGE_MS) cluster.violation(`${what} accepted no records for ${ms} ms`);
+      if (ms > (this.#fault.hasRaisedTimeouts ? RAISED_TIMEOUT_MS : MAX_OUTAGE_MS))
+        cluster.violation(`${what} accepted no records for ${ms} ms`);
 
       cluster.network.maxBytes.clear();
       process.failingMetaCalls = [];
       await load.finish();
     });
+  }
+
+  async #raiseTimeouts(load) {
+    for (const calls of [['commit'], []]) {
+      for (const { process } of this.#cluster.machines.values()) process.failingMetaCalls = calls;
+      await this.#cluster.pause(3500);
+    }
+    await this.#cluster.pause(10_000);
+    load.takeOutage([TOPIC]);
   }
 
   async #expectExcluded(victim) {

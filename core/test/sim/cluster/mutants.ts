@@ -59,6 +59,7 @@ export const MTU_MUTANTS = [
     "impairmentOf(holder.node) === 'network'",
     'node < 0',
   ),
+  mutant('a raised timeout also applies to a node that is on time', 'health/link-watch.ts', 'isAwake(node)', 'false'),
   mutant('only Meta tells a node that it is not reached', 'health/node-health.ts', 'this.#isToldCutOff()', 'false'),
 ];
 
