@@ -10,7 +10,7 @@ import { countMachines } from '@robustmq/core/internal';
 import { higherEpoch } from '@robustmq/engine-segment-store';
 import { isDamage } from './any-copy.ts';
 import { type GatherResult, gather } from './gather.ts';
-import { GRACE_MS } from './limits.ts';
+import { GRACE_MS, WINDOW_BYTES } from './limits.ts';
 import type { Members } from './members.ts';
 import { isAmong, onOtherMachines } from './placement.ts';
 import { recruit } from './recruit.ts';
@@ -176,9 +176,12 @@ async function resolveEnd(
       where: `segment ${id}`,
       hint: 'A disk has lost data that it had synced. Start the other replicas, or keep what is left with `topic recover --accept-loss`',
     });
-  const catchUps = responded.map(async ({ disk, end: replicaEnd }): Promise<Disk> => {
+  // A tail that may be acknowledged cannot be given up, and retention frees no space until the segment is sealed.
+  const isTailNeeded = counted === 1 && longer.length === 0;
+  const catchUps = responded.map(async ({ disk, end: replicaEnd, bytes: replicaBytes }): Promise<Disk> => {
+    const mayUseReserve = isTailNeeded && bytes - replicaBytes <= WINDOW_BYTES;
     if (replicaEnd < end)
-      await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from });
+      await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from, mayUseReserve });
     return disk;
   });
   // only a replica that confirms having everything counts as a complete copy

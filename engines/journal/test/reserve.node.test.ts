@@ -39,3 +39,17 @@ test('a segment with only the producer state is stored even when consumer state 
   await engine.ingest('state', options, batches(0));
   expect(nodesOf(await nodes.row('state'))).toEqual([1, 2]);
 });
+
+test('with two full disks and the third node down, a takeover copies the acknowledged tail into the reserve', async () => {
+  const nodes = await Nodes.start(1, 2, 3);
+  const writer = await createSegment(nodes.engines.get(1), 'records');
+  const { key, value } = await nodes.meta.get('segment/records');
+  await nodes.stop(3);
+  await append(writer, 0, 1);
+  for (const node of [1, 2]) await nodes.stop(node);
+  // as if the writer had died before it could drop node 3 from the segment
+  await nodes.meta.commit({ id: 'undo', puts: [{ key, value }] });
+  for (const node of [2, 3]) await nodes.start(node, FULL_DISK);
+  expect(await nodes.engines.get(2).recover('records', { epoch: 2 })).toMatchObject({ end: 1 });
+  expect(nodesOf(await nodes.row('records'))).toEqual([2, 3]);
+});

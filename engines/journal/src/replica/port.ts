@@ -48,6 +48,8 @@ export interface RaiseOptions {
   readonly bytes: number;
   /** The replica to copy from. */
   readonly from: Disk;
+  /** Lets a full disk store the batches. Earlier releases ignore this. */
+  readonly mayUseReserve?: boolean;
 }
 
 export interface FillOptions {

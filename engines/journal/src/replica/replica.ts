@@ -120,7 +120,7 @@ export class Replica implements ReplicaPort {
 
   async raise(
     target: Target,
-    { term, end, bytes, from }: RaiseOptions,
+    { term, end, bytes, from, mayUseReserve = false }: RaiseOptions,
     pace: ByteThrottle = noThrottle,
   ): Promise<void> {
     this.#checkStorageId(target);
@@ -128,7 +128,7 @@ export class Replica implements ReplicaPort {
     const local = await this.#options.store.copies.fence(copy, { epoch: term });
     if (local.end >= end) return;
     let lacking = bytes - local.bytes;
-    const reached = await this.#withWriter(copy, term, async (writer) => {
+    const catchUp = async (writer: CopyWriter): Promise<number> => {
       for (let at = local.end; at < end; ) {
         const pulled = await this.#pull(copy, from, { at, end, lacking });
         const next = await store(writer, pulled.batches);
@@ -138,7 +138,8 @@ export class Replica implements ReplicaPort {
         await pace(pulled.bytes);
       }
       return writer.offsets().committed;
-    });
+    };
+    const reached = await this.#withWriter(copy, term, catchUp, mayUseReserve);
     if (reached !== end) throw damagedError(target, `it ends at ${reached}, but the segment ends at ${end}`);
   }
 
@@ -253,8 +254,13 @@ export class Replica implements ReplicaPort {
    * Serializes writes to a copy, so that a retry sent while the first request is still waiting for the disk gets the
    * same result.
    */
-  async #withWriter<T>(copy: string, term: number, run: (writer: CopyWriter) => Promise<T>): Promise<T> {
-    const writing = this.#writerEntryOf(copy, term);
+  async #withWriter<T>(
+    copy: string,
+    term: number,
+    run: (writer: CopyWriter) => Promise<T>,
+    needsReserve = false,
+  ): Promise<T> {
+    const writing = this.#writerEntryOf(copy, term, needsReserve);
     const { queue } = writing;
     if (queue === undefined) writing.queue = [];
     else await new Promise<void>((resolve) => void queue.push(resolve));
@@ -271,7 +277,7 @@ export class Replica implements ReplicaPort {
     }
   }
 
-  #writerEntryOf(copy: string, term: number): WriterEntry {
+  #writerEntryOf(copy: string, term: number, needsReserve = false): WriterEntry {
     const known = this.#writers.get(copy);
     if (known !== undefined && known.term >= term) {
       if (known.term === term) return known;
@@ -279,7 +285,8 @@ export class Replica implements ReplicaPort {
         where: `copy ${copy}`,
       });
     }
-    const writer = this.#options.store.copies.resume(copy, { epoch: term, mayUseReserve: copyMayUseReserve(copy) });
+    const mayUseReserve = needsReserve || copyMayUseReserve(copy);
+    const writer = this.#options.store.copies.resume(copy, { epoch: term, mayUseReserve });
     const writing = { term, writer, queue: undefined };
     this.#writers.set(copy, writing);
     writer.catch(() => {
