@@ -8,6 +8,7 @@ import { fetchOne } from '../support/requests.ts';
 import { committedValues, errorNameOf, Producer } from './producer.ts';
 
 let storage = null;
+let engines = null;
 let client = null;
 let producer = null;
 const call = (...request) => client.call(...request);
@@ -32,7 +33,7 @@ async function write(value, offset) {
 }
 
 beforeEach(async () => {
-  ({ storage } = await openNode());
+  ({ storage, engines } = await openNode());
   await storage.createTopic('t', { overrides: { shards: 400 } });
   await restart();
   producer = new Producer(call);
@@ -134,6 +135,21 @@ it('a hanging transaction is aborted on timeout, even after a restart; its produ
     'PRODUCER_FENCED',
     'NONE',
   ]);
+});
+
+it('a hanging transaction is aborted on timeout on a full disk, so that retention can pass it', async () => {
+  await producer.init(900_000);
+  await write('a', 1);
+  const { engine } = engines.get('memory');
+  const create = engine.create.bind(engine);
+  const full = new StorageError('DISK_FULL', 'no room');
+  vi.spyOn(engine, 'create').mockImplementation((id, options) =>
+    options.mayUseReserve ? create(id, options) : Promise.reject(full),
+  );
+  await shard(0).log.rollNow();
+  await restart({}, { ...systemClock, wall: () => systemClock.wall() + 900_000 });
+  await expect.poll(async () => (await shard(0).offsets()).lastStable).toBe(2);
+  expect(shard(0).log.open.isForMarkers).toBe(true);
 });
 
 it('one wrong clock expires no offset, transaction or transactional id', async () => {
