@@ -17,7 +17,7 @@ export interface TableParts {
 }
 
 const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 15_000;
 
 /** If tables exist, waits for the first attempt to open them, so that a node that has started lists them. */
 export async function startTables(parts: NodeParts, given: TableParts): Promise<void> {

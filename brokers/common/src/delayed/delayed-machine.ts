@@ -33,7 +33,7 @@ const MAX_RELEASED_PER_TICK = 10_000;
 export const MAX_MESSAGES_PER_DELIVERY = 128;
 /** An undeliverable message is retried after a quarter of its lateness, within these bounds. */
 const MIN_RETRY_MS = 250;
-const MAX_RETRY_MS = 60_000;
+const MAX_RETRY_MS = 15_000;
 
 export class DelayedState {
   readonly once: DueHeap = new DueHeap();

@@ -26,8 +26,8 @@ import { TransactionalPublisher } from './transactional-publisher.ts';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;
-/** Retry delay after an error that is unlikely to go away, such as a corrupt log. */
-const PERMANENT_ERROR_RETRY_MS = 60_000;
+/** Retry delay after an error that needs a repair, such as a corrupt log or refused credentials. */
+const PERMANENT_ERROR_RETRY_MS = 20_000;
 /** How long the first commands of an unused shard wait for Meta. */
 const ACQUIRE_TIMEOUT_MS = 10_000;
 /**

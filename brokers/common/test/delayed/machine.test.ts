@@ -192,3 +192,15 @@ test('parked messages are counted, listed and cancelled, and return in order', (
   expect(shard.cancel(offsets.pop())).toBe('cancelled');
   expect([unpark(), unpark(), shard.state.parked.size]).toEqual([offsets, [], 0]);
 });
+
+test('a message that was refused for a day is delivered within 30 s after its target has recovered', () => {
+  const shard = new Shard();
+  shard.add(START);
+  shard.now += DAY;
+  shard.tick();
+  shard.decide(() => true);
+  shard.now += 20_000;
+  shard.tick();
+  shard.decide();
+  expect(shard.delivered).toHaveLength(1);
+});

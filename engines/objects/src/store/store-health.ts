@@ -15,7 +15,7 @@ export interface StoreHealthOptions {
 }
 
 const FIRST_CHECK_MS = 2000;
-const MAX_CHECK_MS = 60_000;
+const MAX_CHECK_MS = 15_000;
 
 /** Errors that concern the whole store rather than one object or request. */
 const STORE_WIDE_ERRORS: ReadonlySet<StoreErrorKind> = new Set([

@@ -357,9 +357,9 @@ describe('health', () => {
     expect(health).toEqual([
       { status: 'failed', detail: expect.stringMatching(/^STORE_UNAVAILABLE: .* Check the address in the settings/) },
     ]);
-    await clock.advance(20_000);
+    await clock.advance(200_000);
     store.down = false;
-    await clock.advance(60_000);
+    await clock.advance(20_000);
     expect(health.at(-1)).toEqual({ status: 'ok', detail: '' });
     expect(bucket.objects.size).toBe(0);
     const { requests } = store;
