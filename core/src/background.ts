@@ -236,7 +236,10 @@ export class Background {
 
   #expediteIfShort(): void {
     const { shortage, engines, clock } = this.#environment;
+    const wasShort = shortage.affectsAny;
     shortage.update();
+    // unopened shards may hold deleted records that were not worth a rewrite before
+    if (shortage.affectsAny && !wasShort) this.scans.addAll();
     const affected = [...engines.values()].filter(({ name }) => shortage.affects(name));
     if (affected.length === 0 || clock.monotonic() - this.#expeditedAt < SHORTAGE_INTERVAL_MS) return;
     this.#expeditedAt = clock.monotonic();

@@ -21,6 +21,10 @@ export class SpaceShortage {
     this.#options = options;
   }
 
+  get affectsAny(): boolean {
+    return this.#endsAt.size > 0;
+  }
+
   affects(instance: string): boolean {
     return this.#endsAt.has(instance);
   }

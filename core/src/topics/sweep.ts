@@ -49,7 +49,8 @@ async function* unopenedWithTrimmedRecords(
       const head = headCodec.decode(value, key);
       if (head.logStart > 0 && head.trimmedAt === undefined) logStarts.set(`${topicId}/${shardText}`, head.logStart);
       const dueAt = trimDueAt(environment, head);
-      if (dueAt <= environment.clock.wall()) yield { topicId, shard };
+      const mayFreeSpace = head.trimmedAt !== undefined && environment.shortage.affectsAny;
+      if (mayFreeSpace || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }
     if (environment.signal.aborted) return;
@@ -79,7 +80,8 @@ async function* unopenedUnderPrefix(
       if (name === lastYielded || options.isOpen(topicId, shard)) continue;
       size = addToShardSize(row, name, size);
       const isTrimmed = isPartlyTrimmed(environment, row, logStarts.get(name) ?? 0);
-      if (!isTrimmed && !needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) {
+      const hasExcess = isTooLarge(size, topic.settings, environment.shortage.affectsAny);
+      if (!isTrimmed && !hasExcess && !needsMaintenance(environment, row, topic.settings)) {
         options.dueAt(topicId, nextDueAt(row, topic.settings, wall));
         continue;
       }
@@ -102,8 +104,10 @@ function addToShardSize(row: SegmentRow, name: string, before: ShardSize | undef
   return { name, bytes: before.bytes + row.bytes, oldest: row.base < before.oldest.base ? row : before.oldest };
 }
 
-function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicSettings): boolean {
-  return cleanup !== 'compact' && retention.bytes >= 0 && bytes - oldest.bytes >= retention.bytes;
+/** @param isShort space is short, so a segment is also rewritten if half of it is beyond the retention */
+function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicSettings, isShort: boolean): boolean {
+  const freedBytes = isShort ? oldest.bytes / 2 : oldest.bytes;
+  return cleanup !== 'compact' && retention.bytes >= 0 && bytes - freedBytes >= retention.bytes;
 }
 
 /** When the segment passes its retention or becomes old enough for its next tier. Infinite if neither lies ahead. */

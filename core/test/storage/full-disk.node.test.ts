@@ -98,3 +98,23 @@ test("only consumer state may use an engine's reserve", async () => {
   const withoutReserve = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
   expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later', '__robust.mqtt.presence']);
 });
+
+test.each([
+  ['trimmed', (shard) => shard.trim(9)],
+  ['beyond retention.bytes', (_, storage) => storage.alterTopic('t', { retention: { bytes: 1 } })],
+])('a disk that fills frees a segment that is mostly %s, in a shard that is idle since startup', async (_, remedy) => {
+  const world = await open({});
+  const shard = await world.shard();
+  for (let count = 0; count < 10; count++) await shard.log.append([batch(['v'])], {});
+  await shard.log.rollNow();
+  const [{ id }] = shard.log.rows;
+  await remedy(shard, world.node.storage);
+  await world.node.storage.drain();
+  await world.restart({ maintenanceIntervalMs: 5, deleteGraceMs: 0 });
+  const hot = world.instances.get('hot');
+  const stored = async () => JSON.stringify(await hot.engine.list({ prefix: '', limit: 10 }));
+  expect(await stored()).toContain(id);
+  Object.defineProperty(hot, 'health', { get: () => ({ status: 'full', detail: '' }), set: () => {} });
+  await expect.poll(stored, { timeout: 30_000 }).not.toContain(id);
+  expect(await world.read()).toEqual(['9:v']);
+});

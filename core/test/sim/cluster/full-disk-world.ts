@@ -40,6 +40,10 @@ export const INCIDENTS = {
     await cluster.start(node);
     await applied;
   },
+  'a node stays down': (cluster, remedy) => {
+    cluster.kill(cluster.pick(cluster.ids));
+    return remedy();
+  },
 };
 
 export const FULL_DISK_MUTANTS = [
@@ -105,6 +109,7 @@ export class FullDiskWorld {
       const ms = Math.round(cluster.clock.monotonic() - since);
       cluster.say(`writes resumed after ${ms} ms`);
       if (ms > SERVICE_RETURNS_MS) cluster.violation(`writes resumed only after ${ms} ms`);
+      await this.#expectRestFreed();
       if (!this.#isTransactional) await this.#expectIdempotence();
     });
   }
@@ -123,11 +128,12 @@ export class FullDiskWorld {
   }
 
   grow() {
-    for (const disk of this.#disks) disk.capacityBytes *= 10;
+    for (const { disk } of this.cluster.machines.values()) disk.capacityBytes *= 10;
   }
 
+  /** Those of the running nodes. */
   get #disks() {
-    return [...this.cluster.machines.values()].map(({ disk }) => disk);
+    return this.cluster.running.map((node) => this.cluster.machines.get(node).disk);
   }
 
   async #fill() {
@@ -167,6 +173,17 @@ export class FullDiskWorld {
     return this.#onEachShard((shard) => shard.endTransaction({ producerId: 7, producerEpoch: 1, outcome: 'abort' }));
   }
 
+  /** Deleted records that a restart has left behind must give up their space when the disk is full again. */
+  async #expectRestFreed() {
+    const left = this.#disks
+      .map((disk) => ({ disk, maxBytes: disk.capacityBytes / 4 }))
+      .filter(({ disk, maxBytes }) => disk.usedBytes >= maxBytes);
+    for (const { disk } of left) disk.capacityBytes = disk.usedBytes + RESERVE_BYTES - 1;
+    const isFreed = async () => left.every(({ disk, maxBytes }) => disk.usedBytes < maxBytes);
+    if (!(await this.cluster.within(SERVICE_RETURNS_MS, isFreed)))
+      this.cluster.violation('the rest of the space was not freed');
+  }
+
   async #expectIdempotence() {
     await killAndStart(this.cluster);
     await this.#onEachShard(async (shard) => {
@@ -197,6 +214,7 @@ export class FullDiskWorld {
 }
 
 async function killAndStart(cluster) {
-  for (const node of cluster.ids) cluster.kill(node);
-  await Promise.all(cluster.ids.map((node) => cluster.start(node)));
+  const { running } = cluster;
+  for (const node of running) cluster.kill(node);
+  await Promise.all(running.map((node) => cluster.start(node)));
 }
