@@ -11,9 +11,12 @@ export class Load {
   readonly #cluster;
   readonly #writers = [];
   readonly #recordBytes;
+  readonly #leavesIsolated;
   #isStopping = false;
 
-  constructor(cluster, { recordBytes = 0 } = {}) {
+  /** `leavesIsolated`: an isolated node refuses its clients, as the brokers do. */
+  constructor(cluster, { recordBytes = 0, leavesIsolated = false } = {}) {
+    this.#leavesIsolated = leavesIsolated;
     this.#recordBytes = recordBytes;
     this.#cluster = cluster;
   }
@@ -121,6 +124,7 @@ export class Load {
     const cluster = this.#cluster;
     const node = await cluster
       .ask(via, (storage) => {
+        if (this.#leavesIsolated && storage.isIsolated()) throw new Error(`node ${via} is isolated`);
         const owner = storage.ownerOf(storage.topic(name), index);
         if (owner.unavailable !== undefined) throw owner.unavailable;
         return owner.node;

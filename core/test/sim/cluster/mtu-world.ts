@@ -33,7 +33,7 @@ export const MTU_FAULTS = [
   },
   { name: 'the controller receives none, and cannot follow Meta', loses: ['in'], meta: ['list', 'watch'], victim: 1 },
   { name: 'one of nine members receives none', loses: ['in'], members: 9 },
-  { name: 'a member receives none, after an outage of Meta', loses: ['in'], hasRaisedTimeouts: true },
+  { name: 'a member sends none, after an outage of Meta', loses: ['out'], hasRaisedTimeouts: true },
 ];
 
 /**
@@ -61,7 +61,7 @@ export class MtuWorld {
       const disposables = new DisposableBrokers(cluster);
       while (disposables.ids.length < brokers) await disposables.join();
       await cluster.pause(1000);
-      const load = new Load(cluster, { recordBytes: MAX_BYTES });
+      const load = new Load(cluster, { recordBytes: MAX_BYTES, leavesIsolated: true });
       await load.add(TOPIC, { shards: members, segment: { bytes: 50 * MAX_BYTES }, engineSettings });
       await cluster.pause(3000 + cluster.random.next() * 3000);
       if (this.#fault.hasRaisedTimeouts) await this.#raiseTimeouts(load);
