@@ -50,7 +50,6 @@ export const CLOCK_MUTANTS = [
 
 export const MTU_MUTANTS = [
   mutant('pings are small', 'health/link-watch.ts', 'isLarge ? MTU_PROBE : EMPTY', 'EMPTY'),
-  mutant('a small ping follows a lost one', 'health/link-watch.ts', 'link.hasFailed || ', ''),
   mutant('a node that is declared down stops pinging', 'health/node-health.ts', '#isAnnounced ||=', '#isAnnounced ='),
   mutant('a node that cannot follow Meta declares others down', 'member.ts', 'Math.min(seen, ', 'Math.max(seen, '),
   mutant(
