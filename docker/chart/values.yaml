@@ -22,6 +22,7 @@ members:
   storage:
     size: 20Gi
     className: ""
+  # Members and brokers size their pools and caches to the memory limit, or to the request if there is no limit.
   resources:
     requests: { cpu: 500m, memory: 1Gi }
   priorityClassName: ""
@@ -36,6 +37,12 @@ members:
 brokers:
   # May be 0. Ignored with autoscaling.
   replicas: 2
+  # StatefulSet gives brokers stable DNS names; with Deployment, Kafka clients are sent to the pods' addresses.
+  # Empty means StatefulSet in a new installation, and the installed kind in an upgrade.
+  kind: ""
+  # How long an updated broker of a StatefulSet must be ready before the next one stops. DNS caches use this time to
+  # learn its new address.
+  minReadySeconds: 30
   autoscaling:
     enabled: false
     minReplicas: 2

@@ -78,6 +78,12 @@ export class Clients {
     assertLines(await run('mosquitto_sub', args), this.#written);
   }
 
+  /** The addresses that Kafka clients are sent to. */
+  async brokers(bootstrap?: string): Promise<string[]> {
+    const { brokers } = JSON.parse(await run('kcat', [...this.#kafka(bootstrap), '-L', '-J']));
+    return brokers.map(({ name }) => name).sort();
+  }
+
   /** Reads all partitions from a network that reaches the machines, but no pod. */
   async checkFromOutside(bootstrap: string): Promise<void> {
     const kcat = ['kcat', ...this.#kafka(bootstrap), '-C', '-t', 'orders', '-e', '-q'];

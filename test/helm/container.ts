@@ -52,6 +52,10 @@ export class Container {
     this.#child.kill(name);
   }
 
+  commandLine(): string {
+    return readFileSync(`/proc/${this.#child.pid}/cmdline`, 'utf8');
+  }
+
   /** As `kubectl exec`. @returns standard output */
   async exec(...words: string[]): Promise<string> {
     const [uid, gid] = this.#user;

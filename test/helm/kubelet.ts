@@ -4,7 +4,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Container } from './container.ts';
+import { Container, type ContainerOptions } from './container.ts';
 import type { ControlPlane } from './control-plane.ts';
 import { Network, type PodAddresses } from './network.ts';
 import { environmentOf, mountsOf } from './pod-spec.ts';
@@ -14,7 +14,8 @@ const SYNC_INTERVAL_MS = 500;
 export interface RunningPod extends PodAddresses {
   /** The Pod object when it was started. */
   readonly pod;
-  readonly container: Container;
+  container: Container;
+  readonly options: ContainerOptions;
   isReady: boolean;
   isStopping: boolean;
 }
@@ -28,10 +29,13 @@ export class Kubelet {
   readonly pods = new Map<string, RunningPod>();
   /** Called after a pod was told to stop. */
   onStop: (running: RunningPod) => void = () => {};
+  /** If set, new pods are bound to this machine. */
+  onlyMachine: string | undefined;
   readonly #plane: ControlPlane;
   readonly #folder: string;
   readonly #network: Network;
   readonly #seen = new Set<string>();
+  readonly #crashed = new Set<Container>();
 
   constructor(plane: ControlPlane, folder: string) {
     this.#plane = plane;
@@ -62,16 +66,24 @@ export class Kubelet {
     await Promise.all(pods.map(({ container }) => container.exited));
   }
 
+  /** Kills a pod's container, which then restarts with the same addresses and volumes. */
+  async crash({ container }: RunningPod): Promise<void> {
+    this.#crashed.add(container);
+    container.signal('SIGKILL');
+    await container.exited;
+  }
+
   async #start(unbound): Promise<void> {
     const { name, namespace, uid } = unbound.metadata;
     this.#seen.add(uid);
     const addresses = this.#network.addPod(unbound.spec.containers[0].ports.some(({ hostPort }) => hostPort));
     const { name: machine, podIP, hostIP } = addresses;
     await this.#plane.api('POST', '/api/v1/nodes', { metadata: { name: machine } });
-    await this.#plane.api('POST', `${pathOf(unbound)}/binding`, { metadata: { name }, target: { name: machine } });
+    const target = { name: this.onlyMachine ?? machine };
+    await this.#plane.api('POST', `${pathOf(unbound)}/binding`, { metadata: { name }, target });
     const status = { phase: 'Running', podIP, podIPs: [{ ip: podIP }], hostIP };
     const pod = await this.#plane.api('PATCH', `${pathOf(unbound)}/status`, { status });
-    const container = new Container({
+    const options = {
       spec: pod.spec,
       env: { NODE_COMPILE_CACHE: '/cache', ...(await environmentOf(this.#plane, pod)) },
       mounts: [
@@ -80,8 +92,9 @@ export class Kubelet {
       ],
       networkNamespace: machine,
       logFile: join(this.#folder, `${namespace}-${name}.log`),
-    });
-    const running = { ...addresses, pod, container, isReady: false, isStopping: false };
+    };
+    const container = new Container(options);
+    const running = { ...addresses, pod, container, options, isReady: false, isStopping: false };
     this.pods.set(uid, running);
     void this.#supervise(running);
   }
@@ -95,9 +108,13 @@ export class Kubelet {
   }
 
   async #supervise(running: RunningPod): Promise<void> {
-    const { pod, container } = running;
+    const { pod } = running;
     const probing = this.#probeUntilStopped(running);
-    const code = await container.exited;
+    let code = await running.container.exited;
+    while (this.#crashed.delete(running.container)) {
+      running.container = new Container(running.options);
+      code = await running.container.exited;
+    }
     if (!running.isStopping || (code ?? 0) !== 0) throw new Error(`${pod.metadata.name} exited with code ${code}`);
     await probing;
     this.#network.removePod(running);

@@ -47,7 +47,10 @@ export class Network {
     ip(`netns delete ${name}`);
   }
 
-  /** Publishes the names that CoreDNS would. A Service with a cluster IP resolves to one of its ready pods. */
+  /**
+   * Publishes only the names that every cluster DNS has, so none for a pod without a host name. A Service with a
+   * cluster IP resolves to one of its ready pods.
+   */
   publish(services, endpointSlices): void {
     const lines = ['127.0.0.1 localhost'];
     for (const { metadata, endpoints } of endpointSlices) {
@@ -59,8 +62,7 @@ export class Network {
       if (service?.spec.clusterIP !== 'None')
         lines.push(...ready.slice(0, 1).map((one) => `${one.addresses[0]} ${domain}`));
       else
-        for (const { addresses, hostname = addresses[0].replaceAll('.', '-') } of ready)
-          lines.push(`${addresses[0]} ${hostname}.${domain}`);
+        for (const { addresses, hostname } of ready) if (hostname) lines.push(`${addresses[0]} ${hostname}.${domain}`);
     }
     writeFileSync(this.hostsFile, lines.join('\n').padEnd(HOSTS_BYTES, '\n'), { flag: 'r+' });
   }

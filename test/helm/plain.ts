@@ -11,6 +11,7 @@ import { firstUse, fullRestart, report, scaleToZero } from './steps.ts';
 const TEXT = '{{ .Release.Name }} $(POD_IP) $$ $HOME "a": \'b\' #c\n0123';
 const VALUES = {
   members: { minReadySeconds: 3 },
+  brokers: { minReadySeconds: 3 },
   amqp: { enabled: true },
   rocketmq: { enabled: true },
   serviceMonitor: { enabled: true },
@@ -31,9 +32,12 @@ export async function plain(release: Release): Promise<void> {
 
   const changed = { ...VALUES, config: `${VALUES.config}log: { format: json }\n` };
   await clients.write('before-update');
+  const known = await clients.brokers();
   await clients.writeDuring(() => rollingUpdate(release, changed));
+  // an idle Java client before 4.0 tries only the addresses that it knew
+  for (const address of known) assert.deepEqual(await clients.brokers(address), known);
   await clients.check();
-  report('a rolling update replaces one member at a time, while a producer writes');
+  report('a rolling update replaces one member at a time and keeps the names of brokers, while a producer writes');
 
   await evict(release);
   await assert.rejects(release.apply(changed, '--set', 'members.replicas=1'), /cannot be lowered/);
@@ -54,9 +58,11 @@ async function checkContainers(release: Release): Promise<void> {
   for (const { container } of [release.pods('member')[0], release.pods('broker')[0]]) {
     assert.equal(await container.exec('printenv', 'TEXT', 'NUMBER'), `${TEXT}\n1e3\n`);
     assert.equal(await container.exec('cat', '/etc/robustmq/config/robust.yaml'), VALUES.config);
+    assert.match(container.commandLine(), /--heap-growing-percent/);
     assert.equal(await container.exec('id', '-u'), '10001\n');
     await assert.rejects(container.exec('touch', '/etc/file'), /Read-only file system/);
   }
+  assert.doesNotMatch(await release.command('status'), /TOO_FEW_MACHINES/);
   const { spec } = await release.plane.api('GET', `/api/v1/namespaces/${release.namespace}/services/${NAME}`);
   assert.equal(spec.ports.length, 6);
   for (const { port } of spec.ports) {

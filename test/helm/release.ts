@@ -13,6 +13,7 @@ export class Release {
   readonly plane: ControlPlane;
   readonly kubelet: Kubelet;
   readonly namespace: string;
+  chart = CHART;
 
   constructor(plane: ControlPlane, kubelet: Kubelet, namespace: string) {
     this.plane = plane;
@@ -26,7 +27,7 @@ export class Release {
 
   /** Installs or upgrades. @returns Helm's output, with the notes */
   apply(values: object, ...flags: string[]): Promise<string> {
-    const args = ['upgrade', '--install', 'mq', CHART, '-n', this.namespace, '-f', '-', ...flags];
+    const args = ['upgrade', '--install', 'mq', this.chart, '-n', this.namespace, '-f', '-', ...flags];
     return this.plane.run('helm', args, JSON.stringify(values));
   }
 
@@ -49,7 +50,14 @@ export class Release {
 
   /** Waits until the controllers have finished, and exactly the expected nodes are up. */
   async settled(brokers: number, members = 3): Promise<void> {
-    for (const workload of [`statefulset/${NAME}-members`, `deployment/${NAME}-brokers`])
+    const workloads = await this.plane.run('kubectl', [
+      'get',
+      'statefulset,deployment',
+      '-n',
+      this.namespace,
+      '-oname',
+    ]);
+    for (const workload of workloads.trim().split('\n'))
       await this.plane.run('kubectl', ['rollout', 'status', workload, '-n', this.namespace, '--timeout=5m']);
     await until(`${members} members and ${brokers} brokers`, () => {
       const pods = [...this.kubelet.pods.values()];

@@ -74,6 +74,8 @@ async function scrape({ plane, kubelet, namespace }: Release): Promise<void> {
       (scheme === 'https' ? https : http).get({ ...target, path, auth, ...tls }),
       'response',
     );
-    assert.match(await text(response), /^robust_ready [01]$/m);
+    const metrics = await text(response);
+    assert.match(metrics, /^robust_ready [01]$/m);
+    assert.match(metrics, /^robust_memory_total_bytes 1073741824$/m);
   }
 }

@@ -40,6 +40,19 @@ const REFUSED: readonly (readonly [values: object, message: RegExp])[] = [
   [{ kafka: { external: { enabled: true, hostPort: false } } }, /must contain \{podIP\}/],
 ];
 
+const requesting = (memory: string | number | null) => ({ brokers: { resources: { requests: { memory } } } });
+const MEMORY_TOTALS: readonly (readonly [values: object, brokersAndMembers: readonly number[]])[] = [
+  [{}, [2 ** 30, 2 ** 30]],
+  [requesting('1.5Gi'), [1.5 * 2 ** 30, 2 ** 30]],
+  [requesting('4G'), [4e9, 2 ** 30]],
+  [requesting(2e9), [2e9, 2 ** 30]],
+  [requesting('128Mi'), [2 ** 30]],
+  [requesting(null), [2 ** 30]],
+  [{ brokers: { resources: { limits: { memory: '4Gi' } } } }, [2 ** 30]],
+  [{ config: 'memory: { totalBytes: 2GiB }' }, []],
+  [{ env: { ROBUST_MEMORY__TOTAL_BYTES: '3000000000' } }, [3e9, 3e9]],
+];
+
 /** What the chart renders, checked by the API server without starting pods. */
 export async function values({ plane, namespace }: Release): Promise<void> {
   const render = (given: object): Promise<string> =>
@@ -50,13 +63,28 @@ export async function values({ plane, namespace }: Release): Promise<void> {
   assert.ok(examples.length > 0);
   for (const given of [{}, ALL_OPTIONS, ...examples])
     await plane.run('kubectl', ['apply', '--dry-run=server', '--validate=strict', '-f', '-'], await render(given));
-  const objects = parseAllDocuments(await render(ALL_OPTIONS)).map((document) => document.toJS());
-  const ofKind = (kind: string) => objects.find((object) => object?.kind === kind);
-  assert.equal(ofKind('HorizontalPodAutoscaler').spec.scaleTargetRef.name, ofKind('Deployment').metadata.name);
-  assert.equal(ofKind('Deployment').spec.replicas, undefined, 'an upgrade must not reset the autoscaler');
-  assert.equal(ofKind('Deployment').spec.template.metadata.labels.team, '1');
-  assert.equal(ofKind('Deployment').spec.template.spec.priorityClassName, 'system-cluster-critical');
-  assert.equal(ofKind('ServiceMonitor').metadata.labels.release, '007');
+  for (const kind of ['StatefulSet', 'Deployment']) {
+    const rendered = await render({ ...ALL_OPTIONS, brokers: { ...ALL_OPTIONS.brokers, kind } });
+    const objects = parseAllDocuments(rendered).map((document) => document.toJS());
+    const ofKind = (wanted: string) => objects.find((object) => object?.kind === wanted);
+    const target = ofKind('HorizontalPodAutoscaler').spec.scaleTargetRef;
+    const workloads = objects.filter((object) => object?.spec?.template && object.metadata.name === target.name);
+    assert.deepEqual(
+      [target, ...workloads].map((object) => object.kind),
+      [kind, kind],
+    );
+    const [{ spec }] = workloads;
+    assert.equal(spec.replicas, undefined, 'an upgrade must not reset the autoscaler');
+    assert.equal(spec.template.metadata.labels.team, '1');
+    assert.equal(spec.template.spec.priorityClassName, 'system-cluster-critical');
+    assert.equal(spec.template.spec.containers[0].livenessProbe.httpGet.path, '/livez');
+    assert.equal(ofKind('ServiceMonitor').metadata.labels.release, '007');
+  }
+  for (const [given, expected] of MEMORY_TOTALS) {
+    const found = (await render(given)).matchAll(/"ROBUST_MEMORY__TOTAL_BYTES", value: "(\d+)"/g);
+    const totals = Array.from(found, ([, bytes]) => Number(bytes));
+    assert.deepEqual(totals, expected, JSON.stringify(given));
+  }
   for (const [given, message] of REFUSED) await assert.rejects(render(given), message);
   report("the API server accepts all options and the manual's examples, and invalid values are refused");
 }

@@ -80,7 +80,7 @@ export const ALL: readonly Step[] = [
   { suite: 'crash-cluster', minutes: 10 },
   { suite: 'tables-spark', minutes: 25 },
   { suite: 'upgrade', minutes: 30 },
-  { suite: 'helm', minutes: 15 },
+  { suite: 'helm', minutes: 20 },
   { suite: 'three-hosts', minutes: 8 },
   { suite: 'crash-amqp', minutes: 10 },
   { suite: 'crash-delayed', minutes: 10 },

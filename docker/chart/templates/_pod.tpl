@@ -131,6 +131,9 @@ volumeMounts:
 {{- $values := $root.Values -}}
 {{- $settings := include "robustmq.settings.common" $root | fromYaml -}}
 {{- $settings = merge $settings (include (printf "robustmq.settings.%s" $component) $root | fromYaml) -}}
+{{- with include "robustmq.memoryTotal" . -}}
+  {{- $_ := set $settings "ROBUST_MEMORY__TOTAL_BYTES" . -}}
+{{- end -}}
 {{- range $name, $text := $values.env -}}
   {{- /* Kubernetes would expand $(NAME), and turns $$ into $ */ -}}
   {{- $_ := set $settings $name (replace "$" "$$" $text) -}}

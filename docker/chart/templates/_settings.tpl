@@ -57,6 +57,9 @@ NODE_EXTRA_CA_CERTS: /etc/robustmq/client-tls/ca.crt
   {{- /* a certificate cannot list the IP addresses of future pods, but a wildcard covers their DNS names */ -}}
   {{- $host = printf "{podIPDashed}.%s-brokers.%s" (include "robustmq.name" .) (include "robustmq.domain" .) -}}
 {{- end -}}
+{{- if eq (include "robustmq.brokers.kind" .) "StatefulSet" -}}
+  {{- $host = printf "$(POD_NAME).%s-brokers.%s" (include "robustmq.name" .) (include "robustmq.domain" .) -}}
+{{- end -}}
 {{- $kafka := list (merge (dict "port" $ports.kafka "advertised" (printf "%s:%v" $host $ports.kafka)) $base) -}}
 {{- with .Values.kafka.external -}}
   {{- if .enabled -}}
@@ -73,4 +76,9 @@ ROBUST_BROKERS__KAFKA__LISTENERS: {{ toJson $kafka | quote }}
 ROBUST_BROKERS__{{ $level }}__LISTENERS: {{ list (merge (dict "port" .) $base) | toJson | quote }}
 {{- end }}
 {{- end }}
+{{- end -}}
+
+{{/* The value config, without the references to variables that would keep Helm from parsing it. */}}
+{{- define "robustmq.config" -}}
+{{ regexReplaceAll "\\$\\{[^}]*\\}" .Values.config "variable" }}
 {{- end -}}

@@ -1,5 +1,5 @@
 {{- /* Checks that the schema cannot express, or cannot explain. This template renders nothing. */ -}}
-{{- $config := regexReplaceAll "\\$\\{[^}]*\\}" .Values.config "variable" | fromYaml -}}
+{{- $config := include "robustmq.config" . | fromYaml -}}
 {{- with $config.Error -}}
   {{- fail (printf "config must be the text of a robust.yaml: %s" .) -}}
 {{- end -}}
@@ -23,5 +23,13 @@
   {{- end -}}
   {{- if and .enabled (not .hostPort) (not (contains "{podIP" .host)) -}}
     {{- fail "without kafka.external.hostPort, kafka.external.host must contain {podIP} or {podIPDashed}" -}}
+  {{- end -}}
+{{- end -}}
+
+{{- $brokers := printf "%s-brokers" (include "robustmq.name" .) -}}
+{{- $otherKind := ternary "Deployment" "StatefulSet" (eq (include "robustmq.brokers.kind" .) "StatefulSet") -}}
+{{- with lookup "apps/v1" $otherKind .Release.Namespace $brokers -}}
+  {{- if ne (dig "metadata" "annotations" "helm.sh/resource-policy" "" .) "keep" -}}
+    {{- fail (printf "Changing brokers.kind would stop all brokers before the new ones are ready. To keep them running, first run: kubectl -n %s annotate %s %s helm.sh/resource-policy=keep" $.Release.Namespace (lower $otherKind) $brokers) -}}
   {{- end -}}
 {{- end -}}
