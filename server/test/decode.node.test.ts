@@ -98,6 +98,21 @@ test("values without a schema id are decoded with the topic's schema, also after
   expect(JSON.parse(decodedValue.json).name).toHaveLength(10_000);
 });
 
+test('a value without a schema id is not decoded if another version may have written it', async () => {
+  const fields = ['x', 'y'].map((name) => ({ name, type: 'int' }));
+  await register('points', { ...CITY, fields });
+  await node.api('topics', { name: 'points', settings: { valueSchema: 'points' } });
+  await node.api('topics/points/records', { records: [4, 2].map((y) => ({ valueBase64: base64([2, y]) })) });
+  await register('points', { ...CITY, fields: fields.toReversed() });
+  expect(await valuesOf('points')).toEqual([
+    'it has no schema id, and the versions of points disagree: version 2 reads {"y":1,"x":2}, and version 1 reads {"x":1,"y":2}',
+    '{"y":1,"x":1}',
+  ]);
+  for (const query of ['', '?permanent=true'])
+    await node.api(`/subjects/points/versions/1${query}`, undefined, 'DELETE');
+  expect((await valuesOf('points'))[0]).toContain('a version of points was permanently deleted');
+});
+
 test('a payload of 2 MiB is decoded, and a larger one is not', async () => {
   const decode = async (length) =>
     (await node.api('decode', { valueBase64: base64(frame(ids.json), `"${'x'.repeat(length - 2)}"`) })).decodedValue;

@@ -1,6 +1,7 @@
 /** Parquet files, and the interface of the thread that writes them. */
 import type { Topic } from '@robustmq/core';
 import type { TableColumns } from './schema.ts';
+import type { VersionInForce } from './values/version-in-force.ts';
 
 /** The lowest and the highest value, inclusive. */
 export type Bounds = readonly [lower: number, upper: number];
@@ -32,12 +33,15 @@ export interface ShardBatches {
 
 export interface EncodeRequest {
   readonly topic: Topic;
+  readonly inForce?: VersionInForce | undefined;
   /** Each shard appears at most once. */
   readonly shards: readonly ShardBatches[];
   readonly columns: TableColumns;
 }
 
 export interface EncodeResult {
+  /** That of the request, unless the topic's subject has changed. */
+  readonly inForce?: VersionInForce | undefined;
   /** One file for each day. */
   readonly files: readonly EncodedFile[];
   /** The request's columns, evolved as the records' schemas require. */

@@ -1,13 +1,14 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import { forEachBatch, isVisibleToReaders, Pace, StorageError, type Topic } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import { type LogEnds, lostBetween } from './backlog.ts';
+import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import type { ShardBatches } from './data-file.ts';
 import { type Draft, FILES_PER_MANIFEST } from './draft.ts';
 import type { DataFile } from './iceberg/manifest.ts';
 import type { TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
+import { settle, type VersionInForce } from './values/version-in-force.ts';
 
 /** A table that is far behind commits after this long, and lets other tables have their turn. */
 const MAX_COPY_MS = 5000;
@@ -49,11 +50,13 @@ export class LogCopy {
   #undecoded = 0;
   #missed = 0;
   #freeBytes = 0;
+  #inForce: VersionInForce | undefined;
 
   constructor(context: TableContext, plan: CopyPlan, draft: Draft) {
     this.#context = context;
     this.#plan = plan;
     this.#draft = draft;
+    this.#inForce = draft.base.inForce;
     this.#next = { ...draft.base.next };
     this.#oldGapsEnd = { ...draft.base.oldGapsEnd };
     const ranges = plan.ends.offsets.flatMap((offsets, shard) => {
@@ -83,6 +86,7 @@ export class LogCopy {
     while (this.hasMore && clock.monotonic() < until && files.length < FILES_PER_MANIFEST)
       await slots.run('chunk', base.store, () => this.#copyChunk());
     const progress = {
+      inForce: await this.#settledVersion(),
       next: this.#next,
       oldGapsEnd: this.#oldGapsEnd,
       undecoded: base.undecoded + this.#undecoded,
@@ -99,9 +103,10 @@ export class LogCopy {
     const draft = this.#draft;
     const reads = await this.#readChunk();
     const shards = reads.flatMap(({ shard, batches, from }) => (batches.length > 0 ? { shard, batches, from } : []));
-    const request = { topic: this.#plan.topic, shards, columns: draft.columns };
+    const request = { topic: this.#plan.topic, shards, columns: draft.columns, inForce: this.#inForce };
     const result = shards.length > 0 ? await this.#context.encoder.encode(request) : undefined;
     if (result !== undefined) {
+      this.#inForce = result.inForce;
       draft.columns = result.columns;
       this.#undecoded += result.undecoded;
       for (const file of result.files)
@@ -117,6 +122,14 @@ export class LogCopy {
       if (this.#pending.delete(range) && range.from < range.end) this.#pending.add(range);
       if (stoppedAt !== undefined) break;
     }
+  }
+
+  async #settledVersion(): Promise<VersionInForce | undefined> {
+    const { topic, ends } = this.#plan;
+    if (this.#inForce === undefined || ends.failure !== undefined) return this.#inForce;
+    // the plan's ends may be older than the version
+    const readEnds = async (): Promise<LogEnds['offsets']> => (await readLogEnds(this.#context, topic)).offsets;
+    return await settle(this.#inForce, this.#next, this.#context.clock.wall(), readEnds);
   }
 
   async #readChunk(): Promise<ReadRange[]> {

@@ -1,6 +1,7 @@
 /** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import type { TableColumns } from './schema.ts';
+import type { VersionInForce } from './values/version-in-force.ts';
 
 /** The part of the row that every node keeps in memory. */
 export interface TableHead {
@@ -21,6 +22,7 @@ export interface TableHead {
   /** By shard, the end of the last gap that its log had when the table began. Those gaps do not count as missed. */
   readonly oldGapsEnd?: Readonly<Record<number, number>>;
   readonly committedAt?: number;
+  readonly inForce?: VersionInForce | undefined;
   readonly firstDay?: number | undefined;
   /** The day on which the last compaction finished. */
   readonly compactedDay: number;

@@ -35,7 +35,7 @@ export async function encode(
     const timestamp = Math.min(Math.max(record.timestamp, MIN_TIMESTAMP), MAX_TIMESTAMP);
     const day = dayOf(timestamp);
     if (!files.isEmpty && (!files.hasRoomFor(day) || Atomics.load(overdue, 0) === 1)) return stopAt(record);
-    const decoding = decoder && value && record.error === undefined ? decoder.decode(value, headers) : UNTYPED;
+    const decoding = decoder && value && record.error === undefined ? decoder.decode(value, record) : UNTYPED;
     const typed = decoding instanceof Promise ? await decoding : decoding;
     if (decoder && decoder.columns !== files.columns && !files.evolve(decoder.columns)) return stopAt(record);
     let error = record.error ?? typed.error;

@@ -4,6 +4,7 @@ import { type Clock, Pace } from '@robustmq/core';
 import type { EncodedFile, EncodeRequest, EncodeResult, FileEncoder } from '../data-file.ts';
 import type { TableColumns } from '../schema.ts';
 import { lookUpSubject } from '../values/subject.ts';
+import { observe } from '../values/version-in-force.ts';
 import { EncoderThread } from './thread.ts';
 
 export interface EncoderOptions {
@@ -34,11 +35,12 @@ export class ParquetEncoder implements FileEncoder {
   async encode(request: EncodeRequest): Promise<EncodeResult> {
     const { topic, columns } = request;
     const found = await lookUpSubject(this.#options.schemas, topic);
+    const inForce = found && observe(request.inForce, found.subject, this.#options.clock.wall());
     const shards = request.shards.map(({ shard, from, batches }) => ({ shard, from, batchCount: batches.length }));
     return await this.#turns.run(async () => {
       const input = await this.#concat(request.shards.map(({ batches }) => batches));
-      const job = { kind: 'encode', input, shards, columns, subject: found?.subject } as const;
-      return await this.#thread.run(job, found?.sourceOf);
+      const job = { kind: 'encode', input, shards, columns, subject: found?.subject, inForce } as const;
+      return { ...(await this.#thread.run(job, found?.sourceOf)), inForce };
     });
   }
 

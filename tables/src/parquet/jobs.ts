@@ -3,6 +3,7 @@ import type { Source } from '@robustmq/broker-common/internal/schemas';
 import type { EncodedFile, EncodeResult } from '../data-file.ts';
 import type { TableColumns } from '../schema.ts';
 import type { ValueSubject } from '../values/subject.ts';
+import type { VersionInForce } from '../values/version-in-force.ts';
 
 export interface SizeLimits {
   /** The uncompressed size of the open row groups. */
@@ -23,6 +24,7 @@ export interface EncodeJob {
   readonly input: Uint8Array<ArrayBuffer>;
   readonly shards: readonly { readonly shard: number; readonly from: number; readonly batchCount: number }[];
   readonly columns: TableColumns;
+  readonly inForce: VersionInForce | undefined;
   readonly subject: ValueSubject | undefined;
 }
 

@@ -57,10 +57,10 @@ function merge({ input, lengths, columns }: MergeJob): EncodedFile {
   return writer.finish();
 }
 
-async function decoderFor({ subject, columns }: EncodeJob): Promise<ValueDecoder | undefined> {
+async function decoderFor({ subject, columns, inForce }: EncodeJob): Promise<ValueDecoder | undefined> {
   if (subject === undefined) return undefined;
   const { ValueDecoder } = await import('../values/value-decoder.ts');
-  return new ValueDecoder(subject, columns, requestSource);
+  return new ValueDecoder(subject, columns, requestSource, inForce);
 }
 
 function requestSource(id: number): Promise<Source | undefined> {

@@ -1,4 +1,4 @@
-import { PayloadMismatch, type Source } from '@robustmq/broker-common/internal/schemas';
+import { MAX_PLAIN_VERSIONS, PayloadMismatch, type Source } from '@robustmq/broker-common/internal/schemas';
 import { avroReader } from './avro.ts';
 import { jsonReader } from './json-schema.ts';
 import { protobufReader } from './protobuf.ts';
@@ -7,8 +7,8 @@ import type { ValueReader } from './shape.ts';
 const COMPILERS = { AVRO: avroReader, JSON: jsonReader, PROTOBUF: protobufReader } as const;
 const MAX_SCHEMAS = 200;
 const MAX_CHARACTERS = 1_048_576;
-/** These stay regardless of their size. One payload is tried with at most six. */
-const MIN_SCHEMAS = 8;
+/** These stay regardless of their size, because one payload may need all of them. */
+const MIN_SCHEMAS = MAX_PLAIN_VERSIONS + 1;
 
 /** Compiled schemas by id. The oldest is evicted first. */
 export class ReaderCache {

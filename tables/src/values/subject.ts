@@ -4,11 +4,15 @@ import { subjectOf } from '@robustmq/broker-common/internal';
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
+export type ValueVersion = SubjectVersion & { readonly guid: string; readonly type: Source['type'] };
+
 export interface ValueSubject {
   readonly name: string;
   readonly framing: Topic['settings']['schemaFraming'];
   /** In ascending order, including soft-deleted versions. */
-  readonly versions: readonly (SubjectVersion & { readonly guid: string })[];
+  readonly versions: readonly ValueVersion[];
+  /** How many versions were permanently deleted. */
+  readonly erased: number;
 }
 
 export interface FoundSubject {
@@ -30,9 +34,12 @@ export async function lookUpSubject(
   if (name === undefined) return undefined;
   const catalog = await (await schemas.registry()).catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
-  const versions = all.map((version) => ({ ...version, guid: catalog.schema(version.id).guid }));
+  const versions = all.map((version) => {
+    const { guid, type } = catalog.schema(version.id);
+    return { ...version, guid, type };
+  });
   return {
-    subject: { name, framing: topic.settings.schemaFraming, versions },
+    subject: { name, framing: topic.settings.schemaFraming, versions, erased: catalog.erasedVersions(name) },
     sourceOf(id) {
       try {
         return catalog.sourceOf(catalog.schema(id));

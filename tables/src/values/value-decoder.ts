@@ -1,23 +1,38 @@
 import {
   frameOf,
+  isSameReading,
   plainVersionsOf,
   SCHEMA_LIMITS,
   type Source,
-  type SubjectVersion,
 } from '@robustmq/broker-common/internal/schemas';
 import type { RecordHeader } from '@robustmq/core/batch';
 import type { Cell } from '../parquet/file-writer.ts';
 import type { TableColumns } from '../schema.ts';
 import { type Binding, bind } from './binding.ts';
 import { ReaderCache } from './reader-cache.ts';
-import type { ShapedValue, StructShape } from './shape.ts';
-import type { ValueSubject } from './subject.ts';
+import type { ShapedValue, StructShape, ValueReader } from './shape.ts';
+import type { ValueSubject, ValueVersion } from './subject.ts';
+import type { VersionInForce } from './version-in-force.ts';
 
 export interface TypedValue {
   readonly data?: Cell;
   /** False if `data` holds the whole value. */
   readonly keepsBytes: boolean;
   readonly error?: string;
+}
+
+interface ValueOrigin {
+  readonly shard: number;
+  readonly offset: number;
+  readonly headers: readonly RecordHeader[];
+}
+
+/** A value as one version reads it. The table's columns change only if it is accepted. */
+interface Reading extends ShapedValue {
+  readonly version: ValueVersion;
+  readonly binding: Binding;
+  readonly data: Cell;
+  readonly isPartial: boolean;
 }
 
 type LoadSource = (id: number) => Promise<Source | undefined>;
@@ -35,63 +50,133 @@ export class ValueDecoder {
   readonly #subject: ValueSubject;
   readonly #load: LoadSource;
   /** By schema id and by guid. */
-  readonly #versions = new Map<number | string, SubjectVersion>();
-  readonly #plainVersions: readonly SubjectVersion[];
+  readonly #versions = new Map<number | string, ValueVersion>();
+  readonly #plainVersions: readonly ValueVersion[];
+  readonly #doubt: string | undefined;
+  readonly #inForce: VersionInForce | undefined;
   #bindings = new WeakMap<StructShape, Binding>();
 
-  constructor(subject: ValueSubject, columns: TableColumns, load: LoadSource) {
+  constructor(subject: ValueSubject, columns: TableColumns, load: LoadSource, inForce?: VersionInForce) {
     this.columns = columns;
     this.#subject = subject;
     this.#load = load;
-    this.#plainVersions = plainVersionsOf(subject.versions);
+    this.#inForce = inForce;
     for (const version of subject.versions) this.#versions.set(version.id, version).set(version.guid, version);
+    const { versions, doubt } = plainVersionsOf(subject);
+    this.#plainVersions = versions.flatMap(({ id }) => this.#versions.get(id) ?? []);
+    this.#doubt = inForce?.followsLostSchema ? `the topic had a schema that ${subject.name} does not have` : doubt;
   }
 
   /** Returns a promise only if a schema has to be loaded. */
-  decode(bytes: Uint8Array, headers: readonly RecordHeader[]): TypedValue | Promise<TypedValue> {
+  decode(bytes: Uint8Array, origin: ValueOrigin): TypedValue | Promise<TypedValue> {
     const { name, framing } = this.#subject;
-    const frame = frameOf(bytes, 'value', headers);
+    const frame = frameOf(bytes, 'value', origin.headers);
     if (Math.max(bytes.length, frame?.body.length ?? 0) > SCHEMA_LIMITS.decodedBytes)
       return undecoded(`the value is larger than ${SCHEMA_LIMITS.decodedBytes} bytes`);
     const framed = frame && this.#versions.get(frame.id);
-    // plain Avro can begin with bytes that look like a schema id, but an id in a header is never a coincidence
-    const mayBePlain = frame === undefined || framing === 'plain' || (framing !== 'confluent' && !frame.isInHeader);
-    const attempts = mayBePlain ? this.#plainVersions.map((version) => ({ version, body: bytes })) : [];
+    if (framed && !isCompiled(framed)) return this.#compile(framed).then(() => this.decode(bytes, origin));
+    const withId = frame && framed && this.#read(framed, frame.body, true);
     let error: string | undefined;
-    const position = framing === 'plain' ? attempts.length : 0;
-    if (frame && framed) attempts.splice(position, 0, { version: framed, body: frame.body });
-    else if (frame && framing !== 'plain')
-      error = `the value has the schema id ${frame.id}, which is not a version of ${name}`;
-    for (const { version, body } of attempts) {
-      const read = readers.get(version.id);
-      if (read === undefined) return this.#compile(version.id).then(() => this.decode(bytes, headers));
-      try {
-        return this.#convert(read(body, body !== bytes));
-      } catch (thrown) {
-        const reason = thrown instanceof Error ? thrown.message : thrown;
-        error ??= `the value does not fit version ${version.version} of ${name}: ${reason}`;
-      }
+    if (frame && framing !== 'plain') {
+      if (typeof withId === 'object') return this.#accept(withId);
+      error = withId ?? `the value has the schema id ${frame.id}, which is not a version of ${name}`;
+      // plain Avro can begin with bytes that look like a schema id, but an id in a header is never a coincidence
+      if (framing === 'confluent' || frame.isInHeader) return undecoded(error);
     }
-    return undecoded(error ?? `the subject ${name} has no schema`);
+    const missing = this.#plainVersions.find((version) => !isCompiled(version));
+    if (missing) return this.#compile(missing).then(() => this.decode(bytes, origin));
+    const plain = this.#readPlain(bytes, origin);
+    if (typeof plain === 'object') return this.#acceptIfCertain(plain, bytes, origin);
+    return typeof withId === 'object' ? this.#accept(withId) : undecoded(error ?? plain);
   }
 
-  async #compile(id: number): Promise<void> {
+  async #compile({ id }: ValueVersion): Promise<void> {
     readers.add(id, await this.#load(id));
   }
 
-  #convert({ shape, value }: ShapedValue): TypedValue {
-    let binding = this.#bindings.get(shape);
-    if (binding === undefined) {
-      binding = bind(shape, this.columns);
-      this.#bindings.set(shape, binding);
+  /** With the newest version that fits. Returns the reason if none does. */
+  #readPlain(bytes: Uint8Array, origin: ValueOrigin): Reading | string {
+    let partial: Reading | undefined;
+    let error: string | undefined;
+    for (const version of this.#plainVersions) {
+      const reading = this.#read(version, bytes, false);
+      if (typeof reading === 'string') error ??= reading;
+      else if (version.type !== 'JSON') return partial ?? reading;
+      else if (!reading.isPartial || this.#wasInForce(version, origin)) return reading;
+      // an earlier version may declare the properties that this one lacks
+      else partial ??= reading;
     }
-    const row = { isPartial: false, freeBytes: MAX_DATA_BYTES };
-    const data = value === null ? null : binding.convert(value, row);
+    return partial ?? error ?? `the subject ${this.#subject.name} has no schema`;
+  }
+
+  #acceptIfCertain(reading: Reading, bytes: Uint8Array, origin: ValueOrigin): TypedValue {
+    const doubt = this.#doubtAbout(reading, bytes);
+    if (doubt === undefined) return this.#accept(reading);
+    if (!this.#wasInForce(reading.version, origin)) return undecoded(`the value has no schema id, and ${doubt}`);
+    // the topic also accepts these bytes from a producer that still uses the other version
+    return { ...this.#accept(reading), keepsBytes: true };
+  }
+
+  #doubtAbout({ version, value }: Reading, bytes: Uint8Array): string | undefined {
+    const { type } = version;
+    if (type !== 'JSON' && this.#doubt !== undefined) return this.#doubt;
+    for (const rival of this.#plainVersions) {
+      // JSON describes itself, so all JSON schemas read it alike
+      if (rival === version || (type === 'JSON' && rival.type === type)) continue;
+      const other = readIfFits(rival, bytes);
+      if (other !== undefined && !isSameReading(value, other.value, type === 'PROTOBUF' && rival.type === type))
+        return `versions ${rival.version} and ${version.version} of ${this.#subject.name} read it differently`;
+    }
+    return undefined;
+  }
+
+  #wasInForce({ guid }: ValueVersion, { shard, offset }: ValueOrigin): boolean {
+    return this.#inForce?.guid === guid && offset >= (this.#inForce.from[shard] ?? Infinity);
+  }
+
+  /** Returns the reason if the value does not fit. */
+  #read(version: ValueVersion, body: Uint8Array, isFramed: boolean): Reading | string {
+    try {
+      const { shape, value } = readerOf(version)(body, isFramed);
+      let binding = this.#bindings.get(shape);
+      if (binding === undefined) {
+        binding = bind(shape, this.columns);
+        this.#bindings.set(shape, binding);
+      }
+      const row = { isPartial: false, freeBytes: MAX_DATA_BYTES };
+      const data = value === null ? null : binding.convert(value, row);
+      return { version, shape, value, binding, data, isPartial: row.isPartial };
+    } catch (thrown) {
+      const reason = thrown instanceof Error ? thrown.message : thrown;
+      return `the value does not fit version ${version.version} of ${this.#subject.name}: ${reason}`;
+    }
+  }
+
+  #accept({ shape, binding, data, isPartial }: Reading): TypedValue {
     if (binding.columns !== this.columns) {
       this.columns = binding.columns;
       this.#bindings = new WeakMap([[shape, binding]]);
     }
-    return { data, keepsBytes: row.isPartial || data === null };
+    return { data, keepsBytes: isPartial || data === null };
+  }
+}
+
+function isCompiled({ id }: ValueVersion): boolean {
+  return readers.get(id) !== undefined;
+}
+
+function readerOf({ id }: ValueVersion): ValueReader {
+  const read = readers.get(id);
+  if (read === undefined) throw new Error(`schema ${id} is not compiled`);
+  return read;
+}
+
+function readIfFits(version: ValueVersion, bytes: Uint8Array): ShapedValue | undefined {
+  const read = readerOf(version);
+  try {
+    return read(bytes, false);
+  } catch {
+    return undefined;
   }
 }
 

@@ -80,7 +80,13 @@ function typedTable(encoder, schemas, type, name, settings) {
     /** Takes values or records. */
     async write(...values) {
       const batch = batchOf(values.map((value) => (value?.headers ? value : { value: value && Buffer.from(value) })));
-      const { files, columns } = await encoder.encode({ ...requestOf([batch]), topic, columns: this.columns });
+      const { files, columns, inForce } = await encoder.encode({
+        ...requestOf([batch]),
+        topic,
+        columns: this.columns,
+        inForce: this.inForce,
+      });
+      this.inForce = inForce;
       this.columns = JSON.parse(JSON.stringify(columns));
       this.files.push(...files.map(({ content }) => content));
       return (await rowsOf(...files)).map(({ data, value, error }) => ({ data, value, error }));

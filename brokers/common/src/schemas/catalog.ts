@@ -67,6 +67,11 @@ export class SchemaCatalog {
     return found?.version === version ? found : undefined;
   }
 
+  /** How many versions of the subject were permanently deleted. */
+  erasedVersions(subject: string): number {
+    return this.#store.subjects.get(subject)?.erased ?? 0;
+  }
+
   /** Finds a schema by id or guid. */
   find(id: number | string): StoredSchema | undefined {
     return typeof id === 'number' ? this.#store.schemas.get(id) : this.#store.withGuid(id);

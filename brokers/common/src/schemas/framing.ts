@@ -6,7 +6,6 @@
  * Newer serializers can put everything before the payload itself into a record header.
  */
 import type { CheckedRecord } from '@robustmq/core';
-import type { SubjectVersion } from './schema.ts';
 
 export type Side = 'key' | 'value';
 
@@ -18,7 +17,6 @@ export interface Frame {
 }
 
 const HEADERS = { key: '__key_schema_id', value: '__value_schema_id' } as const;
-const PLAIN_VERSIONS = 5;
 
 export function frameOf(payload: Uint8Array, side: Side, headers: CheckedRecord['headers']): Frame | undefined {
   const header = headers?.findLast(({ key }) => key === HEADERS[side])?.value;
@@ -28,13 +26,6 @@ export function frameOf(payload: Uint8Array, side: Side, headers: CheckedRecord[
   const head = Buffer.from(bytes.buffer, bytes.byteOffset + 1, length - 1);
   const id = length === 5 ? head.readUInt32BE() : guidOf(head.toString('hex'));
   return { id, body: bytes.subarray(length), isInHeader: bytes !== payload };
-}
-
-/** The versions to try on a stored payload without a schema id, newest first. */
-export function plainVersionsOf(versions: readonly SubjectVersion[]): SubjectVersion[] {
-  const newest = versions.slice(-PLAIN_VERSIONS).reverse();
-  // records outlive their version, so soft-deleted versions are tried too, but last
-  return newest.sort((a, b) => Number(a.deleted ?? 0) - Number(b.deleted ?? 0));
 }
 
 /** Formats 32 hexadecimal digits as a guid. */

@@ -24,10 +24,17 @@ export interface PrintedPayload {
   readonly isTruncated: boolean;
 }
 
+export interface ComparedPayload extends PrintedPayload {
+  /** The first rival that reads the payload differently. */
+  readonly rival?: PrintedPayload & { readonly key: number };
+}
+
 export interface PackedPayload {
   readonly key: number;
   readonly length: number;
   readonly isFramed: boolean;
+  /** The keys of other schemas that may have written it. */
+  readonly rivals?: readonly number[];
 }
 
 export interface Results {
@@ -37,7 +44,7 @@ export interface Results {
   /** For each payload, why it does not match. */
   readonly check: readonly (string | undefined)[];
   /** For each payload, its JSON or why it does not match. */
-  readonly decode: readonly (PrintedPayload | string)[];
+  readonly decode: readonly (ComparedPayload | string)[];
 }
 
 export interface WorkerData {

@@ -9,6 +9,10 @@ export interface Interpretation {
   readonly isFramed: boolean;
   readonly subject: string;
   readonly version: number;
+  /** Other versions that may have written a payload without a schema id. */
+  readonly rivals?: readonly Pick<Interpretation, 'schema' | 'version'>[];
+  /** Why yet another version may have written it. */
+  readonly doubt?: string | undefined;
 }
 
 /** Limits of one job. A single payload may be larger. */
@@ -35,15 +39,23 @@ export function pack(readings: readonly Interpretation[]): {
 } {
   // copy, because sending a view to the thread would send its whole buffer
   const bytes = new Uint8Array(readings.reduce((sum, one) => sum + one.bytes.length, 0));
+  const schemas = new Set<StoredSchema>();
   let at = 0;
-  const payloads = readings.map(({ schema, bytes: payload, isFramed }) => {
+  const payloads = readings.map(({ schema, bytes: payload, isFramed, rivals }) => {
     bytes.set(payload, at);
     at += payload.length;
-    return { key: schema.id, length: payload.length, isFramed };
+    schemas.add(schema);
+    for (const rival of rivals ?? []) schemas.add(rival.schema);
+    return {
+      key: schema.id,
+      length: payload.length,
+      isFramed,
+      ...(rivals && { rivals: rivals.map((one) => one.schema.id) }),
+    };
   });
   return {
     packed: { bytes, payloads },
-    schemas: [...new Set(readings.map(({ schema }) => schema))],
+    schemas: [...schemas],
     limitMs: SCHEMA_LIMITS.checkMs * Math.max(1, Math.ceil(bytes.length / JOB_LIMITS.bytes)),
   };
 }

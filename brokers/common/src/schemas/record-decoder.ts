@@ -1,9 +1,10 @@
 import { type CheckedRecord, type Clock, Pace, type SchemaClient, type Topic } from '@robustmq/core';
 import { errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { SchemaCatalog } from './catalog.ts';
-import { type Frame, frameOf, plainVersionsOf, type Side } from './framing.ts';
-import type { PrintedPayload } from './jobs.ts';
+import { type Frame, frameOf, type Side } from './framing.ts';
+import type { ComparedPayload, PrintedPayload } from './jobs.ts';
 import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
+import { plainVersionsOf } from './plain-versions.ts';
 import { SCHEMA_LIMITS, type SchemaType, type StoredSchema } from './schema.ts';
 import type { SchemaStore } from './store.ts';
 import { SchemaThread } from './thread.ts';
@@ -33,6 +34,12 @@ export type DecodedPayload =
 interface Attempt {
   readonly readings: Interpretation[];
   result: DecodedPayload | undefined;
+}
+
+interface Outcome {
+  readonly result: DecodedPayload;
+  /** False if the payload does not fit, so that the next interpretation may be tried. */
+  readonly isFinal: boolean;
 }
 
 type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
@@ -66,13 +73,13 @@ export class RecordDecoder {
     for (let open = attempts; ; ) {
       open = open.filter(({ readings }) => readings.length > 0);
       if (open.length === 0) return attempts.map(({ result }) => result);
-      const results: DecodedPayload[] = [];
+      const results: Outcome[] = [];
       for (const job of jobsOf(open.flatMap(({ readings }) => readings.shift() ?? [])))
         results.push(...(await this.#run(job, options, until)));
       for (const [at, attempt] of open.entries()) {
-        const result = results[at];
-        if (result === undefined || 'error' in result) attempt.result ??= result;
-        else Object.assign(attempt, { result, readings: [] });
+        const { result, isFinal } = results[at] ?? {};
+        if (isFinal) Object.assign(attempt, { result, readings: [] });
+        else attempt.result ??= result;
       }
     }
   }
@@ -117,9 +124,17 @@ export class RecordDecoder {
     const plain: Interpretation[] = [];
     // a schema id in a header is never a coincidence
     if (subject !== undefined && frame?.isInHeader !== true) {
-      const ordered = plainVersionsOf(this.#store.subjects.get(subject)?.versions ?? []);
-      if (ordered.length === 0) reasons.push(`the subject ${subject} has no schema`);
-      for (const { id } of ordered) plain.push(...interpret(await find(id, subject), bytes, false));
+      const { versions, doubt } = plainVersionsOf(this.#store.subjects.get(subject) ?? { name: subject, versions: [] });
+      if (versions.length === 0) reasons.push(`the subject ${subject} has no schema`);
+      const all: Interpretation[] = [];
+      for (const { id } of versions) all.push(...interpret(await find(id, subject), bytes, false));
+      const hidden = all.length < versions.length ? `you may not use every version of ${subject}` : undefined;
+      for (const [at, reading] of all.entries()) {
+        // JSON describes itself, so all JSON schemas read it alike
+        const isJson = reading.schema.type === 'JSON';
+        const rivals = all.slice(at + 1).filter(({ schema }) => !isJson || schema.type !== 'JSON');
+        plain.push({ ...reading, rivals, doubt: isJson ? undefined : (doubt ?? hidden) });
+      }
     }
     // plain Avro can begin with bytes that look like a schema id, so prefer what the topic's check would accept
     const isFramedFirst = framing === 'confluent' || (framing !== 'plain' && framed[0]?.subject === subject);
@@ -163,22 +178,32 @@ export class RecordDecoder {
     return [...subjects];
   }
 
-  async #run(readings: readonly Interpretation[], options: DecodeOptions, until: number): Promise<DecodedPayload[]> {
+  async #run(readings: readonly Interpretation[], options: DecodeOptions, until: number): Promise<Outcome[]> {
+    const fail = (error: string): Outcome[] => readings.map(() => ({ result: { error }, isFinal: true }));
     if (this.#clock.monotonic() > until)
-      return readings.map(() => ({ error: `the request has used its ${SCHEMA_LIMITS.decodeMs} ms for decoding` }));
+      return fail(`the request has used its ${SCHEMA_LIMITS.decodeMs} ms for decoding`);
     const { packed, schemas, limitMs } = pack(readings);
     const job = { kind: 'decode', ...packed, maxCharacters: options.maxCharacters } as const;
     const keyed = schemas.map((schema) => this.#catalog.keyed(schema));
     try {
       const results = await this.#thread.run(job, keyed, limitMs, options.client);
-      return readings.map(({ schema: { type }, subject, version }, at) => {
-        const result = results[at] ?? '';
-        return typeof result === 'string'
-          ? { error: `it does not fit version ${version} of ${subject}: ${result}` }
-          : { type, subject, version, ...result };
-      });
+      return readings.map((reading, at) => outcomeOf(reading, results[at] ?? ''));
     } catch (error) {
-      return readings.map(() => ({ error: errorMessage(error) }));
+      return fail(errorMessage(error));
     }
   }
+}
+
+function outcomeOf(reading: Interpretation, decoded: ComparedPayload | string): Outcome {
+  const { schema, subject, version, rivals, doubt } = reading;
+  if (typeof decoded === 'string')
+    return { result: { error: `it does not fit version ${version} of ${subject}: ${decoded}` }, isFinal: false };
+  const { rival, ...printed } = decoded;
+  const reason = rival === undefined ? doubt : `the versions of ${subject} disagree`;
+  if (reason === undefined) return { result: { type: schema.type, subject, version, ...printed }, isFinal: true };
+  const quote = ({ json, isTruncated }: PrintedPayload): string => (isTruncated ? `${json}…` : json);
+  let error = `it has no schema id, and ${reason}: version ${version} reads ${quote(printed)}`;
+  if (rival !== undefined)
+    error += `, and version ${rivals?.find((one) => one.schema.id === rival.key)?.version} reads ${quote(rival)}`;
+  return { result: { error }, isFinal: true };
 }

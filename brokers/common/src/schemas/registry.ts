@@ -311,8 +311,12 @@ export class SchemaRegistry {
     const versions = subject.versions.filter((one) => !toDelete.has(one));
     const kept = new Set(versions.map(({ id }) => id));
     const remove = [...toDelete].flatMap(({ id }) => (kept.has(id) || this.#store.subjectsWith(id).size > 1 ? [] : id));
+    const erased = (subject.erased ?? 0) + toDelete.size;
     // deleting the last version also deletes the subject's settings
-    return { subject: versions.length === 0 ? { name: subject.name, versions } : { ...subject, versions }, remove };
+    return {
+      subject: versions.length === 0 ? { name: subject.name, versions } : { ...subject, versions, erased },
+      remove,
+    };
   }
 }
 

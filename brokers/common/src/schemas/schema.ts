@@ -62,6 +62,8 @@ export interface Subject extends SubjectSettings {
   readonly name: string;
   /** In ascending order. */
   readonly versions: readonly SubjectVersion[];
+  /** How many versions were permanently deleted. */
+  readonly erased?: number;
 }
 
 export const SCHEMA_LIMITS = {

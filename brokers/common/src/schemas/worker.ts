@@ -4,10 +4,13 @@ import { receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { printJson } from './decoded.ts';
 import type { Format, Source } from './format.ts';
 import { JobQueue } from './job-queue.ts';
-import type { Answer, Job, JobRequest, PackedPayloads, Request, Results, WorkerData } from './jobs.ts';
+import type { Answer, Job, JobRequest, PackedPayload, PackedPayloads, Request, Results, WorkerData } from './jobs.ts';
+import { isSameReading } from './plain-versions.ts';
 import type { SchemaType } from './schema.ts';
+import type { DecodedValue } from './value.ts';
 
 interface LoadedSchema {
+  readonly type: SchemaType;
   readonly format: Format<unknown>;
   readonly schema: unknown;
 }
@@ -78,7 +81,8 @@ async function serve({ id, job }: JobRequest): Promise<void> {
 }
 
 function keysOf(job: Job): Iterable<number> {
-  if ('payloads' in job) return new Set(job.payloads.map(({ key }) => key));
+  if (job.kind === 'decode') return new Set(job.payloads.flatMap(({ key, rivals = [] }) => [key, ...rivals]));
+  if (job.kind === 'check') return new Set(job.payloads.map(({ key }) => key));
   return job.kind === 'conflicts' ? [job.reader, job.writer] : [job.key];
 }
 
@@ -93,7 +97,7 @@ async function compile(id: number, key: number): Promise<CompileResult | undefin
   cachedCharacters += characters;
   Atomics.store(activity, 0, -id);
   try {
-    return { format, schema: format.compile(source), characters };
+    return { type: source.type, format, schema: format.compile(source), characters };
   } catch (error) {
     return { error: messageOf(error), characters };
   }
@@ -124,27 +128,46 @@ function run(job: Job): Results[Job['kind']] {
       return conflicts.slice(0, MAX_CONFLICTS).map(messageOf);
     }
     case 'check':
-      return mapPayloads(job, ({ format, schema }, payload, isFramed) => {
+      return mapPayloads(job, ({ format, schema }, payload, { isFramed }) => {
         const misfit = format.findMismatch(schema, payload, isFramed);
         return misfit === undefined ? undefined : messageOf(misfit);
       });
     case 'decode':
-      return mapPayloads(job, ({ format, schema }, payload, isFramed) =>
-        printJson(format.decode(schema, payload, isFramed), job.maxCharacters),
-      );
+      return mapPayloads(job, ({ type, format, schema }, payload, { isFramed, rivals = [] }) => {
+        const value = format.decode(schema, payload, isFramed);
+        const printed = printJson(value, job.maxCharacters);
+        for (const key of rivals) {
+          const other = decodeIfFits(key, payload);
+          if (other === undefined) continue;
+          const isProtobuf = type === 'PROTOBUF' && getLoaded(key).type === type;
+          if (!isSameReading(value, other, isProtobuf))
+            return { ...printed, rival: { key, ...printJson(other, job.maxCharacters) } };
+        }
+        return printed;
+      });
+  }
+}
+
+function decodeIfFits(key: number, payload: Uint8Array): DecodedValue | undefined {
+  const { format, schema } = getLoaded(key);
+  try {
+    return format.decode(schema, payload, false);
+  } catch {
+    return undefined;
   }
 }
 
 /** If `handle` throws, the message becomes the payload's result. */
 function mapPayloads<Result>(
   { bytes, payloads }: PackedPayloads,
-  handle: (schema: LoadedSchema, payload: Uint8Array, isFramed: boolean) => Result,
+  handle: (schema: LoadedSchema, payload: Uint8Array, packed: PackedPayload) => Result,
 ): (Result | string)[] {
   let at = 0;
-  return payloads.map(({ key, length, isFramed }) => {
+  return payloads.map((packed) => {
+    const { key, length } = packed;
     at += length;
     try {
-      return handle(getLoaded(key), bytes.subarray(at - length, at), isFramed);
+      return handle(getLoaded(key), bytes.subarray(at - length, at), packed);
     } catch (thrown) {
       return messageOf(thrown);
     }
