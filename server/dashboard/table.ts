@@ -33,6 +33,7 @@ export function TableDetails({ name }: { readonly name: string }): View {
     }),
     notices(one),
     one.query !== undefined && h(QueryCard, { query: one.query }),
+    skippedCard(one),
     card(
       'Columns',
       table(one.columns, {
@@ -44,13 +45,18 @@ export function TableDetails({ name }: { readonly name: string }): View {
   ]);
 }
 
-function notices({ state, problem, missed, undecoded }: TableDescriptionJson): View {
+function notices({ state, problem, skipped = [], undecoded }: TableDescriptionJson): View {
   return [
     STATE_NOTES[state] && note(STATE_NOTES[state]),
     problem !== undefined && note(`The table cannot be updated: ${problem}`, 'bad'),
-    missed > 0 && note(`Offsets that left the log before they were copied: ${count(missed)}.`, 'warn'),
+    skipped.map((each) => each.warning && note(`${each.description}: ${count(each.count)}. ${each.warning}.`, 'warn')),
     undecoded > 0 && note(`Rows that could not be decoded: ${count(undecoded)}. Their error column says why.`, 'warn'),
   ];
+}
+
+function skippedCard({ skipped = [] }: TableDescriptionJson): View {
+  const list = table(skipped, { Reason: ({ description }) => description, '#Offsets': (each) => count(each.count) });
+  return skipped.length > 0 && card('Offsets that are not rows', list);
 }
 
 function QueryCard({ query }: { readonly query: string }): View {

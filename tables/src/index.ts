@@ -1,3 +1,11 @@
 export { openTables, type TablesOptions } from './open-tables.ts';
 export type { TableStore, TableStores } from './store.ts';
-export type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
+export type {
+  LoadedTable,
+  SkippedOffsets,
+  TableDescription,
+  TableProgress,
+  TableSummary,
+  Tables,
+  TableWarning,
+} from './tables.ts';

@@ -1,12 +1,15 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import { forEachBatch, isVisibleToReaders, Pace, StorageError, type Topic } from '@robustmq/core';
+import { isControl, nextOffset } from '@robustmq/core/batch';
 import { settlesWithin } from '@robustmq/core/internal';
+import { addSkipped } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
+import { type BatchSpan, ChunkTally } from './chunk-tally.ts';
 import type { TableContext } from './context.ts';
-import type { ShardBatches } from './data-file.ts';
+import type { EncodeResult, ShardBatches } from './data-file.ts';
 import { type Draft, FILES_PER_MANIFEST } from './draft.ts';
 import type { DataFile } from './iceberg/manifest.ts';
-import type { TableRow } from './table-row.ts';
+import type { SkipCounts, TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
 import { settle, type VersionInForce } from './values/version-in-force.ts';
 
@@ -14,8 +17,8 @@ import { settle, type VersionInForce } from './values/version-in-force.ts';
 const MAX_COPY_MS = 5000;
 const READ_BYTES = 512 * 1024;
 const READ_TIMEOUT_MS = 30_000;
-/** The memory of the object that refers to a batch. */
-const BATCH_OVERHEAD_BYTES = 100;
+/** The memory of the objects that refer to a batch. */
+const BATCH_OVERHEAD_BYTES = 160;
 
 export interface CopyPlan {
   readonly topic: Topic;
@@ -34,6 +37,7 @@ interface Range {
 interface ReadRange extends ShardBatches {
   readonly range: Range;
   readonly next: number;
+  readonly spans: readonly BatchSpan[];
 }
 
 /** Copies committed records from the log into one snapshot. */
@@ -47,6 +51,7 @@ export class LogCopy {
   readonly #oldGapsEnd: Record<number, number>;
   readonly #pending = new Set<Range>();
   readonly #files: DataFile[] = [];
+  readonly #skipped: SkipCounts;
   #undecoded = 0;
   #missed = 0;
   #freeBytes = 0;
@@ -59,10 +64,12 @@ export class LogCopy {
     this.#inForce = draft.base.inForce;
     this.#next = { ...draft.base.next };
     this.#oldGapsEnd = { ...draft.base.oldGapsEnd };
+    this.#skipped = { ...draft.base.skipped };
     const ranges = plan.ends.offsets.flatMap((offsets, shard) => {
       if (offsets === undefined) return [];
       const lastGap = offsets.gaps?.at(-1);
       if (this.#next[shard] === undefined && lastGap !== undefined) this.#oldGapsEnd[shard] = lastGap.end;
+      if (this.#next[shard] === undefined) addSkipped(this.#skipped, 'beforeTable', offsets.logStart);
       this.#next[shard] ??= offsets.logStart;
       return { shard, from: this.#next[shard], end: offsets.lastStable };
     });
@@ -91,6 +98,7 @@ export class LogCopy {
       oldGapsEnd: this.#oldGapsEnd,
       undecoded: base.undecoded + this.#undecoded,
       missed: base.missed + this.#missed,
+      skipped: this.#skipped,
     };
     // transaction markers and aborted records advance the positions without a new version
     if (files.length === 0) return { ...base, ...progress };
@@ -111,17 +119,29 @@ export class LogCopy {
       this.#undecoded += result.undecoded;
       for (const file of result.files)
         if (file.stats.day >= this.#plan.firstKeptDay) this.#files.push(await draft.putData(file));
+        else addSkipped(this.#skipped, 'tooOld', file.stats.rows);
     }
-    for (const { range, from, next } of reads) {
+    this.#advance(reads, result);
+  }
+
+  #advance(reads: readonly ReadRange[], result: EncodeResult | undefined): void {
+    const { ends } = this.#plan;
+    const tally = new ChunkTally(this.#skipped);
+    for (const { range, from, next, spans } of reads) {
       const stoppedAt = result?.stoppedAt?.shard === range.shard ? result.stoppedAt.offset : undefined;
-      const countedFrom = Math.max(from, this.#oldGapsEnd[range.shard] ?? 0);
-      this.#missed += from - range.from + lostBetween(this.#plan.ends, range.shard, countedFrom, stoppedAt ?? next);
-      range.from = stoppedAt ?? next;
+      const to = stoppedAt ?? next;
+      const lost = lostBetween(ends, range.shard, from, to);
+      const newlyLost = lostBetween(ends, range.shard, Math.max(from, this.#oldGapsEnd[range.shard] ?? 0), to);
+      this.#missed += from - range.from + newlyLost;
+      addSkipped(this.#skipped, 'beforeTable', lost - newlyLost);
+      tally.addRange(spans, { from, to, lost });
+      range.from = to;
       this.#next[range.shard] = range.from;
       // an unfinished shard moves to the end of the queue
       if (this.#pending.delete(range) && range.from < range.end) this.#pending.add(range);
       if (stoppedAt !== undefined) break;
     }
+    tally.finish(result?.files.reduce((sum, { stats }) => sum + stats.rows, 0) ?? 0);
   }
 
   async #settledVersion(): Promise<VersionInForce | undefined> {
@@ -146,6 +166,7 @@ export class LogCopy {
 
   async #readRange(range: Range, pace: Pace): Promise<ReadRange> {
     const batches: Uint8Array[] = [];
+    const spans: BatchSpan[] = [];
     let [from, next] = [range.from, range.from];
     try {
       while (next < range.end && this.#freeBytes > 0) {
@@ -159,9 +180,13 @@ export class LogCopy {
           this.#pending.delete(range);
           break;
         }
-        const visible = visibleBatches(read);
-        for (const batch of visible) batches.push(batch);
-        this.#freeBytes -= read.chunks.reduce((sum, { length }) => sum + length, visible.length * BATCH_OVERHEAD_BYTES);
+        const found = batchesOf(read);
+        for (const batch of found.batches) batches.push(batch);
+        for (const span of found.spans) spans.push(span);
+        this.#freeBytes -= read.chunks.reduce(
+          (sum, { length }) => sum + length,
+          found.spans.length * BATCH_OVERHEAD_BYTES,
+        );
         next = read.next;
         await pace.turn();
       }
@@ -169,7 +194,7 @@ export class LogCopy {
       this.failure ??= error;
       this.#pending.delete(range);
     }
-    return { range, shard: range.shard, batches, from, next };
+    return { range, shard: range.shard, batches, spans, from, next };
   }
 
   async #read(shard: number, from: number): ReturnType<typeof readSkippingTrimmed> {
@@ -182,12 +207,16 @@ export class LogCopy {
   }
 }
 
-function visibleBatches(read: Awaited<ReturnType<typeof readSkippingTrimmed>>): Uint8Array[] {
+function batchesOf(read: Awaited<ReturnType<typeof readSkippingTrimmed>>): Pick<ReadRange, 'batches' | 'spans'> {
   const batches: Uint8Array[] = [];
+  const spans: BatchSpan[] = [];
   for (const chunk of read.chunks)
     forEachBatch(chunk, (header, at) => {
-      if (header.recordCount > 0 && isVisibleToReaders(header, read))
-        batches.push(chunk.subarray(at, at + header.bytes));
+      if (header.recordCount === 0) return;
+      const hiddenAs = isControl(header) ? 'markers' : 'aborted';
+      const kind = isVisibleToReaders(header, read) ? 'visible' : hiddenAs;
+      spans.push({ kind, base: header.baseOffset, end: nextOffset(header), records: header.recordCount });
+      if (kind === 'visible') batches.push(chunk.subarray(at, at + header.bytes));
     });
-  return batches;
+  return { batches, spans };
 }

@@ -7,6 +7,7 @@ import {
   tablePositionsOf,
   tableSettingsOf,
 } from '@robustmq/core/internal';
+import { accountOf } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { metadataPath } from './folder.ts';
@@ -85,6 +86,7 @@ export class NodeTables implements Tables {
       snapshots: row.snapshots.length,
       undecoded: row.undecoded,
       missed: row.missed,
+      ...accountOf(row),
       readerConfig: await this.#readerConfig(row),
     };
   }

@@ -110,6 +110,8 @@ export class OpenTable {
     counters.undecoded.value += after.undecoded - before.undecoded;
     counters.missed.value += missed;
     if (missed > 0) logger.warn({ topic: after.topic, missed }, 'offsets left the log before the table had them');
+    if (before.skipped?.tooOld === undefined && after.skipped?.tooOld !== undefined)
+      logger.warn({ topic: after.topic }, 'the table skips records whose timestamps are older than table.retention');
   }
 }
 

@@ -1,6 +1,7 @@
 /** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import type { TableColumns } from './schema.ts';
+import type { SkippedOffsets } from './tables.ts';
 import type { VersionInForce } from './values/version-in-force.ts';
 
 /** The part of the row that every node keeps in memory. */
@@ -19,6 +20,8 @@ export interface TableHead {
   readonly totals: Totals;
   readonly undecoded: number;
   readonly missed: number;
+  /** Earlier releases keep these counts, but do not add to them. */
+  readonly skipped?: Readonly<SkipCounts>;
   /** By shard, the end of the last gap that its log had when the table began. Those gaps do not count as missed. */
   readonly oldGapsEnd?: Readonly<Record<number, number>>;
   readonly committedAt?: number;
@@ -38,6 +41,8 @@ export interface TableRow extends TableHead {
   /** Oldest first. */
   readonly snapshots: readonly Snapshot[];
 }
+
+export type SkipCounts = Partial<Record<Exclude<SkippedOffsets['reason'], 'missed' | 'unrecorded'>, number>>;
 
 export interface Totals {
   readonly rows: number;

@@ -1,5 +1,6 @@
 import { deletionTime, isStorageError, type Topic } from '@robustmq/core';
 import type { TableSettings } from '@robustmq/core/internal';
+import { withExpired } from './accounting.ts';
 import { hasNewShard, type LogEnds, readLogEnds, totalLag } from './backlog.ts';
 import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
@@ -226,7 +227,7 @@ export class TableWriter {
 
   async #tidy(table: OpenTable, firstKeptDay: number): Promise<void> {
     if ((table.row.firstDay ?? Infinity) < firstKeptDay)
-      await table.change((draft) => dropDaysBefore(draft, firstKeptDay));
+      await table.change(async (draft) => withExpired(draft.base, await dropDaysBefore(draft, firstKeptDay)));
     if (table.row.isCompactionDue) await table.change((draft) => compact(this.#context, draft));
   }
 

@@ -49,7 +49,28 @@ export interface TableDescription extends TableSummary {
   readonly undecoded: number;
   /** Offsets that left the log before they were copied. */
   readonly missed: number;
+  /** The sum of the shards' `next`, which equals `rows` plus all counts in `skipped`. Earlier releases omit both. */
+  readonly offsets?: number;
+  readonly skipped?: readonly SkippedOffsets[];
   readonly readerConfig: Readonly<Record<string, string>>;
+}
+
+/** Offsets that the table has passed and that are not rows. */
+export interface SkippedOffsets {
+  readonly reason:
+    | 'beforeTable'
+    | 'markers'
+    | 'aborted'
+    | 'compacted'
+    | 'expired'
+    | 'tooOld'
+    | 'malformed'
+    | 'missed'
+    | 'unrecorded';
+  readonly count: number;
+  readonly description: string;
+  /** Present if this is probably a mistake. */
+  readonly warning?: string;
 }
 
 export interface LoadedTable {

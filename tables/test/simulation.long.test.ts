@@ -1,9 +1,10 @@
 import { StorageError, sleep } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { cases, seed } from '../../test/support/seeds.ts';
+import { accountOf } from '../src/accounting.ts';
 import { DAY_MS } from '../src/days.ts';
 import { tableCodec } from '../src/table-row.ts';
-import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
+import { countsOf, GRACE_MS, jsonEncoder, openWorld } from './world.ts';
 
 const SHARDS = 3;
 
@@ -37,7 +38,9 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
     const world = await openWorld(seed);
     const { storage, clock, random, store } = world;
     const pick = (count) => Math.floor(random.next() * count);
-    const topic = await world.create('t', { shards: SHARDS, retention: { ms: 5000 }, segment: { ms: 5000 } });
+    const table = { every: 1000, retention: 10 * DAY_MS };
+    const counts = { markers: 0, aborted: 0, tooOld: 0 };
+    const topic = await world.create('t', { shards: SHARDS, table, retention: { ms: 5000 }, segment: { ms: 5000 } });
     const faults = { isOn: true };
     const writers = [await startWriter(world, faults), await startWriter(world, faults)];
     const expected = Array.from({ length: SHARDS }, () => []);
@@ -46,10 +49,15 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
       const values = Array.from({ length: 1 + pick(5) }, (_, at) => `${shard}/${step}/${at}`);
       const outcome = ['commit', 'abort'][pick(6)];
       const transaction = outcome && { producer: { id: step, epoch: 0, sequence: 0 }, transactional: true };
-      await world.append('t', values, { shard, timestamp: clock.wall() - pick(3) * DAY_MS, ...transaction });
+      const isTooOld = pick(10) === 0;
+      const timestamp = clock.wall() - (isTooOld ? 20 : pick(3)) * DAY_MS;
+      await world.append('t', values, { shard, timestamp, ...transaction });
       await clock.advance(pick(1500));
       if (outcome) await storage.shard(topic, shard).endTransaction({ producerId: step, producerEpoch: 0, outcome });
-      if (outcome !== 'abort') expected[shard].push(...values);
+      if (outcome) counts.markers++;
+      if (outcome === 'abort') counts.aborted += values.length;
+      else if (isTooOld) counts.tooOld += values.length;
+      else expected[shard].push(...values);
       if (pick(30) === 0) {
         writers.shift().crash();
         writers.push(await startWriter(world, faults));
@@ -65,6 +73,9 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
     faults.isOn = false;
     await clock.advance(3 * GRACE_MS);
     expect(store.values('t')).toEqual(expected.flat());
+    const rows = expected.flat().length;
+    const offsets = rows + counts.markers + counts.aborted + counts.tooOld;
+    expect(await countsOf(writers[0].tables)).toEqual({ offsets, rows, ...counts });
     // a paused writer may have added orphans after the last sweep, and those go after the next commit
     await world.append('t', ['last']);
     await clock.advance(3 * GRACE_MS);
@@ -73,9 +84,13 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
   },
 );
 
+/** Also checks that the row accounts for every offset. */
 async function snapshotsInMeta({ meta }) {
   const [entry] = (await meta.list({ prefix: 'table/' })).entries;
-  return entry === undefined ? [] : tableCodec.decode(entry.value, entry.key).snapshots;
+  if (entry === undefined) return [];
+  const row = tableCodec.decode(entry.value, entry.key);
+  expect(accountOf(row).skipped.map(({ reason }) => reason)).not.toContain('unrecorded');
+  return row.snapshots;
 }
 
 /** Each request may be slow, be paused for longer than the grace period, fail, or take effect and then fail. */

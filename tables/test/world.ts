@@ -138,3 +138,9 @@ function fileOf(rows) {
   const ranges = { shards: bounds('shard'), offsets: bounds('offset'), timestamps: bounds('timestamp') };
   return { content, stats: { day: dayOf(rows[0].timestamp), rows: rows.length, bytes: content.length, ...ranges } };
 }
+
+/** The offsets of a table by reason. */
+export async function countsOf(tables, { id } = tables.list()[0]) {
+  const { offsets, rows, skipped } = await tables.describe(id);
+  return { offsets, rows, ...Object.fromEntries(skipped.map(({ reason, count }) => [reason, count])) };
+}

@@ -19,18 +19,21 @@ export function tableListText(tables: readonly TableJson[]): string {
 }
 
 export function tableText(described: TableDescriptionJson): string {
-  const { topic, location, snapshots, undecoded, missed, query } = described;
+  const { topic, location, snapshots, undecoded, missed, query, skipped } = described;
   const facts = [
     ['Location', location ?? 'none yet'],
     ['Snapshots', snapshots],
     ...(undecoded > 0 ? [['Undecoded rows', `${undecoded} (see their error column)`]] : []),
-    ...(missed > 0 ? [['Missed offsets', `${missed} (removed from the log before they were copied)`]] : []),
+    ...(missed > 0 && skipped === undefined
+      ? [['Missed offsets', `${missed} (removed from the log before they were copied)`]]
+      : []),
   ];
   const columns = described.columns.map(({ name, type }) => [name, type]);
   const shards = described.shards.map(({ shard, next, lag }) => [shard, next, lagText(described, lag)]);
   return [
     tableListText([described]),
     table(['Topic', topic], facts),
+    ...(skipped?.length ? [offsetsText(described)] : []),
     table(['COLUMN', 'TYPE'], columns),
     table(['SHARD', 'NEXT OFFSET', 'LAG'], shards),
     ...(query === undefined ? [] : [`Query it with DuckDB:\n${query}\n`]),
@@ -46,6 +49,16 @@ export function topicTablesText(tables: readonly NamedTable[]): string {
 export function deletedTopicNote({ name, state }: NamedTable): string {
   if (state === 'dropping') return `Its table ${name} is dropped.\n`;
   return `Its table is kept as ${name}, without the records that had not been copied yet.\nDelete it with: robust-server table drop ${name}\n`;
+}
+
+function offsetsText({ rows, offsets = 0, skipped = [] }: TableDescriptionJson): string {
+  const lines = [
+    ['rows', rows, 'In the table'],
+    ...skipped.map(({ reason, count, description }) => [reason, count, description]),
+    ['total', offsets, "The sum of the shards' next offsets"],
+  ];
+  const warnings = skipped.map(({ reason, warning }) => (warning ? `Warning (${reason}): ${warning}.\n` : ''));
+  return table(['OFFSETS', 'COUNT', 'MEANING'], lines) + warnings.join('');
 }
 
 function lagText({ state }: NamedTable, lag: number | undefined): string {

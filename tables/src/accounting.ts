@@ -1,0 +1,50 @@
+/** Each offset below a table's positions is a row, or is counted under one reason. */
+import type { SkipCounts, TableHead, TableRow } from './table-row.ts';
+import type { SkippedOffsets } from './tables.ts';
+
+const REASONS: readonly Omit<SkippedOffsets, 'count'>[] = [
+  { reason: 'beforeTable', description: 'Left the log before the table began' },
+  { reason: 'markers', description: 'Transaction markers' },
+  { reason: 'aborted', description: 'Records of aborted transactions' },
+  { reason: 'compacted', description: 'Removed by log compaction before they were copied' },
+  { reason: 'expired', description: 'Rows that table.retention has removed' },
+  {
+    reason: 'tooOld',
+    description: 'Already older than table.retention when they were copied',
+    warning: "Check the producers' clocks, and that their timestamps are in milliseconds",
+  },
+  {
+    reason: 'malformed',
+    description: 'In a malformed batch, which is stored as one row',
+    warning: 'See the error column of that row',
+  },
+  {
+    reason: 'missed',
+    description: 'Left the log before they were copied',
+    warning: 'The table lacks any records that they held',
+  },
+  { reason: 'unrecorded', description: 'Skipped or expired by an earlier release, which recorded no reason' },
+];
+
+export function accountOf(head: TableHead): { offsets: number; skipped: SkippedOffsets[] } {
+  const offsets = total(head.next);
+  const recorded = { ...head.skipped, missed: head.missed };
+  const counts = { ...recorded, unrecorded: offsets - head.totals.rows - total(recorded) };
+  const all = REASONS.map((each) => ({ ...each, count: counts[each.reason] ?? 0 }));
+  return { offsets, skipped: all.filter(({ count }) => count !== 0) };
+}
+
+/** Counts the rows that `base` has and `row` lacks as expired. */
+export function withExpired(base: TableRow, row: TableRow): TableRow {
+  const skipped = { ...row.skipped };
+  addSkipped(skipped, 'expired', base.totals.rows - row.totals.rows);
+  return { ...row, skipped };
+}
+
+export function addSkipped(counts: SkipCounts, reason: keyof SkipCounts, count: number): void {
+  if (count > 0) counts[reason] = (counts[reason] ?? 0) + count;
+}
+
+function total(counts: Readonly<Record<string, number>>): number {
+  return Object.values(counts).reduce((sum, count) => sum + count, 0);
+}

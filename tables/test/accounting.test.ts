@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { ChunkTally } from '../src/chunk-tally.ts';
+import { DAY_MS } from '../src/days.ts';
+import { tableCodec } from '../src/table-row.ts';
+import { countsOf, openWorld } from './world.ts';
+
+test('trimmed, old and expired records are counted under their reasons, and likely mistakes have a warning', async () => {
+  const { storage, clock, start, create, append } = await openWorld();
+  const shard = storage.shard(await create('t', { table: { every: 1000, retention: 9 * DAY_MS } }), 0);
+  await append('t', ['trimmed', 'a', 'b'], { timestamp: clock.wall() - 5 * DAY_MS });
+  await append('t', ['c', 'd', 'e'], { timestamp: Math.floor(clock.wall() / 1000) });
+  await shard.trim(1);
+  const tables = await start();
+  await clock.advance(2000);
+  await append('t', ['missed', 'row']);
+  await shard.trim(7);
+  await storage.alterTopic('t', { table: { every: 1000, retention: DAY_MS } });
+  await clock.advance(2000);
+  expect(await countsOf(tables)).toEqual({ offsets: 8, rows: 1, beforeTable: 1, expired: 2, tooOld: 3, missed: 1 });
+  const { skipped } = await tables.describe(tables.list()[0].id);
+  expect(skipped.filter(({ warning }) => warning).map(({ reason }) => reason)).toEqual(['tooOld', 'missed']);
+});
+
+test('offsets that an earlier release skipped are shown as unrecorded', async () => {
+  const { meta, clock, start, create, append } = await openWorld();
+  await create('t', { table: { every: 1000, retention: DAY_MS } });
+  await append('t', ['a', 'b'], { timestamp: 1 });
+  const tables = await start();
+  await clock.advance(2000);
+  const [{ key, value }] = (await meta.list({ prefix: 'table/' })).entries;
+  const old = tableCodec.encode({ ...tableCodec.decode(value, key), skipped: undefined });
+  await meta.commit({ id: 'old', puts: [{ key, value: old }] });
+  await append('t', ['c'], { timestamp: 1 });
+  await clock.advance(2000);
+  expect(await countsOf(tables)).toEqual({ offsets: 3, rows: 0, tooOld: 1, unrecorded: 2 });
+});
+
+test.each([
+  ['holes in and before a batch', { records: 4, from: 5, lost: 2, rows: 4 }, { compacted: 9 }],
+  ['the second half of a compacted batch', { records: 4, from: 15, lost: 0, rows: 3 }, { compacted: 2 }],
+  ['a malformed batch', { records: 10, from: 10, lost: 0, rows: 1 }, { malformed: 9 }],
+])('the tally explains %s', (_, { records, from, lost, rows }, expected) => {
+  const counts = {};
+  const tally = new ChunkTally(counts);
+  tally.addRange([{ kind: 'visible', base: 10, end: 20, records }], { from, to: 20, lost });
+  tally.finish(rows);
+  expect(counts).toEqual(expected);
+});
