@@ -68,14 +68,20 @@ test("a deleted topic's table is kept, and a new topic with the same name cannot
     expect(await eventually(list, ({ length }) => length === 1)).toMatchObject([
       { name: kept, state: 'kept', rows: 1 },
     ]);
-    expect([first, second].map(hintOf).map(existsSync)).toEqual([true, false]);
+    const keptFile = `${first.location}/metadata/kept.metadata.json`;
+    await eventually(
+      () => existsSync(hintOf(first)),
+      (exists) => !exists,
+    );
+    expect([keptFile, hintOf(second)].map(existsSync)).toEqual([true, false]);
+    expect(await run(`table describe ${kept}`)).toContain(`iceberg_scan('${keptFile}')`);
 
     await createTable('orders');
     await run('topic delete orders');
     expect((await attempt('table drop orders')).error).toMatch(/Did you mean orders@\w+ or orders@\w+\?/);
     expect(await run(`table drop ${kept}`)).not.toMatch(/rebuilt/);
     await eventually(list, ({ length }) => length === 1);
-    expect(existsSync(hintOf(first))).toBe(false);
+    expect(existsSync(keptFile)).toBe(false);
   }));
 
 test('an interrupted --drop-table says how to drop the table, and so does repeating it', () =>

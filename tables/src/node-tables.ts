@@ -14,6 +14,7 @@ import { metadataPath } from './folder.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import type { IcebergType } from './schema.ts';
 import { Slots } from './slots.ts';
+import { KEPT_METADATA } from './superseded.ts';
 import { keyOf, type TableHead } from './table-row.ts';
 import { type StoredTable, TableRows } from './table-rows.ts';
 import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
@@ -87,6 +88,7 @@ export class NodeTables implements Tables {
       undecoded: row.undecoded,
       missed: row.missed,
       ...accountOf(row),
+      ...(row.isSuperseded && { metadataFile: KEPT_METADATA }),
       readerConfig: await this.#readerConfig(row),
     };
   }

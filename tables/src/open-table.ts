@@ -5,6 +5,7 @@ import { Draft } from './draft.ts';
 import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { BASE_COLUMNS } from './schema.ts';
+import { closedVersion, closeFolder, reopenFolder } from './superseded.ts';
 import { type Horizon, keyOf, type TableRow } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
 
@@ -81,23 +82,30 @@ export class OpenTable {
   async reconcile(): Promise<boolean> {
     const { folder, row } = this;
     await folder.checkMark();
-    const hinted = Number(await folder.find(VERSION_HINT));
+    const hint = await folder.find(VERSION_HINT);
+    const closed = hint === undefined ? await closedVersion(folder) : undefined;
+    const hinted = closed ?? Number(hint);
     if (hinted > row.version && (await folder.find(metadataPath(hinted)))?.includes(row.id)) {
       // the guard fails if another node has simply committed since the row was read
       await this.#context.rows.delete(this.#stored);
       return false;
     }
-    if (hinted !== row.version) await this.#publish();
+    const isClosed = closed !== undefined;
+    if (isClosed && !row.isSuperseded) await reopenFolder(folder);
+    if (hinted !== row.version || isClosed !== (row.isSuperseded === true)) await this.#publish();
     return true;
   }
 
   async #publish(): Promise<void> {
     for (let row = this.row; ; ) {
-      await this.folder.put(metadataPath(row.version), Buffer.from(JSON.stringify(tableMetadata(row))));
-      await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));
+      const metadata = Buffer.from(JSON.stringify(tableMetadata(row)));
+      await this.folder.put(metadataPath(row.version), metadata);
+      if (row.isSuperseded) await closeFolder(this.folder, row.version, metadata);
+      else await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));
       // if this node was paused, it may just have overwritten a newer writer's hint
       const latest = (await this.#context.rows.read(keyOf(row)))?.row;
-      if (latest?.id !== row.id || latest.version === row.version || latest.isDropping) return;
+      if (latest?.id !== row.id || latest.isDropping) return;
+      if (latest.version === row.version && latest.isSuperseded === row.isSuperseded) return;
       row = latest;
     }
   }

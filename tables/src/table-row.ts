@@ -34,6 +34,8 @@ export interface TableHead {
   readonly horizon?: Horizon | undefined;
   readonly problem?: string | undefined;
   readonly isDropping?: true;
+  /** A newer topic has had the name of this table's folder. */
+  readonly isSuperseded?: true | undefined;
 }
 
 export interface TableRow extends TableHead {

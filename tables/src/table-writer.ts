@@ -8,6 +8,7 @@ import { TableFolder } from './folder.ts';
 import { type CopyPlan, LogCopy } from './log-copy.ts';
 import { createRow, OpenTable } from './open-table.ts';
 import { RetriedStep } from './retried-step.ts';
+import { supersededFlag, updateSuperseded } from './superseded.ts';
 import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
 import { compact } from './upkeep/compact.ts';
@@ -34,7 +35,7 @@ export class TableWriter {
   #copiedAt = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
-  #published: Pick<TableHead, 'id' | 'version'> | undefined;
+  #published: Pick<TableHead, 'id' | 'version' | 'isSuperseded'> | undefined;
   #sweptList: string | undefined;
   #running: Promise<void> | undefined;
   #sweeping: Promise<void> | undefined;
@@ -95,11 +96,14 @@ export class TableWriter {
     const head = this.#context.rows.head(this.#key);
     if (head === undefined) return source !== undefined;
     if (head.isDropping || !this.#isPublished(head)) return true;
+    if (head.isSuperseded !== supersededFlag(this.#context.storage, head)) return true;
     return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
   }
 
-  #isPublished({ id, version }: TableHead): boolean {
-    return this.#published?.id === id && this.#published.version === version;
+  #isPublished({ id, version, isSuperseded }: TableHead): boolean {
+    return (
+      this.#published?.id === id && this.#published.version === version && this.#published.isSuperseded === isSuperseded
+    );
   }
 
   #isTidyDue(head: TableHead, source: TableSource): boolean {
@@ -159,8 +163,8 @@ export class TableWriter {
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
     await this.#expire(table);
-    const { id, version } = table.row;
-    this.#published = { id, version };
+    const { id, version, isSuperseded } = table.row;
+    this.#published = { id, version, isSuperseded };
     if (source !== undefined && this.#isTidyDue(table.row, source))
       await this.#steps.tidy.run(() => this.#tidy(table, this.#firstKeptDay(source)));
   }
@@ -175,7 +179,7 @@ export class TableWriter {
       await this.#drop(stored);
       return undefined;
     }
-    const table = await OpenTable.open(context, stored);
+    const table = await OpenTable.open(context, await updateSuperseded(context, stored));
     // a hint is also checked before each sweep, which would delete the version that an outdated hint names
     const mustReconcile = !this.#isPublished(table.row) || this.#dueHorizon(table.row) !== undefined;
     if (mustReconcile && !(await table.reconcile())) {

@@ -45,6 +45,8 @@ export interface TableDescription extends TableSummary {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly shards: readonly { readonly shard: number; readonly next: number; readonly lag?: number }[];
   readonly snapshots: number;
+  /** The file in `location` that readers must open, if a newer topic has had the folder's name. */
+  readonly metadataFile?: string;
   /** Rows whose `error` column is set. */
   readonly undecoded: number;
   /** Offsets that left the log before they were copied. */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { GRACE_MS, openWorld } from './world.ts';
 
 async function withOneRow() {
@@ -17,11 +17,40 @@ test("a deleted topic's table is kept until it is dropped, and a new topic gets 
   await append('t', ['new']);
   await clock.advance(3 * GRACE_MS);
   const [kept, active] = ['kept', 'active'].map((wanted) => tables.list().find(({ state }) => state === wanted));
-  expect([store.values(kept.folder), store.values(active.folder)]).toEqual([['a'], ['new']]);
-  expect(store.unused('t')).toEqual([]);
+  expect([store.values(kept.folder, store.keptSnapshot('t')), store.values(active.folder)]).toEqual([['a'], ['new']]);
+  expect(store.unused('t', store.keptSnapshot('t'))).toEqual([]);
   await tables.drop(kept.id);
   await clock.advance(1000);
   expect([tables.list(), store.names('t/')]).toEqual([[active], []]);
+});
+
+test("a kept table's folder stops answering once a new topic has its name, and stays so", async () => {
+  const { storage, clock, store, tables, create, start } = await withOneRow();
+  await storage.deleteTopic('t');
+  await clock.advance(3 * GRACE_MS);
+  expect(store.values('t')).toEqual(['a']);
+  const hint = store.files.get('t/metadata/version-hint.text');
+  await create('t', { table: { to: 'none' } });
+  await clock.advance(1000);
+  expect(store.metadata('t')).toBeUndefined();
+  await storage.deleteTopic('t');
+  await tables.close();
+  // a node of an earlier release writes the hint again
+  store.files.set('t/metadata/version-hint.text', hint);
+  await start();
+  await clock.advance(1000);
+  expect([store.metadata('t'), store.values('t', store.keptSnapshot('t'))]).toEqual([undefined, ['a']]);
+});
+
+test('a folder that was closed by a node with an outdated list of topics is reopened', async () => {
+  const { storage, clock, store } = await withOneRow();
+  const before = store.names('t/').sort();
+  const outdated = vi.spyOn(storage, 'topicById').mockReturnValue(undefined);
+  await clock.advance(1000);
+  expect(store.metadata('t')).toBeUndefined();
+  outdated.mockRestore();
+  await clock.advance(1000);
+  expect([store.values('t'), store.names('t/').sort()]).toEqual([['a'], before]);
 });
 
 test('a table that is turned off and on again resumes', async () => {

@@ -45,6 +45,11 @@ export class MemoryStore {
     return version && JSON.parse(this.files.get(`${folder}/metadata/v${version}.metadata.json`));
   }
 
+  /** The current snapshot of a table whose topic was created again. */
+  keptSnapshot(folder) {
+    return JSON.parse(this.files.get(`${folder}/metadata/kept.metadata.json`)).snapshots.at(-1);
+  }
+
   /** The files of a snapshot, by default the current one. */
   plan(folder, snapshot = this.metadata(folder).snapshots.at(-1)) {
     const list = snapshot['manifest-list'].slice(`${this.url}/${folder}/`.length);
@@ -62,8 +67,8 @@ export class MemoryStore {
   }
 
   /** The data files and manifests that the current snapshot does not use. */
-  unused(folder) {
-    const { list, manifests, files } = this.plan(folder);
+  unused(folder, snapshot = undefined) {
+    const { list, manifests, files } = this.plan(folder, snapshot);
     const used = new Set([list, ...[...manifests, ...files].map(({ path }) => path)]);
     return this.names(`${folder}/`).filter((name) => /\.(avro|parquet)$/.test(name) && !used.has(name));
   }

@@ -1,7 +1,12 @@
 /** DuckDB statements that read a table from its folder, one on each line. They use the reader's own credentials. */
-export function duckDbQuery(location: string, readerConfig: Readonly<Record<string, string>>): string {
+export function duckDbQuery(
+  location: string,
+  readerConfig: Readonly<Record<string, string>>,
+  metadataFile?: string,
+): string {
   const options = secretOptions(location, readerConfig);
-  const select = `SELECT * FROM iceberg_scan(${literal(location)}) LIMIT 10;`;
+  const path = metadataFile === undefined ? location : `${location}/${metadataFile}`;
+  const select = `SELECT * FROM iceberg_scan(${literal(path)}) LIMIT 10;`;
   if (options.length === 0) return select;
   const store = location.slice(0, location.lastIndexOf('/') + 1);
   return `CREATE OR REPLACE SECRET robustmq (${options.join(', ')}, SCOPE ${literal(store)});\n${select}`;

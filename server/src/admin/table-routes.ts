@@ -77,9 +77,9 @@ export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
       const { id, name } = findTable(request, context, 'describe', request.params.name);
       const table = await tablesOf(context)?.describe(id);
       if (table === undefined) throw unknownTable(name);
-      const { location, state, readerConfig } = table;
+      const { location, state, readerConfig, metadataFile } = table;
       const isReadable = location !== undefined && state !== 'dropping';
-      return { ...withName(table), ...(isReadable && { query: duckDbQuery(location, readerConfig) }) };
+      return { ...withName(table), ...(isReadable && { query: duckDbQuery(location, readerConfig, metadataFile) }) };
     },
   );
 
