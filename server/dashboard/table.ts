@@ -74,7 +74,7 @@ function QueryCard({ query }: { readonly query: string }): View {
   return card('Query with DuckDB', h(Form, { action: 'Copy', submit }, h('pre', { ref: text }, query)));
 }
 
-function DropCard({ name, topic, state }: TableDescriptionJson): View {
+function DropCard({ name, topic, state, rowsNotInLog = 0 }: TableDescriptionJson): View {
   const mayDrop = useMay('topic', topic)('delete');
   const run = async (): Promise<void> => {
     await call('DELETE', url(['tables', name]));
@@ -82,6 +82,7 @@ function DropCard({ name, topic, state }: TableDescriptionJson): View {
   };
   const effect = [
     'All files of the table are deleted permanently.',
+    rowsNotInLog > 0 && ` The log no longer has up to ${count(rowsNotInLog)} of its records.`,
     state === 'active' &&
       ' It is then rebuilt from the records that are still in the topic. To prevent that, first set table.to to none.',
   ];

@@ -86,6 +86,7 @@ export async function command(
     readonly node?: RunningNode;
     readonly cwd?: string;
     readonly stdin?: string | Uint8Array;
+    readonly isTerminal?: boolean;
     readonly signal?: AbortSignal;
     readonly env?: Io['env'];
   } = {},
@@ -95,7 +96,8 @@ export async function command(
   const io: Io = {
     env: { ...options.env, ...(options.node === undefined ? {} : { ROBUST_ADMIN_URL: urlOf(options.node) }) },
     cwd: options.cwd ?? tmpdir(),
-    stdin: inputOf(options.stdin ?? ''),
+    stdin: Object.assign(inputOf(options.stdin ?? ''), { isTTY: options.isTerminal === true }),
+    isTerminal: options.isTerminal === true,
     out: (text) => {
       out += text;
     },

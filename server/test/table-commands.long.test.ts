@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import { StorageError } from '@robustmq/core';
+import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { NodeTables } from '../../tables/src/node-tables.ts';
 import { eventually } from '../../test/support/wait.ts';
-import { urlOf, withNode } from './node-fixture.ts';
+import { command, urlOf, withNode } from './node-fixture.ts';
 import { tablesAt } from './table-fixture.ts';
 
 const withTables = (run) => withNode({}, (node) => run(tablesAt(urlOf(node)), urlOf(node)));
@@ -92,6 +92,36 @@ test('an interrupted --drop-table says how to drop the table, and so does repeat
       expect((await attempt('topic delete orders --drop-table')).error).toMatch(new RegExp(`${reason}.*${drop}`, 's'));
     await run(drop);
     await eventually(list, ({ length }) => length === 0);
+  }));
+
+test('dropping the only copy of records asks on a terminal, and tells a script', () =>
+  withTables(async ({ run, createTable }, url) => {
+    const type = (line, stdin) => command(line.split(' '), { env: { ROBUST_ADMIN_URL: url }, stdin, isTerminal: true });
+    await Promise.all(['a', 'b', 'c', 'whole'].map(createTable));
+    for (const name of 'abc') await run(`topic delete ${name}`);
+    for (const answer of ['', '\n', 'no\n'])
+      expect(await type('table drop a', answer)).toMatchObject({
+        code: 1,
+        error: expect.stringMatching(/up to 1 .*y\/N/),
+      });
+    expect(await run('table describe a')).toContain('kept');
+    expect((await type('table drop a', 'y\n')).out).toContain('dropped');
+    for (const line of ['table drop b --yes', 'table drop whole'])
+      expect(await type(line)).toMatchObject({ code: 0, error: '' });
+    expect(await run('table drop c')).toContain('no longer has up to 1 of its records');
+  }));
+
+test('describing a table warns of records that were older than its retention', () =>
+  withNode({}, async (node) => {
+    const { run } = tablesAt(urlOf(node));
+    await run('topic create t --table-every 1s --table-retention 7d');
+    const batch = encodeBatch([{ timestamp: 1_700_000_000, key: null, value: Buffer.from('in seconds') }]);
+    await node.storage.shard(node.storage.topic('t'), 0).append([batch]);
+    const text = await eventually(
+      () => run('table describe t'),
+      (out) => out.includes('OFFSETS'),
+    );
+    expect(text).toMatch(/^tooOld +1 .*^total +1 .*^Warning.*milliseconds/ms);
   }));
 
 test('a dropped table is rebuilt unless its topic has stopped writing to it', () =>

@@ -1,4 +1,6 @@
 /** Each offset below a table's positions is a row, or is counted under one reason. */
+import { lagFrom, type Topic } from '@robustmq/core';
+import type { LogEnds } from './backlog.ts';
 import type { SkipCounts, TableHead, TableRow } from './table-row.ts';
 import type { SkippedOffsets } from './tables.ts';
 
@@ -32,6 +34,16 @@ export function accountOf(head: TableHead): { offsets: number; skipped: SkippedO
   const counts = { ...recorded, unrecorded: offsets - head.totals.rows - total(recorded) };
   const all = REASONS.map((each) => ({ ...each, count: counts[each.reason] ?? 0 }));
   return { offsets, skipped: all.filter(({ count }) => count !== 0) };
+}
+
+/** An upper bound of the rows that a rebuilt table would lack. `topic` and `ends` are undefined for a deleted topic. */
+export function rowsNotInLog(head: TableHead, topic: Topic | undefined, ends: LogEnds | undefined): number {
+  const { next, totals, missed, skipped } = head;
+  if (ends === undefined || topic?.settings.cleanup !== 'delete') return totals.rows;
+  let gone = total(next) - missed - (skipped?.beforeTable ?? 0);
+  for (const [shard, offsets] of ends.offsets.entries())
+    if (offsets !== undefined) gone -= lagFrom(0, offsets) - lagFrom(next[shard] ?? 0, offsets);
+  return Math.max(0, Math.min(totals.rows, gone));
 }
 
 /** Counts the rows that `base` has and `row` lacks as expired. */

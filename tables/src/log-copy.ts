@@ -1,6 +1,13 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
-import { forEachBatch, isVisibleToReaders, Pace, StorageError, type Topic } from '@robustmq/core';
-import { isControl, nextOffset } from '@robustmq/core/batch';
+import {
+  forEachBatch,
+  isControl,
+  isVisibleToReaders,
+  nextOffset,
+  Pace,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { addSkipped } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';

@@ -7,7 +7,7 @@ import {
   tablePositionsOf,
   tableSettingsOf,
 } from '@robustmq/core/internal';
-import { accountOf } from './accounting.ts';
+import { accountOf, rowsNotInLog } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { metadataPath } from './folder.ts';
@@ -73,6 +73,8 @@ export class NodeTables implements Tables {
     const row = (await this.#read(tableId))?.row;
     if (row === undefined) return undefined;
     const ends = await this.#endsOf(row);
+    const topic = this.#context.storage.topicById(row.topicId);
+    const logEnds = ends ?? (topic && (await readLogEnds(this.#context, topic)));
     const [lag, lags] = [knownLag(ends, row), ends === undefined ? [] : lagsOf(ends, row.next)];
     const shards = ends === undefined ? Object.keys(row.next).map(Number) : [...lags.keys()];
     return {
@@ -88,6 +90,7 @@ export class NodeTables implements Tables {
       undecoded: row.undecoded,
       missed: row.missed,
       ...accountOf(row),
+      rowsNotInLog: rowsNotInLog(row, topic, logEnds),
       ...(row.isSuperseded && { metadataFile: KEPT_METADATA }),
       readerConfig: await this.#readerConfig(row),
     };

@@ -45,6 +45,8 @@ export interface TableDescription extends TableSummary {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly shards: readonly { readonly shard: number; readonly next: number; readonly lag?: number }[];
   readonly snapshots: number;
+  /** An upper bound of the rows whose records the log no longer has. Dropping the table loses them. */
+  readonly rowsNotInLog?: number;
   /** The file in `location` that readers must open, if a newer topic has had the folder's name. */
   readonly metadataFile?: string;
   /** Rows whose `error` column is set. */

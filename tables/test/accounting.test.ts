@@ -46,3 +46,20 @@ test.each([
   tally.finish(rows);
   expect(counts).toEqual(expected);
 });
+
+test('a table knows how many of its rows the log no longer has', async () => {
+  const { storage, clock, start, create, append } = await openWorld();
+  const shard = storage.shard(await create('t'), 0);
+  await append('t', ['trimmed', 'a', 'b', 'c']);
+  await shard.trim(1);
+  const tables = await start();
+  await clock.advance(2000);
+  const count = async () => (await tables.describe(tables.list()[0].id)).rowsNotInLog;
+  expect(await count()).toBe(0);
+  await shard.trim(3);
+  await storage.alterTopic('t', { table: { to: 'none' } });
+  await append('t', ['not copied']);
+  expect(await count()).toBe(2);
+  await storage.deleteTopic('t');
+  expect(await count()).toBe(3);
+});

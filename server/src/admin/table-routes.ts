@@ -35,6 +35,8 @@ export interface DroppedTableJson {
   readonly dropped: string;
   /** The topic still has the setting, so a new table begins at the start of its log. */
   readonly isRebuilt: boolean;
+  /** An upper bound of the rows whose records the log no longer has. Absent if there are none. */
+  readonly rowsNotInLog?: number;
 }
 
 type ByName = { Params: { name: string } };
@@ -90,12 +92,21 @@ export function tableRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 202: 'the files are being deleted', 404: 'error' },
     }),
     async (request, reply): Promise<DroppedTableJson> => {
-      const { id, name, state } = findTable(request, context, 'delete', request.params.name);
+      const table = findTable(request, context, 'delete', request.params.name);
+      const { id, name, state } = table;
+      const rowsNotInLog = await countRowsNotInLog(context, table);
       await tablesOf(context)?.drop(id);
       reply.code(202);
-      return { dropped: name, isRebuilt: state === 'active' };
+      return { dropped: name, isRebuilt: state === 'active', ...(rowsNotInLog > 0 && { rowsNotInLog }) };
     },
   );
+}
+
+/** A node or a store that does not answer must not hold up a drop, so all rows then count. */
+async function countRowsNotInLog(context: AdminContext, { id, rows }: NamedTable): Promise<number> {
+  const described = tablesOf(context)?.describe(id);
+  if (described === undefined || !(await settlesWithin(context.clock, LAG_TIMEOUT_MS, described))) return rows;
+  return (await described)?.rowsNotInLog ?? rows;
 }
 
 /** A table appears a moment after its topic gets the setting, and a script may ask for it at once. */

@@ -1,6 +1,7 @@
 import { TABLES } from '../../admin/paths.ts';
 import type { DroppedTableJson, TableDescriptionJson, TablesJson } from '../../admin/table-routes.ts';
 import { AdminClient } from '../admin-client.ts';
+import { askYesOrNo, isInteractive } from '../ask.ts';
 import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult } from '../command.ts';
 import { pages } from '../pages.ts';
 import { tableListText, tableText } from '../table-text.ts';
@@ -44,17 +45,39 @@ export const tableDrop: Command = {
   summary: 'Delete a table with all its files',
   operands: 'TABLE',
   minOperands: 1,
-  flags: FLAGS,
+  flags: { ...FLAGS, yes: { help: 'Do not ask for confirmation' } },
   notes: [
     NAME_NOTE,
+    'On a terminal and without --json, it asks first if the table may hold records that the log no longer has.',
     'An active table is then rebuilt from the records that are still in the log. To prevent that, first run: topic alter TOPIC --table-to none',
   ],
   async run(call) {
+    if (!(await isDropConfirmed(call))) {
+      call.io.error('The table was not dropped.\n');
+      return 1;
+    }
     const result = await new AdminClient(call).json<DroppedTableJson>('DELETE', tablePath(call));
+    const loss = result.rowsNotInLog ? `The log no longer has up to ${result.rowsNotInLog} of its records.\n` : '';
     const note = result.isRebuilt ? 'Its topic still has the table setting, so it is rebuilt from the log.\n' : '';
-    return printResult(call, result, () => `Table ${result.dropped} dropped. Its files are being deleted.\n${note}`);
+    return printResult(
+      call,
+      result,
+      () => `Table ${result.dropped} dropped. Its files are being deleted.\n${loss}${note}`,
+    );
   },
 };
+
+async function isDropConfirmed(call: Call): Promise<boolean> {
+  if (call.flags.has('yes') || call.flags.has('json') || !isInteractive(call.io)) return true;
+  const {
+    name,
+    rows,
+    rowsNotInLog = rows,
+  } = await new AdminClient(call).json<TableDescriptionJson>('GET', tablePath(call));
+  if (rowsNotInLog === 0) return true;
+  const loss = `The log no longer has up to ${rowsNotInLog} of the records in table ${name}.`;
+  return await askYesOrNo(call.io, `${loss} Delete them permanently?`);
+}
 
 function tablePath(call: Call): string {
   return `${TABLES}/${encodeURIComponent(call.operands[0] ?? '')}`;
