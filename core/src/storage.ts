@@ -61,6 +61,7 @@ import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
+import { tableSettingsOf } from './topics/table-settings.ts';
 import { instancesOf } from './topics/tiers.ts';
 import { topicEvents } from './topics/topic-events.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
@@ -304,10 +305,17 @@ class NodeStorage implements Storage {
     return topic;
   }
 
-  async deleteTopic(name: string): Promise<void> {
-    const id = this.topic(name)?.id ?? '';
-    await this.#changes.delete(name);
-    this.#background.runFor('upkeep', id);
+  async deleteTopic(name: string, options: { readonly waitForTable?: boolean } = {}): Promise<void> {
+    const topic = this.topic(name);
+    if (topic === undefined) throw unknownTopic(name);
+    const remove = async (): Promise<void> => {
+      // during the wait, another request may have deleted the topic and a new one may have taken its name
+      if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
+      await this.#changes.delete(name);
+      this.#background.runFor('upkeep', topic.id);
+    };
+    if (options.waitForTable === false || tableSettingsOf(topic.settings) === undefined) return await remove();
+    await this.tablePositions.deleteWhenCopied(topic, remove);
   }
 
   topic(name: string): Topic | undefined {

@@ -6,7 +6,7 @@ import { Confirm } from './confirm.ts';
 import { card, hrefOf, note, type View } from './layout.ts';
 
 const EFFECT = 'All messages of the topic are deleted permanently, including archived ones.';
-const TABLE_KEPT = ' Its table is kept, without the records that have not been copied yet.';
+const TABLE_KEPT = ' Its table is kept, and catches up first unless it is stopped or failing.';
 const TABLE_DROPPED = ' Its table is deleted too, with all its files.';
 
 export function DeleteTopic({ topic: { name, tables } }: { readonly topic: TopicJson & TopicTablesJson }): View {

@@ -58,7 +58,7 @@ test("a deleted topic's table is kept, and a new topic with the same name cannot
   withTables(async ({ run, attempt, list, createTable }) => {
     const first = await createTable('orders');
     const kept = `orders@${first.id.slice(-12)}`;
-    expect(await run('topic delete orders')).toContain(`kept as ${kept}, without the records that had not been copied`);
+    expect(await run('topic delete orders')).toContain(`kept as ${kept}.\n`);
     await run('topic create orders');
     expect((await attempt('table drop orders')).error).toContain(`Did you mean ${kept}?`);
     expect(await run('topic delete orders --drop-table')).toBe('Topic orders deleted.\n');
@@ -82,6 +82,12 @@ test("a deleted topic's table is kept, and a new topic with the same name cannot
     expect(await run(`table drop ${kept}`)).not.toMatch(/rebuilt/);
     await eventually(list, ({ length }) => length === 1);
     expect(existsSync(keptFile)).toBe(false);
+  }));
+
+test('a table has all records of a topic that is deleted right after its creation', () =>
+  withTables(async ({ run, list }) => {
+    for (const line of ['topic create t --table-every 1h', 'pub t a', 'pub t b', 'topic delete t']) await run(line);
+    expect(await list()).toMatchObject([{ state: 'kept', rows: 2 }]);
   }));
 
 test('an interrupted --drop-table says how to drop the table, and so does repeating it', () =>

@@ -1,4 +1,4 @@
-import { isStorageError, type Meta, type Metrics } from '@robustmq/core';
+import type { Meta, Metrics } from '@robustmq/core';
 import {
   NO_TABLE,
   registerPools,
@@ -12,6 +12,7 @@ import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { metadataPath } from './folder.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
+import { deleteWhenCopied } from './last-copy.ts';
 import type { IcebergType } from './schema.ts';
 import { Slots } from './slots.ts';
 import { KEPT_METADATA } from './superseded.ts';
@@ -28,7 +29,6 @@ export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' |
 
 /** A store that hangs must not hold up the node's shutdown. An interrupted commit only leaves orphans. */
 const CLOSE_TIMEOUT_MS = 1000;
-const MAX_DROP_ATTEMPTS = 10;
 
 export class NodeTables implements Tables {
   readonly #stopping = new AbortController();
@@ -46,11 +46,12 @@ export class NodeTables implements Tables {
     });
     this.#writers = new Writers(this.#context, options.nodeId);
     const positions = tablePositionsOf(options.storage);
-    if (positions !== undefined)
-      positions.source = ({ id, settings }, shard) => {
-        const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
-        return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
-      };
+    if (positions === undefined) return;
+    positions.deleteWhenCopied = (topic, remove) => deleteWhenCopied(this.#context, this.#writers, topic, remove);
+    positions.source = ({ id, settings }, shard) => {
+      const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
+      return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
+    };
   }
 
   static async open(options: NodeTablesOptions): Promise<NodeTables> {
@@ -107,16 +108,12 @@ export class NodeTables implements Tables {
   }
 
   async drop(tableId: string): Promise<void> {
-    for (let attempt = 1; ; attempt++) {
-      const stored = await this.#read(tableId);
-      if (stored === undefined || stored.row.isDropping) return;
-      try {
-        await this.#context.rows.write({ ...stored.row, isDropping: true }, stored.revision);
-        return;
-      } catch (error) {
-        if (!isStorageError(error, 'META_GUARD_FAILED') || attempt === MAX_DROP_ATTEMPTS) throw error;
-      }
-    }
+    const { rows } = this.#context;
+    const head = rows.headById(tableId);
+    if (head === undefined) return;
+    await rows.update(keyOf(head), (row) =>
+      row.id !== tableId || row.isDropping ? undefined : { ...row, isDropping: true },
+    );
   }
 
   warnings(): TableWarning[] {
@@ -163,6 +160,7 @@ export class NodeTables implements Tables {
       store,
       ...(head.version > 0 && { folder, location }),
       ...totals,
+      ...(head.missed > 0 && { missed: head.missed }),
       ...(committedAt !== undefined && { committedAt }),
       ...(problem !== undefined && { problem }),
     };

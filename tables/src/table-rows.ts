@@ -1,4 +1,4 @@
-import { type FollowedRow, FollowedRows, type FollowedRowsOptions, StorageError } from '@robustmq/core';
+import { type FollowedRow, FollowedRows, type FollowedRowsOptions, isStorageError, StorageError } from '@robustmq/core';
 import { TABLE_ROWS } from '@robustmq/core/internal';
 import { HeadIndex } from './head-index.ts';
 import { headOf, keyOf, type TableHead, type TableRow, tableCodec } from './table-row.ts';
@@ -6,6 +6,8 @@ import { headOf, keyOf, type TableHead, type TableRow, tableCodec } from './tabl
 export type StoredTable = FollowedRow<TableRow>;
 
 type Options = Pick<FollowedRowsOptions<TableHead>, 'meta' | 'clock' | 'random' | 'logger'>;
+
+const MAX_UPDATE_ATTEMPTS = 10;
 
 /** Reads and changes the tables' rows in Meta, and keeps their heads in memory. */
 export class TableRows {
@@ -51,6 +53,21 @@ export class TableRows {
   /** @throws META_GUARD_FAILED unless the row still has `revision` (0: there is no row) */
   async write(row: TableRow, revision: number): Promise<StoredTable> {
     return { row, revision: await this.#commit(keyOf(row), revision, row) };
+  }
+
+  /** Changes a row, and retries after conflicts. Does nothing if there is none, or `change` returns undefined. */
+  async update(key: string, change: (row: TableRow) => TableRow | undefined): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      const stored = await this.read(key);
+      const row = stored && change(stored.row);
+      if (stored === undefined || row === undefined) return;
+      try {
+        await this.write(row, stored.revision);
+        return;
+      } catch (error) {
+        if (!isStorageError(error, 'META_GUARD_FAILED') || attempt === MAX_UPDATE_ATTEMPTS) throw error;
+      }
+    }
   }
 
   /** @throws META_GUARD_FAILED */

@@ -53,6 +53,12 @@ export class TableWriter {
     return this.#running !== undefined || this.#sweeping !== undefined;
   }
 
+  /** True while a running round may not have written its commit's version hint yet. */
+  get isPublishing(): boolean {
+    const head = this.#context.rows.head(this.#key);
+    return this.#running !== undefined && head !== undefined && !this.#isPublished(head);
+  }
+
   get problem(): string | undefined {
     return Object.values(this.#steps).find(({ problem }) => problem !== undefined)?.problem;
   }
@@ -63,6 +69,17 @@ export class TableWriter {
     this.#forgetObsoleteFailures(source);
     if (!this.#isCopyDue(source) && !this.#hasUpkeep(source) && !this.#hasUnreportedProblem()) return;
     this.#running = this.#runRound(source).finally(() => {
+      this.#running = undefined;
+    });
+  }
+
+  /** Starts a copy before it is due, unless a round is running or must back off. Any node may call it. */
+  copyNow(source: TableSource): void {
+    const { round, read } = this.#steps;
+    if (this.#running !== undefined || !round.isReady || !read.isReady) return;
+    this.#copiedAt = Number.NEGATIVE_INFINITY;
+    const copy = (): Promise<void> => round.run(() => this.#round(source));
+    this.#running = this.#context.slots.run('round', this.store, copy).finally(() => {
       this.#running = undefined;
     });
   }

@@ -33,6 +33,8 @@ export interface TableSummary {
   readonly rows: number;
   readonly files: number;
   readonly bytes: number;
+  /** Offsets that left the log before they were copied. A list omits it if there are none. */
+  readonly missed?: number;
   /** Wall time of the last commit that added rows. */
   readonly committedAt?: number;
   /** Why the table is not advancing, and what to do. */

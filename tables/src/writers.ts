@@ -6,7 +6,7 @@ import { keyOf, type TableHead } from './table-row.ts';
 import { type TableSource, TableWriter } from './table-writer.ts';
 import type { TableProgress, TableWarning } from './tables.ts';
 
-type TableKey = Pick<TableHead, 'topicId' | 'store'>;
+export type TableKey = Pick<TableHead, 'topicId' | 'store'>;
 
 const POLL_INTERVAL_MS = 500;
 const WARN_BEHIND_MS = 60_000;
@@ -60,6 +60,14 @@ export class Writers {
     return warnings;
   }
 
+  /** Only the writers of this node's own tables are polled and kept. */
+  writerOf({ topicId, store }: TableKey): TableWriter {
+    const key = keyOf({ topicId, store });
+    const table = this.#writers.get(key) ?? { topicId, store, writer: new TableWriter(this.#context, key, store) };
+    this.#writers.set(key, table);
+    return table.writer;
+  }
+
   /** Call after the context's signal has been aborted. */
   async stopped(): Promise<void> {
     await this.#loop.stop();
@@ -84,9 +92,7 @@ export class Writers {
       const key = keyOf({ topicId, store });
       if (own.has(key) || !isWriter(topicId)) return;
       own.add(key);
-      const table = this.#writers.get(key) ?? { topicId, store, writer: new TableWriter(this.#context, key, store) };
-      this.#writers.set(key, table);
-      table.writer.poll(sourceOf(storage, table));
+      this.writerOf({ topicId, store }).poll(sourceOf(storage, { topicId, store }));
     });
     for (const [key, { writer }] of this.#writers) if (!own.has(key) && !writer.isBusy) this.#writers.delete(key);
   }

@@ -62,7 +62,7 @@ test('the settings form stops a table, and the tab then lists it as kept', async
 test('deleting a topic keeps its table unless the box is checked, and a kept table can be dropped', async () => {
   const [{ id }] = await Promise.all(['invoices', 'drafts'].map(createTable));
   await open('topics/invoices/settings');
-  await expectText('Its table is kept, without the records that have not been copied yet');
+  await expectText('Its table is kept, and catches up first unless it is stopped or failing');
   await confirm('Delete', 'invoices');
   await page.waitForURL(/topics$/);
   await open('topics/drafts/settings');

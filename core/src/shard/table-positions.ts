@@ -5,6 +5,8 @@ import { tableSettingsOf } from '../topics/table-settings.ts';
 export class TablePositions {
   /** Until the tables have been loaded, nothing counts as copied. */
   source: (topic: Topic, shard: number) => number = () => 0;
+  /** Calls `remove`, which deletes the topic, once its table has caught up or has stopped advancing. */
+  deleteWhenCopied: (topic: Topic, remove: () => Promise<void>) => Promise<void> = (_, remove) => remove();
 
   /** The first offset that the table lacks. Infinity if the topic has no table. */
   of(topic: Topic, shard: number): number {

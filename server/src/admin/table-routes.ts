@@ -26,7 +26,7 @@ export interface TableJson extends NamedTable {
 
 export type TablesJson = TablePage<TableJson>;
 
-export interface TableDescriptionJson extends NamedTable, TableDescription {
+export interface TableDescriptionJson extends Pick<NamedTable, 'name'>, TableDescription {
   /** Statements for DuckDB. Absent while the table has no files. */
   readonly query?: string;
 }

@@ -12,7 +12,7 @@ export async function deleteTopic(context: AdminContext, name: string, dropsTabl
   const dropFrom = dropsTables ? tablesOf(context) : undefined;
   const topic = context.storage().topic(name);
   try {
-    await context.storage().deleteTopic(name);
+    await context.storage().deleteTopic(name, { waitForTable: !dropsTables });
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
     // they are not dropped here, because they may belong to an earlier topic with this name

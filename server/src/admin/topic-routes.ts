@@ -208,7 +208,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
   app.delete<ByName & { Querystring: { dropTable?: string } }>(
     `${TOPICS}/:name`,
     documented({
-      summary: 'Deletes a topic. By default its tables are kept, without the records that have not been copied yet',
+      summary: 'Deletes a topic. By default its table catches up first, and is kept',
       query: { dropTable: 'true: also delete its tables and their files' },
       responses: {
         200: 'deleted; the tables that are kept or being dropped',

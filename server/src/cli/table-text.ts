@@ -46,9 +46,10 @@ export function topicTablesText(tables: readonly NamedTable[]): string {
 }
 
 /** What has become of a table after its topic was deleted. */
-export function deletedTopicNote({ name, state }: NamedTable): string {
+export function deletedTopicNote({ name, state, missed }: NamedTable): string {
   if (state === 'dropping') return `Its table ${name} is dropped.\n`;
-  return `Its table is kept as ${name}, without the records that had not been copied yet.\nDelete it with: robust-server table drop ${name}\n`;
+  const loss = missed ? ` Offsets that it could not copy: ${missed}.` : '';
+  return `Its table is kept as ${name}.${loss}\nDelete it with: robust-server table drop ${name}\n`;
 }
 
 function offsetsText({ rows, offsets = 0, skipped = [] }: TableDescriptionJson): string {

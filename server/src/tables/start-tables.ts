@@ -2,7 +2,15 @@
 import type { Schemas } from '@robustmq/broker-common';
 import { followTopics } from '@robustmq/broker-common/internal';
 import { type Storage, sleep } from '@robustmq/core';
-import { Backoff, errorMessage, TABLE_ROWS, TABLES_DEFAULTS, tableSettingsOf } from '@robustmq/core/internal';
+import {
+  Backoff,
+  errorMessage,
+  settlesWithin,
+  TABLE_ROWS,
+  TABLES_DEFAULTS,
+  tablePositionsOf,
+  tableSettingsOf,
+} from '@robustmq/core/internal';
 import type { Tables } from '@robustmq/tables';
 import type { NodeEngines } from '../node/node-engines.ts';
 import type { NodeParts } from '../node/node-parts.ts';
@@ -18,6 +26,7 @@ export interface TableParts {
 
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 15_000;
+const DELETION_WAIT_MS = 20_000;
 
 /** If tables exist, waits for the first attempt to open them, so that a node that has started lists them. */
 export async function startTables(parts: NodeParts, given: TableParts): Promise<void> {
@@ -42,6 +51,14 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
     }
   };
   let opening = Promise.resolve();
+  const positions = tablePositionsOf(given.storage);
+  // the tables replace this when they open, but the first topic with a table may be deleted before that
+  if (positions !== undefined)
+    positions.deleteWhenCopied = async (topic, remove) => {
+      await settlesWithin(clock, DELETION_WAIT_MS, opening);
+      signal.throwIfAborted();
+      await (parts.tables === undefined ? remove() : positions.deleteWhenCopied(topic, remove));
+    };
   parts.readiness.warningSources.push(() => parts.tables?.warnings() ?? failure);
   parts.shutdown.addStorageClient('tables', async () => {
     stopping.abort();

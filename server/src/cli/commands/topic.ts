@@ -252,7 +252,7 @@ export const topicDelete: Command = {
     json: JSON_FLAG,
   },
   notes: [
-    'A table is kept by default. It lacks the records that had not been copied yet, so check its lag first: table ls',
+    'By default a table catches up first, and is kept. If it does not advance for 20 s, the topic is deleted anyway.',
     'If --drop-table is interrupted, the table may outlast its topic. Find it with table ls, and delete it with table drop.',
   ],
   async run(call) {

@@ -1,0 +1,95 @@
+/** Lets a table catch up before its topic is deleted. */
+import { StorageError, sleep, type Topic } from '@robustmq/core';
+import { NO_TABLE, tableSettingsOf } from '@robustmq/core/internal';
+import { addSkipped } from './accounting.ts';
+import { type LogEnds, readLogEnds, totalLag } from './backlog.ts';
+import type { TableContext } from './context.ts';
+import { keyOf, type TableRow } from './table-row.ts';
+import { sourceOf, type TableKey, type Writers } from './writers.ts';
+
+/** Shorter than the 30 s after which Kafka's clients give up on a request. */
+const STALL_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 100;
+/** Later passes copy what arrived meanwhile. A producer that never stops must not hold up the deletion. */
+const MAX_PASSES = 3;
+
+export async function deleteWhenCopied(
+  context: TableContext,
+  writers: Writers,
+  topic: Topic,
+  remove: () => Promise<void>,
+): Promise<void> {
+  const table = { topicId: topic.id, store: tableSettingsOf(topic.settings)?.to ?? NO_TABLE };
+  const readEnds = (): Promise<LogEnds> => readLogEnds(context, context.storage.topicById(topic.id) ?? topic);
+  let ends = await readEnds();
+  for (let pass = 0; pass < MAX_PASSES && (ends.failure !== undefined || lagOf(context, table, ends) > 0); pass++) {
+    const hasCaughtUp = await catchUp(context, writers, table, ends);
+    ends = await readEnds();
+    if (!hasCaughtUp) break;
+  }
+  await remove();
+  await recordRest(context, topic, table, ends);
+}
+
+function lagOf({ rows }: TableContext, table: TableKey, ends: LogEnds): number {
+  const head = rows.head(keyOf(table));
+  return totalLag(ends, head === undefined || head.isDropping ? {} : head.next);
+}
+
+/**
+ * This node copies even if another one writes the table. That is safe, and needs nothing from the other node.
+ * @returns false if the table has stopped advancing, or the topic no longer writes to it
+ */
+async function catchUp(context: TableContext, writers: Writers, table: TableKey, target: LogEnds): Promise<boolean> {
+  const { storage, clock, signal } = context;
+  const writer = writers.writerOf(table);
+  let [ends, lastLag, advancedAt] = [target, -1, 0];
+  while (!signal.aborted) {
+    const source = sourceOf(storage, table);
+    if (source === undefined) return false;
+    if (ends.failure !== undefined) ends = await readLogEnds(context, source.topic, ends);
+    const lag = lagOf(context, table, ends);
+    if (lag === 0 && ends.failure === undefined && !writer.isPublishing) return true;
+    if (lag !== lastLag) [lastLag, advancedAt] = [lag, clock.monotonic()];
+    if (clock.monotonic() - advancedAt >= STALL_TIMEOUT_MS) return false;
+    if (lag > 0) writer.copyNow(source);
+    await sleep(context, POLL_INTERVAL_MS);
+  }
+  throw new StorageError(
+    'CLOSED',
+    'the topic was not deleted, because the node stopped before its table had caught up',
+  );
+}
+
+/** Never rejects, since the topic has been deleted. */
+async function recordRest(
+  { rows, counters, logger }: TableContext,
+  topic: Topic,
+  table: TableKey,
+  ends: LogEnds,
+): Promise<void> {
+  const key = keyOf(table);
+  const next = rows.head(key)?.next ?? {};
+  let missed = 0;
+  for (const [shard, offsets] of ends.offsets.entries())
+    if (offsets !== undefined) missed += Math.max(0, offsets.committed - (next[shard] ?? offsets.logStart));
+  if (missed === 0 && ends.failure === undefined) return;
+  counters.missed.value += missed;
+  logger.warn({ topic: topic.name, missed, err: ends.failure }, 'the topic was deleted before its table had caught up');
+  await rows
+    .update(key, (row) => withRestMissed(row, ends))
+    .catch((err: unknown) => logger.warn({ topic: topic.name, err }, 'the missed offsets cannot be recorded'));
+}
+
+function withRestMissed(row: TableRow, ends: LogEnds): TableRow {
+  const [next, skipped] = [{ ...row.next }, { ...row.skipped }];
+  let { missed } = row;
+  for (const [shard, offsets] of ends.offsets.entries()) {
+    if (offsets === undefined) continue;
+    if (next[shard] === undefined) addSkipped(skipped, 'beforeTable', offsets.logStart);
+    const from = next[shard] ?? offsets.logStart;
+    next[shard] = Math.max(from, offsets.committed);
+    missed += next[shard] - from;
+  }
+  return { ...row, next, skipped, missed };
+}

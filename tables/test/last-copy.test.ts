@@ -1,0 +1,85 @@
+import { StorageError, sleep } from '@robustmq/core';
+import { expect, test, vi } from 'vitest';
+import { countsOf, jsonEncoder, openWorld } from './world.ts';
+
+const hang = () => new Promise(() => {});
+const fail = () => Promise.reject(new StorageError('IO_ERROR', 'the store is down'));
+
+/** The table has `a`, and would copy `b` and `c` in an hour. */
+async function withBacklog(options = {}) {
+  const world = await openWorld();
+  await world.create('t', { table: { every: 3_600_000 } });
+  await world.append('t', ['a']);
+  const tables = await world.start(options);
+  await world.clock.advance(2000);
+  await world.append('t', ['b', 'c']);
+  const remove = () =>
+    world.storage.deleteTopic('t').then(
+      () => world.store.values('t'),
+      ({ code }) => code,
+    );
+  const removeWithin = async (ms) => (await Promise.all([remove(), world.clock.advance(ms)]))[0];
+  return { ...world, tables, remove, removeWithin };
+}
+
+test.each([1, 2])('deleting a topic on node 1 first completes the table that node %i writes', async (id) => {
+  const { storage, clock, removeWithin } = await withBacklog();
+  storage.nodes = () => [{ id, roles: ['broker'] }];
+  await clock.advance(1000);
+  expect(await removeWithin(1000)).toEqual(['a', 'b', 'c']);
+  expect(storage.topic('t')).toBeUndefined();
+});
+
+test('a deletion waits for as long as a slow table advances', async () => {
+  const { clock, store, append, removeWithin } = await withBacklog({ encoder: jsonEncoder(1) });
+  await append('t', Array(40).fill('x'));
+  store.before = () => sleep({ clock }, 1000);
+  expect(await removeWithin(200_000)).toHaveLength(43);
+});
+
+test.each([
+  ['hangs', hang],
+  ['fails', fail],
+])('if the store %s, the topic is deleted and the rest counts as missed', async (_, fault) => {
+  const { store, tables, removeWithin } = await withBacklog();
+  store.before = fault;
+  expect(await removeWithin(21_000)).toEqual(['a']);
+  expect(await countsOf(tables)).toEqual({ offsets: 3, rows: 1, missed: 2 });
+});
+
+test('a deletion outlasts a short outage of a shard and of the store', async () => {
+  const { storage, clock, store, removeWithin } = await withBacklog();
+  const offsets = vi.spyOn(storage.shard(storage.topic('t'), 0), 'offsets').mockImplementation(fail);
+  const put = vi.spyOn(store, 'put').mockImplementation(fail);
+  clock.timer(5000, () => offsets.mockRestore());
+  clock.timer(10_000, () => put.mockRestore());
+  expect(await removeWithin(21_000)).toEqual(['a', 'b', 'c']);
+});
+
+test('a producer that never stops does not hold up a deletion', async () => {
+  const { storage, clock, store, tables, append, removeWithin } = await withBacklog();
+  store.before = async () => {
+    if (storage.topic('t')) await append('t', ['more']);
+    await sleep({ clock }, 10);
+  };
+  expect((await removeWithin(5000)).slice(0, 4)).toEqual(['a', 'b', 'c', 'more']);
+  expect(Object.keys(await countsOf(tables))).toEqual(['offsets', 'rows', 'missed']);
+});
+
+test('a waiting deletion spares a new topic with the same name', async () => {
+  const { storage, clock, store, create, remove } = await withBacklog();
+  store.before = hang;
+  const waiting = remove();
+  await clock.advance(1000);
+  await storage.deleteTopic('t', { waitForTable: false });
+  const { id } = await create('t');
+  await clock.advance(1000);
+  expect([await waiting, storage.topic('t').id]).toEqual(['TOPIC_UNKNOWN', id]);
+});
+
+test('a node that stops during the wait keeps the topic', async () => {
+  const { storage, clock, store, tables, removeWithin } = await withBacklog();
+  store.before = fail;
+  clock.timer(1000, () => void tables.close());
+  expect([await removeWithin(3000), storage.topic('t').name]).toEqual(['CLOSED', 't']);
+});
