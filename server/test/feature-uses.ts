@@ -61,6 +61,11 @@ export const USES = {
     'acl add allow app read topic *!secret-*',
     'acl delete allow app read topic *!secret-*',
   ),
+  'table-schemas': byCommands(
+    'topic typed',
+    'topic create typed --table-to none --table-schema readings',
+    'topic alter typed --reset table.schema',
+  ),
   tables: byCommands('topic rows', 'topic create rows --table-every 1m', 'topic alter rows --table-to none'),
 };
 

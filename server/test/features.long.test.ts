@@ -55,7 +55,8 @@ test.each(Object.entries(USES))('%s waits for older nodes, blocks a rollback, an
     expect([await usedIn(meta), await formatIn(folder)]).toEqual([[feature], '2']);
     expect(await node.metrics.text()).toContain(`robust_feature_used{feature="${feature}"} 1`);
     expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({ [feature]: [use.listed] });
-    expect(await blockersOf(node, 'a633bc55')).toEqual({});
+    const isNewer = FEATURES[feature].since !== 'a633bc55';
+    expect(await blockersOf(node, 'a633bc55')).toEqual(isNewer ? { [feature]: [use.listed] } : {});
 
     // as in a cluster that a633bc55 has left
     await setUsed(meta, {});

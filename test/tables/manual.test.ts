@@ -38,6 +38,20 @@ test("the manual's examples create a table, and query it by folder and by catalo
     }
 });
 
+test("the manual's queries of device data skip the payloads that are not JSON", async () => {
+  const [untyped, setUp, typed] = codeBlocksOf('tables.md', 'Mixed payloads').map(({ text }) => text);
+  await site.createTopic('sensors');
+  await site.produce(
+    'sensors',
+    ['{"celsius":21.5}', 'online', '\xff\xfe', '', '7', null].map((value) => ({ value })),
+  );
+  await site.published('sensors', 6);
+  expect(await site.run('duckdb', '-c', untyped)).toContain('21.5');
+  await site.run('sh', '-ec', setUp);
+  await site.published('devices', 2);
+  expect(await site.run('duckdb', '-c', typed)).toContain('21.5');
+});
+
 test.each(['directory', 'lake'])('the query from `table describe` reads a table in the store %s', async (to) => {
   const topic = `in-${to}`;
   await site.createTopic(topic, { table: { to, every: '1s' } });

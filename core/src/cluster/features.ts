@@ -32,6 +32,7 @@ export type Feature =
   | 'mqtt-presence'
   | 'password-hashes'
   | 'rule-exclusions'
+  | 'table-schemas'
   | 'tables';
 
 export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
@@ -99,6 +100,13 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     risk: 'Such a rule matches nothing, so its user loses access',
     toClear: 'Replace each rule whose name contains `*!` with rules for plain prefixes',
   },
+  'table-schemas': {
+    since: '0.1.1',
+    what: 'table.schema',
+    risk: 'It writes rows without `data`, and drops the setting when it alters the topic',
+    toClear:
+      'Run `topic alter NAME --reset table.schema` for each topic, and remove `table.schema` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
+  },
   tables: {
     since: 'a633bc55',
     what: 'tables',
@@ -132,6 +140,7 @@ export function releaseHas(release: Release, since: string): boolean {
 export function featuresOfSettings(settings: TopicOverrides): Feature[] {
   const features: Feature[] = [];
   if ((settings.archive?.tiers ?? []).length > 0) features.push('archive-tiers');
+  if (typeof settings.table?.schema === 'string') features.push('table-schemas');
   if (asksForTable(settings)) features.push('tables');
   return features;
 }

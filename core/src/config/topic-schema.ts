@@ -131,6 +131,13 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
         maximum: MAX_TABLE_EVERY_MS,
       },
       retention: duration("Drop a day's rows from the table this long after its end; never unless set", undefined, -1),
+      schema: {
+        type: 'string',
+        minLength: 1,
+        maxLength: 255,
+        description:
+          "Subject that types the table of a topic without `valueSchema`, and rejects no record; %t: the topic's name; none: no subject",
+      },
     },
   },
 };

@@ -1,4 +1,5 @@
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
+import { NO_TABLE } from './table-settings.ts';
 
 /**
  * The topic rules and defaults from the configuration. The first matching rule overrides `defaults`, setting by
@@ -48,8 +49,9 @@ export interface TopicRule {
 export function settingsOfPolicy({ defaults, rules }: TopicPolicy): (readonly [name: string, TopicOverrides])[] {
   // a default interval or retention alone gives no topic a table
   const { table, ...others } = defaults;
+  const withoutTable = table?.schema === undefined ? others : { ...others, table: { ...table, to: NO_TABLE } };
   return [
-    ['the defaults', table?.to === undefined ? others : defaults],
+    ['the defaults', table?.to === undefined ? withoutTable : defaults],
     ...rules.map(({ match, overrides }) => [`topic rule ${match}`, overrides] as const),
   ];
 }

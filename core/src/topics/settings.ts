@@ -54,6 +54,7 @@ const SETTING_PATHS = [
   'table.to',
   'table.every',
   'table.retention',
+  'table.schema',
 ] as const;
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
@@ -83,6 +84,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     ...(values['table.to'] !== undefined && { to: values['table.to'] }),
     ...(values['table.every'] !== undefined && { every: values['table.every'] }),
     ...(values['table.retention'] !== undefined && { retention: values['table.retention'] }),
+    ...(values['table.schema'] !== undefined && { schema: values['table.schema'] }),
   };
   // a default interval or retention alone must not give every topic a table
   const hasTable = Object.keys(table).some((key) => key === 'to' || origins[`table.${key}`] !== 'default');

@@ -1,7 +1,7 @@
 /** A topic's `table` setting, which copies it into an Iceberg table. */
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 
-export type TableSettings = Required<NonNullable<TopicSettings['table']>>;
+export type TableSettings = Required<Omit<NonNullable<TopicSettings['table']>, 'schema'>>;
 
 /** The values of `table.to` that are not engine instances. */
 export const TABLE_DIRECTORY = 'directory';

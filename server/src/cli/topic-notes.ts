@@ -23,7 +23,10 @@ export async function topicNotes(call: Call, topic: string, table: Json | undefi
     if (subject !== 'none' && (await isUnknownSubject(call, subject)))
       notes.push(`Subject ${printable(subject)} has no schema yet. The topic refuses records until one is added.`);
   }
-  if (!flags.has('dry-run') && ['table-to', 'table-every', 'table-retention'].some((flag) => flags.has(flag)))
+  if (
+    !flags.has('dry-run') &&
+    ['table-to', 'table-every', 'table-retention', 'table-schema'].some((flag) => flags.has(flag))
+  )
     notes.push(tableNote(topic, table));
   return notes.map((note) => `${note}\n`).join('');
 }

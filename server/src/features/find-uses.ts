@@ -55,6 +55,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
     [...access.users()].flatMap(({ name, passwordHash }) => (passwordHash === undefined ? [] : `user ${name}`)),
   'rule-exclusions': ({ access }) =>
     [...access.rules()].flatMap((rule) => (hasExclusion(rule) ? `rule ${rule.name} of ${rule.user}` : [])),
+  'table-schemas': ({ storage }) => settingsWith('table-schemas', storage),
   tables: ({ storage }) => settingsWith('tables', storage),
 };
 

@@ -35,7 +35,9 @@ export class ParquetEncoder implements FileEncoder {
   async encode(request: EncodeRequest): Promise<EncodeResult> {
     const { topic, columns } = request;
     const found = await lookUpSubject(this.#options.schemas, topic);
-    const inForce = found && observe(request.inForce, found.subject, this.#options.clock.wall());
+    const inForce = found?.subject.isChecked
+      ? observe(request.inForce, found.subject, this.#options.clock.wall())
+      : undefined;
     const shards = request.shards.map(({ shard, from, batches }) => ({ shard, from, batchCount: batches.length }));
     return await this.#turns.run(async () => {
       const input = await this.#concat(request.shards.map(({ batches }) => batches));

@@ -1,6 +1,6 @@
 /** What the main thread looks up in the registry for the encoder's thread. */
 import type { Schemas } from '@robustmq/broker-common';
-import { subjectOf } from '@robustmq/broker-common/internal';
+import { subjectOf, tableSubjectOf } from '@robustmq/broker-common/internal';
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
@@ -8,6 +8,8 @@ export type ValueVersion = SubjectVersion & { readonly guid: string; readonly ty
 
 export interface ValueSubject {
   readonly name: string;
+  /** Whether the topic rejects values that do not match. Otherwise, no version is ever in force. */
+  readonly isChecked: boolean;
   readonly framing: Topic['settings']['schemaFraming'];
   /** In ascending order, including soft-deleted versions. */
   readonly versions: readonly ValueVersion[];
@@ -23,14 +25,14 @@ export interface FoundSubject {
 
 /**
  * Waits until the registry has caught up, so it knows the schema of every record that was read before the call.
- * @returns undefined if the topic has no value schema
+ * @returns undefined if the table has no schema
  * @throws META_UNAVAILABLE, CLOSED
  */
 export async function lookUpSubject(
   schemas: Pick<Schemas, 'registry'>,
   topic: Topic,
 ): Promise<FoundSubject | undefined> {
-  const name = subjectOf(topic, 'value');
+  const name = tableSubjectOf(topic);
   if (name === undefined) return undefined;
   const catalog = await (await schemas.registry()).catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
@@ -39,7 +41,13 @@ export async function lookUpSubject(
     return { ...version, guid, type };
   });
   return {
-    subject: { name, framing: topic.settings.schemaFraming, versions, erased: catalog.erasedVersions(name) },
+    subject: {
+      name,
+      isChecked: subjectOf(topic, 'value') !== undefined,
+      framing: topic.settings.schemaFraming,
+      versions,
+      erased: catalog.erasedVersions(name),
+    },
     sourceOf(id) {
       try {
         return catalog.sourceOf(catalog.schema(id));

@@ -111,9 +111,11 @@ export class ValueDecoder {
 
   #acceptIfCertain(reading: Reading, bytes: Uint8Array, origin: ValueOrigin): TypedValue {
     const doubt = this.#doubtAbout(reading, bytes);
-    if (doubt === undefined) return this.#accept(reading);
-    if (!this.#wasInForce(reading.version, origin)) return undecoded(`the value has no schema id, and ${doubt}`);
-    // the topic also accepts these bytes from a producer that still uses the other version
+    if (doubt === undefined && (this.#subject.isChecked || reading.version.type === 'JSON'))
+      return this.#accept(reading);
+    if (doubt !== undefined && !this.#wasInForce(reading.version, origin))
+      return undecoded(`the value has no schema id, and ${doubt}`);
+    // the bytes may fit by chance: those of an outdated producer, or any payload if the topic does not check them
     return { ...this.#accept(reading), keepsBytes: true };
   }
 

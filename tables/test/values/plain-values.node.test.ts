@@ -97,3 +97,15 @@ test.each([
   const others = Array.from({ length }, (_, at) => record({ [`f${at}`]: 'boolean' }));
   expect(await (await withVersions('AVRO', FLOATS, ...others, DOUBLE)).write(OLD)).toEqual([flagged(OLD, reason)]);
 });
+
+test('with table.schema, binary values without an id keep their bytes, and no version is in force', async () => {
+  const events = table('AVRO', { valueSchema: 'none', table: { schema: '%t' } });
+  const id = await events.register(DOUBLE);
+  const data = { celsius: 22.5 };
+  expect(await events.write(NEW, framed(id, NEW), 'online')).toEqual([
+    { data, value: NEW },
+    { data },
+    flagged('online', 'does not fit'),
+  ]);
+  expect(events.inForce).toBeUndefined();
+});

@@ -8,10 +8,18 @@ export function subjectOf(
   { name, settings, internal }: Pick<Topic, 'name' | 'settings' | 'internal'>,
   side: 'key' | 'value',
 ): string | undefined {
-  const set = side === 'key' ? settings.keySchema : settings.valueSchema;
-  return set === undefined || set === NO_SCHEMA || internal ? undefined : set.replaceAll('%t', name);
+  return internal ? undefined : expand(side === 'key' ? settings.keySchema : settings.valueSchema, name);
+}
+
+/** The subject that gives the topic's table its typed columns. */
+export function tableSubjectOf(topic: Topic): string | undefined {
+  return subjectOf(topic, 'value') ?? expand(topic.settings.table?.schema, topic.name);
 }
 
 export function hasSchema(topic: Topic): boolean {
   return subjectOf(topic, 'value') !== undefined || subjectOf(topic, 'key') !== undefined;
+}
+
+function expand(setting: string | undefined, topic: string): string | undefined {
+  return setting === NO_SCHEMA ? undefined : setting?.replaceAll('%t', topic);
 }

@@ -40,7 +40,9 @@ const FORECAST_FLAGS: Readonly<Record<string, Flag>> = {
 const POLICY_FLAGS: Readonly<Record<string, Flag>> = Object.fromEntries(
   Object.entries(SETTING_FLAGS).filter(
     ([name, { path }]) =>
-      name !== 'retention' && ['engine', 'retention', 'segment', 'archive', 'table'].includes(path[0] ?? ''),
+      name !== 'retention' &&
+      name !== 'table-schema' &&
+      ['engine', 'retention', 'segment', 'archive', 'table'].includes(path[0] ?? ''),
   ),
 );
 

@@ -71,6 +71,11 @@ export const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: read
     help: 'How long the table keeps rows, such as 365d (default never: no limit)',
     path: ['table', 'retention'],
   },
+  'table-schema': {
+    value: 'SUBJECT',
+    help: 'Give the table typed columns from this subject, without rejecting other values',
+    path: ['table', 'schema'],
+  },
   'dead-letter-topic': {
     value: 'TOPIC',
     help: 'Topic for messages that consumers reject or fail to process too often',
@@ -109,7 +114,14 @@ const DURATION_FLAGS: readonly string[] = [
   'table-every',
   'table-retention',
 ];
-const TEXT_FLAGS: readonly string[] = ['engine', 'cleanup', 'archive-to', 'table-to', 'dead-letter-topic'];
+const TEXT_FLAGS: readonly string[] = [
+  'engine',
+  'cleanup',
+  'archive-to',
+  'table-to',
+  'table-schema',
+  'dead-letter-topic',
+];
 
 /** Hints for the flags whose limit can be switched off. */
 const VALUE_HINTS: Readonly<Record<string, string>> = {
