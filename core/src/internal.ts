@@ -121,6 +121,7 @@ export {
   TABLE_CHUNKS_AT_ONCE,
   TABLE_FAN_IN,
   TABLE_MAX_OPEN_MANIFESTS,
+  TABLE_SNAPSHOTS_IN_ROW,
   tableChunkBytes,
 } from './topics/table-sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './topics/table-store.ts';

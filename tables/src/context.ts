@@ -20,6 +20,8 @@ export interface TableContext {
   readonly chunkBytes: number;
   /** How long readers can still use a snapshot after a newer one has replaced it. */
   readonly graceMs: number;
+  /** The most snapshots that a table lists. It exceeds `TABLE_SNAPSHOTS_IN_ROW`. */
+  readonly maxSnapshots: number;
 }
 
 export type TableCounters = Readonly<Record<'commits' | 'rows' | 'undecoded' | 'missed' | 'failures', Counter>>;

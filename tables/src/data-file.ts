@@ -18,7 +18,17 @@ export interface FileStats {
   readonly timestamps: Bounds;
 }
 
+/** Of a top-level column, or a primitive one at any depth. As in Parquet, a null or empty parent counts as one null. */
+export interface ColumnCounts {
+  readonly id: number;
+  /** Including nulls. */
+  readonly values: number;
+  /** Only for primitive columns. Polars cannot filter by a struct that has a null count. */
+  readonly nulls: number | undefined;
+}
+
 export interface EncodedFile {
+  readonly counts: readonly ColumnCounts[];
   readonly stats: FileStats;
   readonly content: Uint8Array;
 }

@@ -1,17 +1,18 @@
 import { deletionTime } from '@robustmq/core';
+import { TABLE_SNAPSHOTS_IN_ROW } from '@robustmq/core/internal';
 import type { TableContext } from './context.ts';
 import type { EncodedFile } from './data-file.ts';
 import { dayName } from './days.ts';
-import type { TableFolder } from './folder.ts';
+import { type FileRole, isCounted, pathWithRole, type TableFolder } from './folder.ts';
+import { encodeHistory, readHistory, recentSnapshots, withSchema } from './history.ts';
+import { encodeCounts } from './iceberg/counts.ts';
 import { type DataFile, decodeManifest, encodeManifest, type SnapshotTarget } from './iceberg/manifest.ts';
 import { decodeManifestList, encodeManifestList, type Manifest } from './iceberg/manifest-list.ts';
 import type { TableColumns } from './schema.ts';
-import type { Snapshot, TableRow } from './table-row.ts';
+import type { Snapshot, TableRow, Totals } from './table-row.ts';
 
 /** Manifests are encoded on the event loop, which takes a few ms for this many files. */
 export const FILES_PER_MANIFEST = 500;
-/** The snapshots that readers can choose from. Files of older ones stay until the grace period ends. */
-const MAX_SNAPSHOTS = 20;
 
 /** Writes the files of a table's next snapshot. Readers see none of them until the resulting row is committed. */
 export class Draft {
@@ -22,7 +23,9 @@ export class Draft {
   readonly #target: SnapshotTarget;
   readonly #manifests: Set<Manifest>;
   readonly #written: string[] = [];
-  #bytes: number;
+  /** The difference from the base, by path. */
+  readonly #added = new Map<string, DataFile>();
+  readonly #deleted = new Map<string, DataFile>();
 
   private constructor(context: TableContext, folder: TableFolder, base: TableRow, manifests: readonly Manifest[]) {
     this.base = base;
@@ -33,7 +36,6 @@ export class Draft {
     const snapshotId = Number.parseInt(context.random.uuid().slice(-12), 16);
     this.#target = { location: folder.url, snapshotId, version: base.version + 1 };
     this.#manifests = new Set(manifests);
-    this.#bytes = base.totals.bytes;
   }
 
   static async open(context: TableContext, folder: TableFolder, base: TableRow): Promise<Draft> {
@@ -46,41 +48,24 @@ export class Draft {
   }
 
   /** Stores a file. It becomes part of the snapshot through {@link add}. */
-  async putData({ stats, content }: EncodedFile): Promise<DataFile> {
+  async putData({ stats, counts, content }: EncodedFile): Promise<DataFile> {
     const { snapshotId, version } = this.#target;
-    return { ...stats, snapshotId, version, path: await this.#put(`data/${dayName(stats.day)}`, 'parquet', content) };
+    const path = await this.#put(`data/${dayName(stats.day)}/${this.#newName()}.parquet`, content);
+    return { ...stats, snapshotId, version, path, counts: encodeCounts(counts) };
   }
 
   /** Removes a manifest from the snapshot, and returns its files. */
   async take(manifest: Manifest): Promise<DataFile[]> {
     const files = decodeManifest(await this.folder.get(manifest.path), manifest.path);
     this.#manifests.delete(manifest);
-    this.#bytes -= sumOf(files, 'bytes');
+    for (const file of files) if (!this.#added.delete(file.path)) this.#deleted.set(file.path, file);
     return files;
   }
 
   /** Adds the files to the snapshot, in new manifests. */
-  async add(all: readonly DataFile[]): Promise<void> {
-    const { snapshotId, version } = this.#target;
-    for (let at = 0; at < all.length; at += FILES_PER_MANIFEST) {
-      const files = all.slice(at, at + FILES_PER_MANIFEST);
-      const added = files.filter((file) => file.version === version);
-      const days = files.map(({ day }) => day);
-      const content = encodeManifest(files, this.#target, this.columns.schema);
-      this.#manifests.add({
-        path: await this.#put('metadata', 'avro', content),
-        length: content.length,
-        snapshotId,
-        version,
-        minVersion: Math.min(...files.map((file) => file.version)),
-        files: files.length,
-        rows: sumOf(files, 'rows'),
-        addedFiles: added.length,
-        addedRows: sumOf(added, 'rows'),
-        days: [Math.min(...days), Math.max(...days)],
-      });
-    }
-    this.#bytes += sumOf(all, 'bytes');
+  async add(files: readonly DataFile[]): Promise<void> {
+    for (const manifest of await this.#putManifests(files, 'live')) this.#manifests.add(manifest);
+    for (const file of files) if (!this.#deleted.delete(file.path)) this.#added.set(file.path, file);
   }
 
   /** Writes the manifest list, and returns the row to commit. */
@@ -88,12 +73,31 @@ export class Draft {
     const { base, manifests, columns, folder } = this;
     const { snapshotId, version, location } = this.#target;
     const { clock } = this.#context;
-    const list = await this.#put('metadata', 'avro', encodeManifestList(manifests, this.#target));
-    const totals = { rows: sumOf(manifests, 'rows'), files: sumOf(manifests, 'files'), bytes: this.#bytes };
+    const [added, deleted] = [[...this.#added.values()], [...this.#deleted.values()]];
+    const list = await this.#putMetadata(encodeManifestList(manifests, this.#target));
+    if (deleted.length > 0) {
+      // only readers get this list, because a633bc55 would take the deleted files for live ones
+      const all = [...manifests, ...(await this.#putManifests(deleted, 'deleted'))];
+      await this.#put(pathWithRole(list, 'changes'), encodeManifestList(all, this.#target));
+    }
+    const bytes = base.totals.bytes + sumOf(added, 'bytes') - sumOf(deleted, 'bytes');
+    const totals = { rows: sumOf(manifests, 'rows'), files: sumOf(manifests, 'files'), bytes };
     // Iceberg's Java library refuses a history whose times go backwards
     const at = Math.max(Math.floor(clock.wall()), (base.snapshots.at(-1)?.at ?? 0) + 1);
-    const snapshot: Snapshot = { id: snapshotId, version, at, operation, list, ...totals };
-    const earlier = base.location === location ? base.snapshots : [];
+    const earlier = base.location === location ? recentSnapshots(base) : [];
+    const snapshot: Snapshot = {
+      id: snapshotId,
+      version,
+      at,
+      operation,
+      list,
+      ...totals,
+      parentId: earlier.at(-1)?.id,
+      schemaId: columns.schema['schema-id'],
+      added: totalsOf(added),
+      deleted: totalsOf(deleted),
+      changedDays: new Set([...added, ...deleted].map(({ day }) => day)).size,
+    };
     return {
       ...base,
       folder: folder.name,
@@ -101,9 +105,10 @@ export class Draft {
       version,
       columns,
       totals,
-      snapshots: [...earlier, snapshot].slice(-MAX_SNAPSHOTS),
+      ...(await this.#extendHistory(earlier, snapshot)),
+      countedVersion: manifests.every(({ path }) => isCounted(path)) ? version : undefined,
       firstDay: manifests.map(({ days }) => days[0]).sort((a, b) => a - b)[0],
-      horizon: base.horizon ?? { version, list, since: deletionTime(clock) },
+      horizon: base.horizon ?? { version, list, since: deletionTime(clock), keptFrom: earlier[0]?.version },
     };
   }
 
@@ -112,8 +117,62 @@ export class Draft {
     return this.folder.delete(this.#written);
   }
 
-  async #put(folder: string, extension: string, content: Uint8Array): Promise<string> {
-    const path = `${folder}/${this.#target.version}-${this.#context.random.uuid()}.${extension}`;
+  /** Writes a new history file when the row is full or the schema is new. */
+  async #extendHistory(
+    earlier: readonly Snapshot[],
+    latest: Snapshot,
+  ): Promise<Pick<TableRow, 'snapshots' | 'history'>> {
+    const { base, folder, columns } = this;
+    const schemaId = columns.schema['schema-id'];
+    if (earlier.length < TABLE_SNAPSHOTS_IN_ROW && schemaId === (base.history?.schemaId ?? 0))
+      return { snapshots: [...earlier, latest] };
+    const past = await readHistory(folder, base);
+    const all = earlier.length > 0 ? [...past.snapshots, latest] : [latest];
+    const inRow = TABLE_SNAPSHOTS_IN_ROW / 2;
+    const older = all.slice(0, -inRow).slice(TABLE_SNAPSHOTS_IN_ROW - this.#context.maxSnapshots);
+    const content = encodeHistory({ schemas: withSchema(past.schemas, columns.schema), snapshots: older });
+    const path = await this.#putMetadata(content, 'history');
+    return { snapshots: all.slice(-inRow), history: { path, count: older.length, schemaId } };
+  }
+
+  async #putManifests(all: readonly DataFile[], state: 'live' | 'deleted'): Promise<Manifest[]> {
+    const { snapshotId, version } = this.#target;
+    const manifests: Manifest[] = [];
+    for (let at = 0; at < all.length; at += FILES_PER_MANIFEST) {
+      const files = all.slice(at, at + FILES_PER_MANIFEST);
+      const [live, deleted] = state === 'live' ? [files, []] : [[], files];
+      const added = live.filter((file) => file.version === version);
+      const days = files.map(({ day }) => day);
+      const content = encodeManifest(files, this.#target, this.columns.schema, state);
+      const liveRole = live.every(({ counts }) => counts !== undefined) ? 'counted' : undefined;
+      manifests.push({
+        path: await this.#putMetadata(content, state === 'live' ? liveRole : 'changes'),
+        length: content.length,
+        snapshotId,
+        version,
+        minVersion: Math.min(version, ...live.map((file) => file.version)),
+        files: live.length,
+        rows: sumOf(live, 'rows'),
+        addedFiles: added.length,
+        addedRows: sumOf(added, 'rows'),
+        deletedFiles: deleted.length,
+        deletedRows: sumOf(deleted, 'rows'),
+        days: [Math.min(...days), Math.max(...days)],
+      });
+    }
+    return manifests;
+  }
+
+  #putMetadata(content: Uint8Array, role?: FileRole): Promise<string> {
+    const path = `metadata/${this.#newName()}.avro`;
+    return this.#put(role === undefined ? path : pathWithRole(path, role), content);
+  }
+
+  #newName(): string {
+    return `${this.#target.version}-${this.#context.random.uuid()}`;
+  }
+
+  async #put(path: string, content: Uint8Array): Promise<string> {
     await this.folder.put(path, content);
     this.#written.push(path);
     return path;
@@ -122,4 +181,9 @@ export class Draft {
 
 export function sumOf<Key extends string>(items: readonly Readonly<Record<Key, number>>[], key: Key): number {
   return items.reduce((sum, item) => sum + item[key], 0);
+}
+
+function totalsOf(files: readonly DataFile[]): Totals | undefined {
+  if (files.length === 0) return undefined;
+  return { rows: sumOf(files, 'rows'), files: files.length, bytes: sumOf(files, 'bytes') };
 }

@@ -4,6 +4,7 @@
  *     robust-<table id>                       marks the folder as taken
  *     data/<day>/<version>-<uuid>.parquet
  *     metadata/<version>-<uuid>.avro          manifests and manifest lists
+ *     metadata/<version>-<uuid>-<role>.avro   see FileRole
  *     metadata/v<version>.metadata.json       this and the hint are for readers without a catalog
  *     metadata/version-hint.text
  *
@@ -12,6 +13,14 @@
 import { RobustError } from '@robustmq/core';
 import type { TableStore } from './store.ts';
 import type { TableHead } from './table-row.ts';
+
+/**
+ * The sweep of a633bc55 leaves files with a role alone.
+ * - `counted`: a manifest whose entries all have value and null counts
+ * - `changes`: a manifest of deleted files, or the manifest list that includes those
+ * - `history`: past schemas and older snapshots
+ */
+export type FileRole = 'counted' | 'changes' | 'history';
 
 export const VERSION_HINT = 'metadata/version-hint.text';
 const MAX_FILE_BYTES = 2 ** 30;
@@ -114,8 +123,16 @@ export function metadataPath(version: number): string {
   return `metadata/v${version}.metadata.json`;
 }
 
+export function pathWithRole(path: string, role: FileRole): string {
+  return path.replace(/\.avro$/, `-${role}.avro`);
+}
+
+export function isCounted(manifestPath: string): boolean {
+  return manifestPath.endsWith('-counted.avro');
+}
+
 /** The version for which a file, or a store's temporary copy of it, was written. Undefined for any other file. */
 export function versionOf(path: string): number | undefined {
-  const version = /\/\.?v?(\d+)(?:-[0-9a-f-]{36}\.(?:parquet|avro)|\.metadata\.json)[^/]*$/.exec(path)?.[1];
+  const version = /\/\.?v?(\d+)(?:-[0-9a-f-]{36}(?:-[a-z]+)?\.(?:parquet|avro)|\.metadata\.json)[^/]*$/.exec(path)?.[1];
   return version === undefined ? undefined : Number(version);
 }

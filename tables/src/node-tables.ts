@@ -10,13 +10,14 @@ import {
 import { accountOf, rowsNotInLog } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
-import { metadataPath } from './folder.ts';
+import { metadataPath, TableFolder } from './folder.ts';
+import { countSnapshots, type History, readHistory } from './history.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { deleteWhenCopied } from './last-copy.ts';
 import type { IcebergType } from './schema.ts';
 import { Slots } from './slots.ts';
 import { KEPT_METADATA } from './superseded.ts';
-import { keyOf, type TableHead } from './table-row.ts';
+import { keyOf, type TableHead, type TableRow } from './table-row.ts';
 import { type StoredTable, TableRows } from './table-rows.ts';
 import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
 import { sourceOf, Writers } from './writers.ts';
@@ -87,7 +88,7 @@ export class NodeTables implements Tables {
         next: row.next[shard] ?? 0,
         ...(lags[shard] !== undefined && { lag: lags[shard] }),
       })),
-      snapshots: row.snapshots.length,
+      snapshots: countSnapshots(row),
       undecoded: row.undecoded,
       missed: row.missed,
       ...accountOf(row),
@@ -102,7 +103,7 @@ export class NodeTables implements Tables {
     if (row === undefined || row.version === 0 || row.isDropping) return undefined;
     return {
       metadataLocation: `${row.location}/${metadataPath(row.version)}`,
-      metadata: tableMetadata(row),
+      metadata: tableMetadata(row, await this.#historyOf(row)),
       readerConfig: await this.#readerConfig(row),
     };
   }
@@ -139,6 +140,13 @@ export class NodeTables implements Tables {
   async #endsOf(head: TableHead): Promise<LogEnds | undefined> {
     const source = head.isDropping ? undefined : sourceOf(this.#context.storage, head);
     return source && (await readLogEnds(this.#context, source.topic));
+  }
+
+  async #historyOf(row: TableRow): Promise<History> {
+    const { stores, signal } = this.#context;
+    // the catalog still serves a table whose store is not configured any more
+    const store = await stores(row.store, row.topic).catch(() => undefined);
+    return await readHistory(store && new TableFolder(store, row, signal), row);
   }
 
   /** Empty if the store is not configured any more. The table's files may still be readable. */

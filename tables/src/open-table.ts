@@ -3,6 +3,7 @@ import type { TableContext } from './context.ts';
 import { dayOf } from './days.ts';
 import { Draft } from './draft.ts';
 import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
+import { readHistory, recentSnapshots } from './history.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { BASE_COLUMNS } from './schema.ts';
 import { closedVersion, closeFolder, reopenFolder } from './superseded.ts';
@@ -54,11 +55,16 @@ export class OpenTable {
   }
 
   /** Removes the snapshots before the horizon from the metadata, so that their files can be swept. */
-  async expireSnapshots(horizon: Horizon): Promise<void> {
+  async expireSnapshots({ keptFrom, ...horizon }: Horizon): Promise<void> {
     const { row, revision } = this.#stored;
-    const snapshots = row.snapshots.filter(({ version }) => version >= horizon.version);
-    if (snapshots.length === row.snapshots.length) return;
-    this.#stored = await this.#context.rows.write({ ...row, snapshots, version: row.version + 1 }, revision);
+    const snapshots = recentSnapshots(row).filter(({ version }) => version >= horizon.version);
+    if (snapshots.length === row.snapshots.length && keptFrom === undefined) return;
+    const kept = await readHistory(this.folder, { ...row, snapshots, horizon });
+    const history = row.history && { ...row.history, count: kept.snapshots.length - snapshots.length };
+    const version = row.version + 1;
+    const countedVersion = row.countedVersion === row.version ? version : undefined;
+    const expired = { ...row, snapshots, history, horizon, version, countedVersion };
+    this.#stored = await this.#context.rows.write(expired, revision);
     await this.#publish();
   }
 
@@ -69,7 +75,12 @@ export class OpenTable {
     const horizon =
       current === undefined || current.version === row.horizon?.version
         ? undefined
-        : { version: current.version, list: current.list, since: deletionTime(this.#context.clock) };
+        : {
+            version: current.version,
+            list: current.list,
+            since: deletionTime(this.#context.clock),
+            keptFrom: row.horizon?.version,
+          };
     this.#stored = await this.#context.rows.write({ ...row, horizon }, revision);
   }
 
@@ -98,7 +109,7 @@ export class OpenTable {
 
   async #publish(): Promise<void> {
     for (let row = this.row; ; ) {
-      const metadata = Buffer.from(JSON.stringify(tableMetadata(row)));
+      const metadata = Buffer.from(JSON.stringify(tableMetadata(row, await readHistory(this.folder, row))));
       await this.folder.put(metadataPath(row.version), metadata);
       if (row.isSuperseded) await closeFolder(this.folder, row.version, metadata);
       else await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));

@@ -1,6 +1,6 @@
 import type { Schemas } from '@robustmq/broker-common';
 import type { Clock, Logger, Meta, Metrics, Random, StorageAdapter } from '@robustmq/core';
-import { tableChunkBytes } from '@robustmq/core/internal';
+import { TABLES_DEFAULTS, tableChunkBytes } from '@robustmq/core/internal';
 import { NodeTables } from './node-tables.ts';
 import { ParquetEncoder } from './parquet/encoder.ts';
 import type { TableStores } from './store.ts';
@@ -16,6 +16,8 @@ export interface TablesOptions {
   readonly memoryBytes: number;
   /** How long readers can still use a snapshot after a newer one has replaced it. */
   readonly graceMs: number;
+  /** The most snapshots that a table lists; at least 40. */
+  readonly maxSnapshots?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -26,5 +28,6 @@ export interface TablesOptions {
 export function openTables({ schemas, memoryBytes, ...options }: TablesOptions): Promise<Tables> {
   // half is for the encoder's thread, and half for the chunks
   const encoder = new ParquetEncoder({ schemas, clock: options.clock, memoryBytes: memoryBytes / 2 });
-  return NodeTables.open({ ...options, encoder, chunkBytes: tableChunkBytes(memoryBytes) });
+  const { maxSnapshots = TABLES_DEFAULTS.maxSnapshots } = options;
+  return NodeTables.open({ ...options, maxSnapshots, encoder, chunkBytes: tableChunkBytes(memoryBytes) });
 }

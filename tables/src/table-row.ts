@@ -29,6 +29,8 @@ export interface TableHead {
   readonly firstDay?: number | undefined;
   /** The day on which the last compaction finished. */
   readonly compactedDay: number;
+  /** The latest version in which all files are known to have value and null counts. */
+  readonly countedVersion?: number | undefined;
   readonly isCompactionDue?: boolean;
   /** The snapshot from which the next sweep starts. Absent if nothing has changed since the last sweep. */
   readonly horizon?: Horizon | undefined;
@@ -40,7 +42,9 @@ export interface TableHead {
 
 export interface TableRow extends TableHead {
   readonly columns: TableColumns;
-  /** Oldest first. */
+  /** The file with `count` older snapshots that have not expired, and with the schemas up to `schemaId`. */
+  readonly history?: { readonly path: string; readonly count: number; readonly schemaId: number } | undefined;
+  /** The latest ones, oldest first. */
   readonly snapshots: readonly Snapshot[];
 }
 
@@ -58,13 +62,21 @@ export interface Snapshot extends Totals {
   readonly version: number;
   readonly at: number;
   readonly operation: 'append' | 'replace' | 'delete';
-  /** The path of its manifest list in the table's folder. */
+  /** The path of the list of its live manifests, in the table's folder. */
   readonly list: string;
+  /** Commit a633bc55 records none of the following. */
+  readonly parentId?: number | undefined;
+  readonly schemaId?: number;
+  readonly added?: Totals | undefined;
+  readonly deleted?: Totals | undefined;
+  readonly changedDays?: number;
 }
 
 export interface Horizon extends Pick<Snapshot, 'version' | 'list'> {
   /** When the grace period of the older snapshots' readers began. */
   readonly since: number;
+  /** The version of the oldest unexpired snapshot. If absent, the history file's snapshots begin at the horizon. */
+  readonly keptFrom?: number | undefined;
 }
 
 /** A topic has at most one table in each store. */

@@ -11,6 +11,7 @@ import { RetriedStep } from './retried-step.ts';
 import { supersededFlag, updateSuperseded } from './superseded.ts';
 import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
+import { addCounts, mayLackCounts } from './upkeep/add-counts.ts';
 import { compact } from './upkeep/compact.ts';
 import { dropDaysBefore, relocate } from './upkeep/rewrite-manifests.ts';
 import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
@@ -31,7 +32,7 @@ export class TableWriter {
   readonly #context: TableContext;
   readonly #key: string;
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
-  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'sweep', RetriedStep>>;
+  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'count' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
@@ -46,7 +47,13 @@ export class TableWriter {
     this.#context = context;
     this.#key = key;
     const step = (maxDelayMs: number): RetriedStep => new RetriedStep(context, maxDelayMs);
-    this.#steps = { round: step(10_000), read: step(10_000), tidy: step(600_000), sweep: step(600_000) };
+    this.#steps = {
+      round: step(10_000),
+      read: step(10_000),
+      tidy: step(600_000),
+      count: step(600_000),
+      sweep: step(600_000),
+    };
   }
 
   get isBusy(): boolean {
@@ -92,9 +99,10 @@ export class TableWriter {
   /** A step that is not needed any more would never run again to clear its failure. */
   #forgetObsoleteFailures(source: TableSource | undefined): void {
     const head = this.#context.rows.head(this.#key);
-    const { read, tidy, sweep } = this.#steps;
+    const { read, tidy, count, sweep } = this.#steps;
     if (source === undefined) read.record(undefined);
     if (head === undefined || source === undefined || !this.#needsTidying(head, source)) tidy.record(undefined);
+    if (head === undefined || !mayLackCounts(head)) count.record(undefined);
     if (head?.horizon === undefined) sweep.record(undefined);
   }
 
@@ -112,7 +120,7 @@ export class TableWriter {
   #hasUpkeep(source: TableSource | undefined): boolean {
     const head = this.#context.rows.head(this.#key);
     if (head === undefined) return source !== undefined;
-    if (head.isDropping || !this.#isPublished(head)) return true;
+    if (head.isDropping || !this.#isPublished(head) || this.#isCountDue(head)) return true;
     if (head.isSuperseded !== supersededFlag(this.#context.storage, head)) return true;
     return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
   }
@@ -121,6 +129,10 @@ export class TableWriter {
     return (
       this.#published?.id === id && this.#published.version === version && this.#published.isSuperseded === isSuperseded
     );
+  }
+
+  #isCountDue(head: TableHead): boolean {
+    return this.#steps.count.isReady && mayLackCounts(head);
   }
 
   #isTidyDue(head: TableHead, source: TableSource): boolean {
@@ -184,6 +196,8 @@ export class TableWriter {
     this.#published = { id, version, isSuperseded };
     if (source !== undefined && this.#isTidyDue(table.row, source))
       await this.#steps.tidy.run(() => this.#tidy(table, this.#firstKeptDay(source)));
+    else if (this.#isCountDue(table.row))
+      await this.#steps.count.run(() => table.change((draft) => addCounts(this.#context, draft)));
   }
 
   /** Undefined if the table does not exist any more. */
@@ -262,7 +276,7 @@ export class TableWriter {
     const isLast = table.row.snapshots.length === 1;
     const extent = isLast || dayOf(horizon.since) !== dayOf(deletionTime(clock)) ? 'all' : 'recent';
     const run = async (): Promise<void> => {
-      await slots.run('sweep', this.store, () => sweep(table.folder, horizon, extent));
+      await slots.run('sweep', this.store, () => sweep(table.folder, horizon, extent, table.row.history?.path));
       this.#sweptList = horizon.list;
     };
     this.#sweeping = this.#steps.sweep.run(run).finally(() => {

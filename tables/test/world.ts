@@ -69,8 +69,11 @@ export class MemoryStore {
   /** The data files and manifests that the current snapshot does not use. */
   unused(folder, snapshot = undefined) {
     const { list, manifests, files } = this.plan(folder, snapshot);
-    const used = new Set([list, ...[...manifests, ...files].map(({ path }) => path)]);
-    return this.names(`${folder}/`).filter((name) => /\.(avro|parquet)$/.test(name) && !used.has(name));
+    const used = new Set([list, list.replace('-changes', ''), ...[...manifests, ...files].map(({ path }) => path)]);
+    const names = this.names(`${folder}/`);
+    // one history file is in use
+    used.add(names.find((name) => name.endsWith('-history.avro')));
+    return names.filter((name) => /\.(avro|parquet)$/.test(name) && !used.has(name));
   }
 
   async #request(kind, name, apply) {
@@ -119,6 +122,7 @@ export async function openWorld(seed = 1) {
         encoder: jsonEncoder(),
         chunkBytes: 2 ** 20,
         graceMs: GRACE_MS,
+        maxSnapshots: 250,
         clock,
         random,
         logger: silentLogger,
@@ -141,7 +145,12 @@ function fileOf(rows) {
   const content = Buffer.from(JSON.stringify(rows));
   const bounds = (key) => [Math.min, Math.max].map((pick) => pick(...rows.map((row) => row[key])));
   const ranges = { shards: bounds('shard'), offsets: bounds('offset'), timestamps: bounds('timestamp') };
-  return { content, stats: { day: dayOf(rows[0].timestamp), rows: rows.length, bytes: content.length, ...ranges } };
+  const counts = [{ id: 1, values: rows.length, nulls: 0 }];
+  return {
+    content,
+    counts,
+    stats: { day: dayOf(rows[0].timestamp), rows: rows.length, bytes: content.length, ...ranges },
+  };
 }
 
 /** The offsets of a table by reason. */

@@ -7,11 +7,16 @@ export interface TablesValues {
   readonly dir?: string;
   readonly memoryBytes: number;
   readonly graceMs: number;
+  readonly maxSnapshots?: number;
 }
 
 const MiB = 1024 * 1024;
 
-export const TABLES_DEFAULTS: TablesValues = { memoryBytes: 256 * MiB, graceMs: 3_600_000 };
+export const TABLES_DEFAULTS: TablesValues & { readonly maxSnapshots: number } = {
+  memoryBytes: 256 * MiB,
+  graceMs: 3_600_000,
+  maxSnapshots: 250,
+};
 
 export const TABLES_SCHEMA: JsonSchema = section('Iceberg tables of the topics that have the setting `table`', {
   dir: {
@@ -23,7 +28,18 @@ export const TABLES_SCHEMA: JsonSchema = section('Iceberg tables of the topics t
       'Directory for `table.to: directory`; tables in the data directory unless set. A cluster needs one that all nodes share at the same path',
   },
   memoryBytes: size('Memory for writing all tables of this node', TABLES_DEFAULTS.memoryBytes, 64 * MiB),
-  graceMs: duration('How long a replaced file of a table stays readable, at least', TABLES_DEFAULTS.graceMs, 1000),
+  graceMs: duration(
+    'How long a replaced snapshot or file of a table stays readable, at least',
+    TABLES_DEFAULTS.graceMs,
+    1000,
+  ),
+  maxSnapshots: {
+    type: 'integer',
+    minimum: 40,
+    maximum: 10_000,
+    default: TABLES_DEFAULTS.maxSnapshots,
+    description: 'The most snapshots that a table lists, however recent they are',
+  },
 });
 
 /** `from` is the directory against which a relative path is resolved. */

@@ -4,6 +4,7 @@ import type { ConfiguredEngine } from '@robustmq/core/config';
 import {
   TABLE_FAN_IN,
   TABLE_MAX_OPEN_MANIFESTS,
+  TABLE_SNAPSHOTS_IN_ROW,
   TABLES_DEFAULTS,
   tableChunkBytes,
   tableSettingsOf,
@@ -85,6 +86,12 @@ function hourlyRequests(
   const fileBytes = tableChunkBytes(memoryBytes);
   const isMerged = commitBytes < fileBytes / TABLE_FAN_IN;
   const files = commits * Math.ceil(commitBytes / fileBytes) + (isMerged ? compactions : 0);
-  // each version's manifest list and manifest are read once, and so is a data file that is merged
-  return { putsPerHour: versions * PUTS_PER_VERSION + files, getsPerHour: 2 * versions + (isMerged ? files : 0) };
+  const histories = versions / (TABLE_SNAPSHOTS_IN_ROW / 2 + 1);
+  // a merge adds a manifest of the removed files, and a second manifest list
+  const removals = isMerged ? 2 * compactions : 0;
+  // each version's manifest list, manifest and history are read once, and so is a data file that is merged
+  return {
+    putsPerHour: versions * PUTS_PER_VERSION + files + histories + removals,
+    getsPerHour: 3 * versions + histories + (isMerged ? files : 0),
+  };
 }

@@ -110,7 +110,7 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
   ]);
   const { config, nodeId, links } = parts;
   const memoryBytes = parts.memoryPlan.tableBytes;
-  const { graceMs } = config.tables ?? TABLES_DEFAULTS;
+  const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
   const stores = tableStores({ ...common, config, engines, storage, isCluster: links !== undefined });
-  return await openTables({ ...common, nodeId, storage, schemas, stores, memoryBytes, graceMs });
+  return await openTables({ ...common, nodeId, storage, schemas, stores, memoryBytes, graceMs, maxSnapshots });
 }

@@ -71,19 +71,19 @@ test("cost shows a table's bytes and requests, and forecasts the requests within
         return { puts: await requests('put'), gets: await requests('get') };
       };
       await run(node, 'topic create t --table-to lake --table-every 1s');
-      // these 15 commits include one compaction
-      const [before, after] = [await commit(1, 3), await commit(4, 18)];
+      // after 20 commits the table has a history file, and the next 15 include one compaction
+      const [before, after] = [await commit(1, 20), await commit(21, 35)];
       const { tables, forecast } = JSON.parse(await run(node, 'cost t --load 1KiB/s --json'));
       for (const kind of ['puts', 'gets']) {
         const perHour = ((after[kind] - before[kind]) / 15) * 3600;
         expect(Math.abs(perHour / forecast.current.table[`${kind}PerHour`] - 1), kind).toBeLessThan(0.1);
       }
-      const { bytes } = await tableWith(node, 18);
+      const { bytes } = await tableWith(node, 35);
       expect(tables).toEqual([{ instance: 'lake', bytes, perMonth: expect.closeTo(bytes / 1000) }]);
       const text = await run(node, 'cost t --load 1KiB/s --table-every 1m');
       expect(text).toMatch(new RegExp(`^t +lake +table +${bytes} .*^Requests have cost`, 'ms'));
-      expect(text).toMatch(/^proposed +lake \(table\) .* 1\.22 /m);
+      expect(text).toMatch(/^proposed +lake \(table\) .* 1\.29 /m);
       const offline = ['cost', '--load', '1KiB/s', '--set', lake(store), '--set', 'defaults.table.to=lake'];
-      expect((await command(offline, { cwd })).out).toContain('Tables in lake add $1.22 a month for 320 PUT/h');
+      expect((await command(offline, { cwd })).out).toContain('Tables in lake add $1.29 a month for 334 PUT/h');
     }),
   ));

@@ -12,8 +12,8 @@ test('the forecast counts the data files that tables.memoryBytes allows', () => 
     const online = JSON.parse(await run(node, 'cost t --load 1MiB/s --json')).forecast.current;
     const words = ['cost', '--load', '1MiB/s', '--json', ...sets.flatMap((set) => ['--set', set])];
     const offline = JSON.parse((await command(words, { cwd })).out);
-    // 60 commits of 15 files of 4 MiB, and 64 versions
-    for (const { table } of [online, offline]) expect(table.putsPerHour).toBe(60 * 15 + 64 * 4);
+    // 60 commits of 15 files of 4 MiB, 64 versions and 6 history files
+    for (const { table } of [online, offline]) expect(table.putsPerHour).toBe(60 * 15 + 64 * 4 + 6);
   });
 });
 

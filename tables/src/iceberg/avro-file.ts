@@ -28,10 +28,11 @@ export class AvroFile<Row> {
   readonly #schemaText: string;
   readonly #type: avro.Type;
 
-  constructor(schema: object) {
+  /** @param declared the schema for other readers, which must fit the same bytes */
+  constructor(schema: object, declared: object = schema) {
     // avsc's own text of the schema would omit the field ids
-    this.#schemaText = JSON.stringify(schema);
-    this.#type = avro.Type.forSchema(JSON.parse(this.#schemaText));
+    this.#schemaText = JSON.stringify(declared);
+    this.#type = avro.Type.forSchema(schema as avro.Schema); // avsc checks it
   }
 
   encode(rows: readonly Row[], properties: Readonly<Record<string, string>>): Buffer {
@@ -77,6 +78,12 @@ export function required(id: number, name: string, type: string | object): objec
 
 export function optional(id: number, name: string, type: string | object): object {
   return { ...required(id, name, ['null', type]), default: null };
+}
+
+/** Avro's own maps have only strings as keys. */
+export function intMap(keyId: number, valueId: number, type: string): object {
+  const items = record(`k${keyId}_v${valueId}`, [required(keyId, 'key', 'int'), required(valueId, 'value', type)]);
+  return { type: 'array', logicalType: 'map', items };
 }
 
 /** The sync marker doubles as a checksum, so that a damaged manifest never makes the sweep delete live files. */

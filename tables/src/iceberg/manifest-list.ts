@@ -17,6 +17,9 @@ export interface Manifest {
   /** The part of `files` and `rows` that its snapshot added. */
   readonly addedFiles: number;
   readonly addedRows: number;
+  /** What its snapshot removed. These are not part of `files` and `rows`. */
+  readonly deletedFiles: number;
+  readonly deletedRows: number;
   readonly days: Bounds;
 }
 
@@ -30,10 +33,10 @@ interface Entry {
   readonly added_snapshot_id: number;
   readonly added_files_count: number;
   readonly existing_files_count: number;
-  readonly deleted_files_count: 0;
+  readonly deleted_files_count: number;
   readonly added_rows_count: number;
   readonly existing_rows_count: number;
-  readonly deleted_rows_count: 0;
+  readonly deleted_rows_count: number;
   readonly partitions: readonly [
     { contains_null: false; contains_nan: false; lower_bound: Buffer; upper_bound: Buffer },
   ];
@@ -77,10 +80,10 @@ export function encodeManifestList(manifests: readonly Manifest[], target: Snaps
       added_snapshot_id: manifest.snapshotId,
       added_files_count: manifest.addedFiles,
       existing_files_count: manifest.files - manifest.addedFiles,
-      deleted_files_count: 0,
+      deleted_files_count: manifest.deletedFiles,
       added_rows_count: manifest.addedRows,
       existing_rows_count: manifest.rows - manifest.addedRows,
-      deleted_rows_count: 0,
+      deleted_rows_count: manifest.deletedRows,
       partitions: [
         { contains_null: false, contains_nan: false, lower_bound: intBytes(days[0]), upper_bound: intBytes(days[1]) },
       ],
@@ -100,6 +103,8 @@ export function decodeManifestList(bytes: Buffer, path: string): Manifest[] {
     rows: entry.added_rows_count + entry.existing_rows_count,
     addedFiles: entry.added_files_count,
     addedRows: entry.added_rows_count,
+    deletedFiles: entry.deleted_files_count,
+    deletedRows: entry.deleted_rows_count,
     days: [days.lower_bound.readInt32LE(), days.upper_bound.readInt32LE()],
   }));
 }

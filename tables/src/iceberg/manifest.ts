@@ -1,7 +1,8 @@
 /** Iceberg's manifests, which list data files. */
 import type { Bounds, FileStats } from '../data-file.ts';
 import { FIELD_IDS, type IcebergSchema } from '../schema.ts';
-import { AvroFile, optional, record, required } from './avro-file.ts';
+import { AvroFile, intMap, optional, record, required } from './avro-file.ts';
+import { COUNTS_FIELDS, hasCounts, NO_COUNTS } from './counts.ts';
 
 export interface DataFile extends FileStats {
   /** In the table's folder. */
@@ -9,6 +10,8 @@ export interface DataFile extends FileStats {
   /** The snapshot that added the file, and its version. */
   readonly snapshotId: number;
   readonly version: number;
+  /** From `encodeCounts`. Undefined if a633bc55 wrote the entry. */
+  readonly counts: Buffer | undefined;
 }
 
 /** The snapshot for which a file is written. */
@@ -34,7 +37,7 @@ interface Entry {
   readonly data_file: {
     readonly content: 0;
     readonly file_path: string;
-    readonly file_format: 'PARQUET';
+    readonly counts: Buffer;
     readonly partition: { readonly timestamp_day: number };
     readonly record_count: number;
     readonly file_size_in_bytes: number;
@@ -43,45 +46,28 @@ interface Entry {
   };
 }
 
-const STATUS = { existing: 0, added: 1 } as const;
+const STATUS = { existing: 0, added: 1, deleted: 2 } as const;
 
-const DATA_FILE = record('r2', [
-  required(134, 'content', 'int'),
-  required(100, 'file_path', 'string'),
-  required(101, 'file_format', 'string'),
-  required(
-    102,
-    'partition',
-    record('r102', [optional(PARTITION_FIELD_ID, 'timestamp_day', { type: 'int', logicalType: 'date' })]),
-  ),
-  required(103, 'record_count', 'long'),
-  required(104, 'file_size_in_bytes', 'long'),
-  optional(125, 'lower_bounds', boundsType(126, 127)),
-  optional(128, 'upper_bounds', boundsType(129, 130)),
-]);
-
-const FILE = new AvroFile<Entry>(
-  record('manifest_entry', [
-    required(0, 'status', 'int'),
-    optional(1, 'snapshot_id', 'long'),
-    optional(3, 'sequence_number', 'long'),
-    optional(4, 'file_sequence_number', 'long'),
-    required(2, 'data_file', DATA_FILE),
-  ]),
-);
+const FILE = new AvroFile<Entry>(entryType([{ name: 'counts', type: 'bytes' }]), entryType(COUNTS_FIELDS));
 
 /** Writes out snapshot ids and sequence numbers, because not every reader inherits them from the manifest list. */
-export function encodeManifest(files: readonly DataFile[], target: SnapshotTarget, schema: IcebergSchema): Buffer {
+export function encodeManifest(
+  files: readonly DataFile[],
+  target: SnapshotTarget,
+  schema: IcebergSchema,
+  state: 'live' | 'deleted',
+): Buffer {
+  const isDeleted = state === 'deleted';
   const entries = files.map(
     (file): Entry => ({
-      status: file.version === target.version ? STATUS.added : STATUS.existing,
-      snapshot_id: file.snapshotId,
+      status: isDeleted ? STATUS.deleted : file.version === target.version ? STATUS.added : STATUS.existing,
+      snapshot_id: isDeleted ? target.snapshotId : file.snapshotId,
       sequence_number: file.version,
       file_sequence_number: file.version,
       data_file: {
         content: 0,
         file_path: `${target.location}/${file.path}`,
-        file_format: 'PARQUET',
+        counts: file.counts ?? NO_COUNTS,
         partition: { timestamp_day: file.day },
         record_count: file.rows,
         file_size_in_bytes: file.bytes,
@@ -99,8 +85,10 @@ export function encodeManifest(files: readonly DataFile[], target: SnapshotTarge
   });
 }
 
+/** The live files. */
 export function decodeManifest(bytes: Buffer, path: string): DataFile[] {
-  return FILE.decode(bytes, path).map(({ snapshot_id, sequence_number, data_file: file }) => {
+  const entries = FILE.decode(bytes, path).filter(({ status }) => status !== STATUS.deleted);
+  return entries.map(({ snapshot_id, sequence_number, data_file: file }) => {
     const bounds = (column: 0 | 1 | 2, read: (value: Buffer) => number): Bounds => [
       read(file.lower_bounds[column].value),
       read(file.upper_bounds[column].value),
@@ -109,6 +97,7 @@ export function decodeManifest(bytes: Buffer, path: string): DataFile[] {
       path: file.file_path.slice(file.file_path.lastIndexOf('data/')),
       snapshotId: snapshot_id,
       version: sequence_number,
+      counts: hasCounts(file.counts) ? file.counts : undefined,
       day: file.partition.timestamp_day,
       rows: file.record_count,
       bytes: file.file_size_in_bytes,
@@ -139,7 +128,23 @@ function columnBounds({ shards, offsets, timestamps }: FileStats, side: 0 | 1): 
   ];
 }
 
-function boundsType(keyId: number, valueId: number): object {
-  const items = record(`k${keyId}_v${valueId}`, [required(keyId, 'key', 'int'), required(valueId, 'value', 'bytes')]);
-  return { type: 'array', logicalType: 'map', items };
+function entryType(countsFields: readonly object[]): object {
+  const day = optional(PARTITION_FIELD_ID, 'timestamp_day', { type: 'int', logicalType: 'date' });
+  const dataFile = record('r2', [
+    required(134, 'content', 'int'),
+    required(100, 'file_path', 'string'),
+    ...countsFields,
+    required(102, 'partition', record('r102', [day])),
+    required(103, 'record_count', 'long'),
+    required(104, 'file_size_in_bytes', 'long'),
+    optional(125, 'lower_bounds', intMap(126, 127, 'bytes')),
+    optional(128, 'upper_bounds', intMap(129, 130, 'bytes')),
+  ]);
+  return record('manifest_entry', [
+    required(0, 'status', 'int'),
+    optional(1, 'snapshot_id', 'long'),
+    optional(3, 'sequence_number', 'long'),
+    optional(4, 'file_sequence_number', 'long'),
+    required(2, 'data_file', dataFile),
+  ]);
 }

@@ -1,13 +1,19 @@
-import type { TableRow } from '../table-row.ts';
+import { pathWithRole } from '../folder.ts';
+import type { History } from '../history.ts';
+import type { Snapshot, TableRow } from '../table-row.ts';
 import { PARTITION_FIELD_ID, PARTITION_FIELDS } from './manifest.ts';
 
 /**
  * Iceberg's table metadata, in format 2. It uses only fields of the row that change together with the version, so any
- * node may write a version's file again. Columns are only added or widened, so the current schema fits all snapshots.
+ * node may write a version's file again.
  */
-export function tableMetadata({ id, topic, location, columns, snapshots }: TableRow): Record<string, unknown> {
+export function tableMetadata(
+  { id, topic, location, columns }: TableRow,
+  { schemas, snapshots }: History,
+): Record<string, unknown> {
   const current = snapshots.at(-1);
   const schemaId = columns.schema['schema-id'];
+  const schemaIds = new Set<number | undefined>(schemas.map((schema) => schema['schema-id']));
   return {
     'format-version': 2,
     'table-uuid': id,
@@ -18,7 +24,7 @@ export function tableMetadata({ id, topic, location, columns, snapshots }: Table
     'last-updated-ms': current?.at,
     'last-column-id': columns.lastColumnId,
     'current-schema-id': schemaId,
-    schemas: [columns.schema],
+    schemas,
     'last-partition-id': PARTITION_FIELD_ID,
     'default-spec-id': 0,
     'partition-specs': [{ 'spec-id': 0, fields: PARTITION_FIELDS }],
@@ -26,15 +32,17 @@ export function tableMetadata({ id, topic, location, columns, snapshots }: Table
     'sort-orders': [{ 'order-id': 0, fields: [] }],
     'current-snapshot-id': current?.id,
     refs: { main: { 'snapshot-id': current?.id, type: 'branch' } },
-    snapshots: snapshots.map((snapshot, at) => ({
+    snapshots: snapshots.map((snapshot) => ({
       'snapshot-id': snapshot.id,
-      'parent-snapshot-id': snapshots[at - 1]?.id,
+      'parent-snapshot-id': snapshot.parentId,
       'sequence-number': snapshot.version,
       'timestamp-ms': snapshot.at,
-      'manifest-list': `${location}/${snapshot.list}`,
-      'schema-id': schemaId,
+      'manifest-list': `${location}/${snapshot.deleted ? pathWithRole(snapshot.list, 'changes') : snapshot.list}`,
+      // if the history file is lost, the current schema fits, because columns are only added or widened
+      'schema-id': schemaIds.has(snapshot.schemaId) ? snapshot.schemaId : schemaId,
       summary: {
         operation: snapshot.operation,
+        ...changesOf(snapshot),
         'total-records': `${snapshot.rows}`,
         'total-data-files': `${snapshot.files}`,
         'total-files-size': `${snapshot.bytes}`,
@@ -45,4 +53,18 @@ export function tableMetadata({ id, topic, location, columns, snapshots }: Table
     })),
     'snapshot-log': snapshots.map((snapshot) => ({ 'snapshot-id': snapshot.id, 'timestamp-ms': snapshot.at })),
   };
+}
+
+/** Like Iceberg's libraries, omits counts that are zero. */
+function changesOf({ added, deleted, changedDays }: Snapshot): Record<string, string> {
+  const counts = {
+    'added-data-files': added?.files,
+    'added-records': added?.rows,
+    'added-files-size': added?.bytes,
+    'deleted-data-files': deleted?.files,
+    'deleted-records': deleted?.rows,
+    'removed-files-size': deleted?.bytes,
+    'changed-partition-count': changedDays,
+  };
+  return Object.fromEntries(Object.entries(counts).flatMap(([name, count]) => (count ? [[name, `${count}`]] : [])));
 }

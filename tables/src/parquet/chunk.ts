@@ -10,9 +10,9 @@ import { readRleBitPackedHybrid } from 'hyparquet/src/encoding.js';
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js';
 import { writePageHeader } from 'hyparquet-writer/src/datapage.js';
 import { writeRleBitPackedHybrid } from 'hyparquet-writer/src/encoding.js';
-import type { ColumnBuffer } from './column-buffer.ts';
+import { ColumnBuffer } from './column-buffer.ts';
 import { free, type GrowingBuffer } from './growing-buffer.ts';
-import type { PhysicalType } from './layout.ts';
+import type { Leaf, PhysicalType } from './layout.ts';
 
 export interface Chunk {
   readonly type: PhysicalType;
@@ -32,7 +32,7 @@ export function takeChunk(column: ColumnBuffer): Chunk {
   writeLevels(levels, column.repetitions, leaf.repetition);
   writeLevels(levels, column.definitions, leaf.definition);
   const page = Buffer.concat([levels.getBytes(), leaf.type === 'BOOLEAN' ? packBits(values.bytes) : values.bytes]);
-  const statistics = statisticsOf(column);
+  const statistics = { ...boundsOf(column), null_count: BigInt(countNulls(column)) };
   column.clear();
   const compressed = zstdCompressSync(page, {
     chunkSize: Math.min(page.length + 64, 256 * 1024),
@@ -83,6 +83,22 @@ export function readChunk({ type, bytes, count }: Chunk, column: ColumnBuffer): 
       column.addValue(type === 'INT32' ? values.readInt32LE(at) : values.readFloatLE(at));
 }
 
+/** Decompresses the chunk if it has no statistics, which a633bc55 wrote only for numbers. */
+export function nullsOf(chunk: Chunk, leaf: Leaf): number {
+  if (chunk.statistics?.null_count !== undefined) return Number(chunk.statistics.null_count);
+  const column = new ColumnBuffer(leaf);
+  readChunk(chunk, column);
+  const nulls = countNulls(column);
+  column.clear();
+  return nulls;
+}
+
+function countNulls({ definitions: { bytes }, leaf: { definition } }: ColumnBuffer): number {
+  let nulls = 0;
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== definition) nulls++;
+  return nulls;
+}
+
 function writeLevels(writer: ByteWriter, levels: GrowingBuffer, highest: number): void {
   if (highest === 0) return;
   const at = writer.offset;
@@ -102,7 +118,7 @@ function packBits(bits: Uint8Array): Uint8Array {
 }
 
 /** Only for numbers and times. Readers disagree about the order of NaN, so a chunk that has one gets none. */
-function statisticsOf({ leaf: { type }, values, count }: ColumnBuffer): Chunk['statistics'] {
+function boundsOf({ leaf: { type }, values }: ColumnBuffer): Chunk['statistics'] {
   if (type !== 'INT32' && type !== 'INT64' && type !== 'FLOAT' && type !== 'DOUBLE') return undefined;
   const { buffer, byteOffset } = values.buffer;
   const numbers = new NUMBERS[type](buffer, byteOffset, values.length / NUMBERS[type].BYTES_PER_ELEMENT);
@@ -114,11 +130,7 @@ function statisticsOf({ leaf: { type }, values, count }: ColumnBuffer): Chunk['s
     else if (Number.isNaN(value)) return undefined;
   }
   // Parquet requires bounds that include both zeros
-  return {
-    min_value: min === 0 ? -0 : min,
-    max_value: max === 0 ? 0 : max,
-    null_count: BigInt(count - numbers.length),
-  };
+  return { min_value: min === 0 ? -0 : min, max_value: max === 0 ? 0 : max };
 }
 
 function readerOf({ buffer, byteOffset, length }: Uint8Array): { view: DataView; offset: number } {

@@ -1,10 +1,10 @@
 import type { ColumnChunk, RowGroup } from 'hyparquet';
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js';
 import { writeMetadata } from 'hyparquet-writer/src/metadata.js';
-import type { Bounds, EncodedFile } from '../data-file.ts';
+import type { Bounds, ColumnCounts, EncodedFile } from '../data-file.ts';
 import { dayOf } from '../days.ts';
 import { FIELD_IDS } from '../schema.ts';
-import { type Chunk, takeChunk } from './chunk.ts';
+import { type Chunk, nullsOf, takeChunk } from './chunk.ts';
 import { ColumnBuffer, type Scalar } from './column-buffer.ts';
 import { GrowingBuffer } from './growing-buffer.ts';
 import type { Layout, LayoutNode } from './layout.ts';
@@ -51,7 +51,8 @@ export class FileWriter {
     const start = this.#output.length;
     let total = 0;
     const columns = this.columns.map((column, index): ColumnChunk => {
-      const { bytes, count, uncompressedBytes, statistics } = chunkOf(column, index);
+      const chunk = chunkOf(column, index);
+      const { bytes, count, uncompressedBytes, statistics } = chunk;
       const offset = BigInt(this.#output.length);
       this.#output.append(bytes);
       total += uncompressedBytes;
@@ -66,7 +67,7 @@ export class FileWriter {
           total_uncompressed_size: BigInt(uncompressedBytes),
           total_compressed_size: BigInt(bytes.length),
           data_page_offset: offset,
-          ...(statistics && { statistics }),
+          statistics: { ...statistics, null_count: BigInt(nullsOf(chunk, column.leaf)) },
         },
       };
     });
@@ -101,7 +102,8 @@ export class FileWriter {
     const timestamps = this.#boundsOf(FIELD_IDS.timestamp, 1000n);
     const [shards, offsets] = [this.#boundsOf(FIELD_IDS.shard), this.#boundsOf(FIELD_IDS.offset)];
     const day = dayOf(timestamps[0]);
-    return { content, stats: { day, rows: Number(rows), bytes: content.length, shards, offsets, timestamps } };
+    const stats = { day, rows: Number(rows), bytes: content.length, shards, offsets, timestamps };
+    return { content, stats, counts: this.#counts(stats.rows) };
   }
 
   /** Splits a value into its columns. `definition` is the level of its parent. */
@@ -126,6 +128,18 @@ export class FileWriter {
   #addNulls({ firstLeaf, endLeaf }: LayoutNode, definition: number, repetition: number): void {
     for (let at = firstLeaf; at < endLeaf; at++) this.columns[at]?.addLevels(definition, repetition);
     this.bufferedBytes += LEVEL_BYTES * (endLeaf - firstLeaf);
+  }
+
+  #counts(rows: number): ColumnCounts[] {
+    const leaves = this.layout.leaves.map(({ id }, index) => {
+      const chunks = this.#groups.map(({ columns }) => columns[index]?.meta_data);
+      const values = chunks.reduce((sum, chunk) => sum + Number(chunk?.num_values), 0);
+      const nulls = chunks.reduce((sum, chunk) => sum + Number(chunk?.statistics?.null_count), 0);
+      return { id, values, nulls };
+    });
+    // without a value count, DuckDB 1.4 finds no row in which `data` or `headers` is not null
+    const nested = this.layout.root.children.filter(({ kind }) => kind !== 'leaf');
+    return [...leaves, ...nested.map(({ id }) => ({ id, values: rows, nulls: undefined }))];
   }
 
   #boundsOf(id: number, unit = 1n): Bounds {

@@ -1,6 +1,6 @@
 /** Deletes the files of expired snapshots, and the orphans of failed commits. */
 import { dayOf } from '../days.ts';
-import { metadataPath, type TableFolder, versionOf } from '../folder.ts';
+import { metadataPath, pathWithRole, type TableFolder, versionOf } from '../folder.ts';
 import { decodeManifest } from '../iceberg/manifest.ts';
 import { decodeManifestList, type Manifest } from '../iceberg/manifest-list.ts';
 import type { Horizon } from '../table-row.ts';
@@ -11,12 +11,21 @@ const RECENT_DAYS = 8;
 /**
  * A file that was written for the horizon's version or an earlier one, and that the horizon does not use, is in no
  * later snapshot either. This holds at any time and on any node, so a sweep needs no lock.
+ * @param history the history file of the horizon's version or of any later one
  */
-export async function sweep(folder: TableFolder, horizon: Horizon, extent: 'recent' | 'all'): Promise<void> {
-  const manifests = decodeManifestList(await folder.get(horizon.list), horizon.list);
+export async function sweep(
+  folder: TableFolder,
+  horizon: Horizon,
+  extent: 'recent' | 'all',
+  history: string | undefined,
+): Promise<void> {
+  const changes = pathWithRole(horizon.list, 'changes');
+  const list = (await folder.find(changes)) === undefined ? horizon.list : changes;
+  const manifests = decodeManifestList(await folder.get(list), list);
   const deleteExcept = (within: string, used: ReadonlySet<string>): Promise<void> =>
     folder.deleteWhere(within, (path) => !used.has(path) && (versionOf(path) ?? Infinity) <= horizon.version);
-  const metadata = [horizon.list, metadataPath(horizon.version), ...manifests.map(({ path }) => path)];
+  const metadata = [horizon.list, changes, metadataPath(horizon.version), ...manifests.map(({ path }) => path)];
+  if (history !== undefined) metadata.push(history);
   await deleteExcept('metadata/', new Set(metadata));
 
   const unread = new Set<Manifest>(manifests);

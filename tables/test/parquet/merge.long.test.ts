@@ -1,5 +1,6 @@
 import { parquetMetadata } from 'hyparquet';
 import { afterAll, expect, test } from 'vitest';
+import { takeChunk } from '../../src/parquet/chunk.ts';
 import { FileWriter } from '../../src/parquet/file-writer.ts';
 import { layoutOf } from '../../src/parquet/layout.ts';
 import { appendFile } from '../../src/parquet/merge.ts';
@@ -47,6 +48,8 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])('random values survive evolution and merging
     for (const file of events.files) appendFile(writer, file, groupBytes);
     const merged = writer.finish();
     expect(asNumbers((await rowsOf(merged)).map(({ data }) => data))).toEqual(expected);
+    expect(merged.counts.at(-1)).toMatchObject({ values: expected.length, nulls: undefined });
+    expect(merged.counts).toEqual((await encoder.merge(events.files, events.columns)).counts);
     expect(merged.stats).toMatchObject({ rows: expected.length, offsets: [0, 44], timestamps: [NOW, NOW] });
   }
 });
@@ -62,7 +65,20 @@ test('bounds of floating-point numbers include both zeros, and are absent with N
     await events.write(...numbers.map((number) => Float64Array.of(number).buffer), null);
   const files = [...events.files, (await encoder.merge(events.files, events.columns)).content];
   const statistics = files.map((file) => parquetMetadata(file).row_groups[0].columns.at(-1).meta_data.statistics);
-  expect(statistics).toEqual([{ min_value: -0, max_value: 2, null_count: 1n }, undefined, undefined, undefined]);
+  expect(statistics).toEqual([
+    { min_value: -0, max_value: 2, null_count: 1n },
+    { null_count: 1n },
+    { null_count: 1n },
+    { null_count: 3n },
+  ]);
+});
+
+test('counts the nulls of a copied chunk that has no statistics', () => {
+  const layout = layoutOf(BASE_COLUMNS.schema.fields);
+  const [source, copy] = [new FileWriter(layout), new FileWriter(layout)];
+  for (const key of [null, Buffer.of(1), null]) source.addRow([0, 0, 0, key, null, [], null]);
+  copy.addGroup((_, index) => ({ ...takeChunk(source.columns[index]), statistics: undefined }));
+  expect(copy.finish().counts.map(({ nulls }) => nulls)).toEqual([0, 0, 0, 2, 3, 3, 3, 3, undefined]);
 });
 
 test('refuses to drop a column', async () => {

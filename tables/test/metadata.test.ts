@@ -1,0 +1,142 @@
+import avro from 'avsc';
+import { expect, test } from 'vitest';
+import { DAY_MS } from '../src/days.ts';
+import { AvroFile } from '../src/iceberg/avro-file.ts';
+import { decodeManifestList, encodeManifestList } from '../src/iceberg/manifest-list.ts';
+import { tableCodec } from '../src/table-row.ts';
+import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
+
+test('snapshots never change and keep their schemas, while the row stays small', async () => {
+  const world = await openWorld();
+  const { store, clock } = world;
+  await world.create('t');
+  let commit = 0;
+  const encode = ({ columns, ...request }) => {
+    const schema = { ...columns.schema, 'schema-id': Math.floor(commit / 50) };
+    return jsonEncoder().encode({ ...request, columns: { ...columns, schema } });
+  };
+  const tables = await world.start({ encoder: { ...jsonEncoder(), encode } });
+  const seen = new Map();
+  for (; commit < 150; commit++) {
+    await commitOne(world);
+    const { snapshots } = store.metadata('t');
+    for (const snapshot of snapshots)
+      if (!seen.has(snapshot['snapshot-id'])) seen.set(snapshot['snapshot-id'], snapshot);
+    expect(JSON.stringify(snapshots)).toBe(JSON.stringify([...seen.values()].slice(-snapshots.length)));
+    expect(snapshots.length).toBeGreaterThanOrEqual(Math.min(commit, GRACE_MS / 1000));
+    expect(store.values('t', snapshots[0])).toHaveLength(Number(snapshots[0].summary['total-records']));
+    expect((await tables.describe(tables.list()[0].id)).snapshots).toBe(snapshots.length);
+  }
+  expect((await tables.load(tables.list()[0].id)).metadata).toEqual(store.metadata('t'));
+  expect((await rowOf(world)).row.snapshots.length).toBeLessThanOrEqual(20);
+  await clock.advance(3 * GRACE_MS);
+  expect(store.metadata('t').schemas.map((schema) => schema['schema-id'])).toEqual([0, 1, 2]);
+  expect([store.metadata('t').snapshots, store.unused('t')]).toEqual([[...seen.values()].slice(-1), []]);
+});
+
+test('a table lists at most maxSnapshots', async () => {
+  const world = await openWorld();
+  await world.create('t');
+  await world.start({ maxSnapshots: 40, graceMs: DAY_MS });
+  const counts = [];
+  while (counts.length < 70) {
+    await commitOne(world);
+    counts.push(world.store.metadata('t').snapshots.length);
+  }
+  expect(Math.max(...counts)).toBe(40);
+});
+
+test('readers see which files a snapshot removed, and a633bc55 sees only the live ones', async () => {
+  const world = await openWorld();
+  const { store, clock } = world;
+  await world.create('t');
+  await world.append('t', ['a', 'b'], { timestamp: clock.wall() - 9 * DAY_MS });
+  await world.start();
+  await commitOne(world);
+  await world.storage.alterTopic('t', { table: { retention: DAY_MS } });
+  await clock.advance(3 * GRACE_MS);
+  const [snapshot] = store.metadata('t').snapshots;
+  expect(snapshot.summary).toMatchObject({ operation: 'delete', 'deleted-data-files': '1', 'deleted-records': '2' });
+  expect((await entriesOf(store)).filter(({ status }) => status === 2)).toMatchObject([
+    { snapshot_id: snapshot['snapshot-id'], data_file: { record_count: 2 } },
+  ]);
+  const [{ list }] = (await rowOf(world)).row.snapshots;
+  const manifests = decodeManifestList(store.files.get(`t/${list}`), list);
+  const entries = manifests.flatMap(({ path }) => RELEASED_MANIFEST.decode(store.files.get(`t/${path}`), path));
+  expect(entries).toMatchObject([{ rows: 1, path: `${store.url}/t/${store.plan('t').files[0].path}` }]);
+});
+
+test('upkeep adds counts to a table of a633bc55 in steps, even if it is only kept', async () => {
+  const world = await openWorld();
+  const { store, clock } = world;
+  await world.create('t');
+  for (let age = 0; age < 250; age++) await world.append('t', [`${age}`], { timestamp: clock.wall() - age * DAY_MS });
+  const first = await world.start();
+  await clock.advance(5000);
+  await Promise.all([first.close(), clock.advance(1000)]);
+  const filesOf = async () => (await entriesOf(store)).map(({ data_file }) => JSON.stringify(data_file)).sort();
+  const before = await filesOf();
+  await removeCounts(world);
+  await world.storage.alterTopic('t', { table: { to: 'none' } });
+  await world.start();
+  await clock.advance(20_000);
+  expect(store.metadata('t').snapshots.filter(({ summary }) => summary.operation === 'replace')).toHaveLength(3);
+  await clock.advance(3 * GRACE_MS);
+  expect([await filesOf(), store.unused('t')]).toEqual([before, []]);
+  expect((await entriesOf(store))[0].data_file.value_counts).toEqual([{ key: 1, value: 1 }]);
+});
+
+const LONG = ['null', 'long'];
+const BOUNDS = ['null', { type: 'array', items: recordOf({ key: 'int', value: 'bytes' }) }];
+/** The layout with which a633bc55 reads and writes every manifest. */
+const RELEASED_MANIFEST = new AvroFile(
+  recordOf({
+    status: 'int',
+    snapshot: LONG,
+    sequence: LONG,
+    fileSequence: LONG,
+    content: 'int',
+    path: 'string',
+    format: 'string',
+    day: ['null', 'int'],
+    rows: 'long',
+    bytes: 'long',
+    lower: BOUNDS,
+    upper: BOUNDS,
+  }),
+);
+
+function recordOf(types) {
+  return { type: 'record', fields: Object.entries(types).map(([name, type]) => ({ name, type })) };
+}
+
+async function commitOne({ append, clock }) {
+  await append('t', ['value']);
+  await clock.advance(1000);
+}
+
+async function rowOf({ meta }) {
+  const [{ key, value }] = (await meta.list({ prefix: 'table/' })).entries;
+  return { key, row: tableCodec.decode(value, key) };
+}
+
+/** Decodes the current manifests by the schemas in their headers, as readers do. */
+async function entriesOf(store) {
+  const read = ({ path }) => new avro.streams.BlockDecoder().end(store.files.get(`t/${path}`)).toArray();
+  return (await Promise.all(store.plan('t').manifests.map(read))).flat();
+}
+
+async function removeCounts({ store, meta }) {
+  const { key, row } = await rowOf({ meta });
+  const { list, manifests } = store.plan('t');
+  const released = manifests.map((manifest) => {
+    const path = manifest.path.replace('-counted', '');
+    const entries = RELEASED_MANIFEST.decode(store.files.get(`t/${manifest.path}`), path);
+    for (const entry of entries) entry.format = 'PARQUET';
+    store.files.set(`t/${path}`, RELEASED_MANIFEST.encode(entries, {}));
+    return { ...manifest, path };
+  });
+  store.files.set(`t/${list}`, encodeManifestList(released, row));
+  const value = tableCodec.encode({ ...row, countedVersion: undefined });
+  await meta.commit({ id: 'released', guards: [], puts: [{ key, value }] });
+}

@@ -1,0 +1,30 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { registerReadings } from './readings.ts';
+import { midnight } from './rows.ts';
+import { Site } from './site.ts';
+
+test('snapshots and manifests match those that PyIceberg writes for the same rows', async () => {
+  const site = await Site.start();
+  onTestFinished(() => site.close());
+  const write = await registerReadings(site, 'compared', 'AVRO', 2);
+  await site.createTopic('compared', { shards: 1, valueSchema: 'compared-value' });
+  for (const commit of [1, 2]) {
+    const records = [...[0, 1, 2].map((id) => write(commit * id)), { key: 'tombstone', value: null }];
+    await site.produce(
+      'compared',
+      records.map((record) => ({ ...record, timestamp: midnight(5) + commit })),
+    );
+    await site.untilTable('compared', ({ rows }) => rows === 4 * commit);
+  }
+  await site.run('robust-server', 'topic', 'alter', 'compared', '--table-retention', '1d');
+  await site.untilTable('compared', ({ rows }) => rows === 0);
+  const table = await site.addressOf('compared');
+  const [ours, theirs] = await site.python.call<object[][]>('compare_metadata', 'describe_both', { table });
+  // we also count the partitions, which the copy lacks, and the top-level nested columns
+  expect(ours).toMatchObject(theirs);
+  expect(ours.at(-1)).toMatchObject({
+    summary: { 'changed-partition-count': '1' },
+    manifests: { deleted_rows_count: 8 },
+    entries: { 2: { values: { data: 4, headers: 4 } } },
+  });
+});
