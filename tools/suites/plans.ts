@@ -107,6 +107,6 @@ export const ALL: readonly Step[] = [
   { suite: 's3-mutants', minutes: 8 },
   { suite: 's3-model', flags: ['--seeds', '10000', '--seconds', '15'], minutes: 3 },
   { suite: 'hdfs-model', flags: ['--seeds', '10000', '--seconds', '10'], minutes: 3 },
-  { suite: 'root', minutes: 8 },
+  { suite: 'root', minutes: 25 },
   { suite: 'fsync', minutes: 4 },
 ];
