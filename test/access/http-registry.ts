@@ -59,6 +59,14 @@ export const registryRows = [
     audit: '-value',
     prepare: (a) => a.createTopic({ valueSchema: subject(a) }),
   }),
+  route("POST /subjects/{subject}/versions, for a topic's table", ['alter topic'], {
+    given: ['write topic'],
+    params: subject,
+    body: SCHEMA,
+    effect: hasSubject,
+    audit: '-value',
+    prepare: (a) => a.createTopic({ table: { to: 'none', schema: subject(a) } }),
+  }),
   route('DELETE /subjects/{subject}', ['delete topic'], { ...removal, params: subject }),
   route('DELETE /subjects/{subject}/versions/{version}', ['delete topic'], {
     ...removal,

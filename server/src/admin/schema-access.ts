@@ -2,6 +2,7 @@
  * Permissions on a subject are derived from the rules for its topic, so there is no second set of rules to maintain.
  */
 import { subjectOf } from '@robustmq/broker-common';
+import { tableSubjectOf } from '@robustmq/broker-common/internal';
 import {
   type Operation,
   type Pace,
@@ -54,7 +55,8 @@ export async function allowAnySubject(request: FastifyRequest, subjects: Iterabl
 
 /**
  * Requires permission to alter each topic that validates its records against one of the subjects, or will once it is
- * created. Otherwise anyone who may write to a topic could first register a schema that accepts anything.
+ * created. Otherwise anyone who may write to a topic could first register a schema that accepts anything. The same goes
+ * for a table's subject, which adds columns for good.
  * @throws NOT_AUTHORIZED
  */
 export async function allowChangeOfTopics(
@@ -68,7 +70,7 @@ export async function allowChangeOfTopics(
     allow(request, mayDo(request, 'alter', resource) ? 'alter' : 'alter-configs', resource);
   };
   const isChecked = (topic: Pick<Topic, 'name' | 'settings' | 'internal'>): boolean =>
-    subjects.has(subjectOf(topic, 'value') ?? '') || subjects.has(subjectOf(topic, 'key') ?? '');
+    [subjectOf(topic, 'value'), subjectOf(topic, 'key'), tableSubjectOf(topic)].some((one) => subjects.has(one ?? ''));
   await pace.map([...storage.topics()], (topic) => isChecked(topic) && allowChange(topic.name));
 
   const { policy } = storage;
@@ -89,10 +91,10 @@ export async function allowChangeOfTopics(
   }
 }
 
-/** Each `keySchema` and `valueSchema` in the rules and defaults, with the topic pattern it applies to. */
+/** Each setting that names a subject in the rules and defaults, with the topic pattern it applies to. */
 function schemaSettingsOf({ rules, defaults }: TopicPolicy): { match: string; setting: string }[] {
   return [...rules, { match: '*', overrides: defaults }].flatMap(({ match, overrides }) =>
-    [overrides.keySchema, overrides.valueSchema].flatMap((setting) =>
+    [overrides.keySchema, overrides.valueSchema, overrides.table?.schema].flatMap((setting) =>
       setting && setting !== 'none' ? { match, setting } : [],
     ),
   );
