@@ -12,7 +12,7 @@ export function subjectOf(
 }
 
 /** The subject that gives the topic's table its typed columns. */
-export function tableSubjectOf(topic: Topic): string | undefined {
+export function tableSubjectOf(topic: Pick<Topic, 'name' | 'settings' | 'internal'>): string | undefined {
   return subjectOf(topic, 'value') ?? expand(topic.settings.table?.schema, topic.name);
 }
 
