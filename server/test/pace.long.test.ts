@@ -112,7 +112,8 @@ describe('10,000 idle shards on local-file', () => {
       const topic = await storage.createTopic('many', { overrides: { shards: 10_000 } });
       const record = encodeBatch([{ timestamp: 1, key: null, value: Buffer.from('one') }]);
       await storage.shard(topic, 0).append([Uint8Array.from(record)]);
-      await expect.poll(() => clock.armed()).toBeLessThan(11);
+      // one for each of the node's periodic tasks
+      await expect.poll(() => clock.armed()).toBe(12);
       collect();
       const before = { timers: clock.armed(), ...process.memoryUsage() };
       const shards = storage.shards(topic);
