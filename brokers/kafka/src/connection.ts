@@ -5,6 +5,7 @@ import type { Receiver } from '@robustmq/core/internal';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
+import { RecentFetches } from './fetch/recent-fetches.ts';
 import { ADMISSION_BYTES, Frames } from './frames.ts';
 import { InstanceMix } from './instance-mix.ts';
 import type { CloseReason } from './metrics.ts';
@@ -117,6 +118,7 @@ export class Connection implements Receiver {
       signal: () => this.#signal(),
       order: this.#order,
       instances: new InstanceMix(services.clock),
+      fetches: new RecentFetches(),
       disconnectIsolated: () => this.close('isolated'),
       holdOutput: (slot, bytes) => {
         slot.heldBytes += bytes;

@@ -1,5 +1,6 @@
 import type { Logger, Pace, Principal } from '@robustmq/core';
 import type { Identity } from '../access/identity.ts';
+import type { RecentFetches } from '../fetch/recent-fetches.ts';
 import type { InstanceMix } from '../instance-mix.ts';
 import type { Decoded, Encodable, MessageTable } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
@@ -26,6 +27,7 @@ export interface RequestContext {
    */
   readonly pace: Pace;
   readonly instances: InstanceMix;
+  readonly fetches: RecentFetches;
   /**
    * Pauses further requests on this connection until the returned function is called. Use it to wait *before* an action
    * that must happen in request order, such as an append.

@@ -6,7 +6,7 @@ import { unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetForLeaderEpochRequest, offsetForLeaderEpochResponse } from '../schema/offset-for-leader-epoch.ts';
 import type { Decoded } from '../schema/table.ts';
-import { failureOf, type KafkaFailure } from '../storage-errors.ts';
+import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
 import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
@@ -24,6 +24,7 @@ export const offsetForLeaderEpoch: Api = defineApi({
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
   async handle(request, context) {
+    await context.fetches.reading;
     const [open, confirmed] = [openUnlessLate(context), confirmedOffsets(context)];
     const offsetsOf: OffsetsOf = (shard) => open(shard).then(() => confirmed(shard));
     const topics = await byPartition(context, request.topics, {
@@ -51,7 +52,9 @@ async function partitionResult(
   const { partition } = requested;
   const result = isFailure(target)
     ? target
-    : await findEndOffset(target, requested, offsetsOf).catch((error: unknown) => failureOf(error, context.logger));
+    : await findEndOffset(target, requested, offsetsOf, context).catch((error: unknown) =>
+        failureOf(error, context.logger),
+      );
   if (!isFailure(result)) return { partition, errorCode: ERRORS.NONE, ...result };
   context.services.metrics.error(result.code);
   return { partition, errorCode: result.code };
@@ -61,11 +64,14 @@ async function findEndOffset(
   shard: Shard,
   requested: Partition,
   offsetsOf: OffsetsOf,
+  { fetches }: RequestContext,
 ): Promise<KafkaFailure | { readonly leaderEpoch: number; readonly endOffset: number }> {
   const offsets = await offsetsOf(shard);
   const stale = checkLeaderEpoch(requested.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
   if (requested.leaderEpoch < 0 || requested.leaderEpoch > offsets.epoch) return UNDEFINED_EPOCH;
+  if (fetches.takeOvertaken(shard, requested.leaderEpoch))
+    return failure('FENCED_LEADER_EPOCH', `records were fetched after the end of epoch ${requested.leaderEpoch}`);
   const found = await endOfEpoch(requested.leaderEpoch, shard, offsets);
   // as in Kafka, an epoch removed by retention ends at the log start offset
   if (found.epoch < 0) return { leaderEpoch: requested.leaderEpoch, endOffset: offsets.logStart };

@@ -111,6 +111,35 @@ describe.concurrent('a single node reports and accepts one leader epoch', () => 
   });
 });
 
+describe.concurrent('a consumer is not told that its epoch ends before records that it has just fetched', () => {
+  test('when the first write after a restart has raised the epoch', async (context) => {
+    const node = new SingleNode(context);
+    const first = await node.start();
+    const old = await write(first);
+    await first.drain();
+    const client = new Client(await node.start());
+    const current = await write(client.storage);
+    expect(await client.fetch(2, old)).toMatchObject({ errorCode: ERRORS.NONE, highWatermark: 4 });
+    expect(await new Client(client.storage).endOf(old, current)).toMatchObject({ endOffset: 2 });
+    expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.FENCED_LEADER_EPOCH });
+    // a client that discarded the response repeats its question
+    expect(await client.endOf(old, current)).toMatchObject({ errorCode: ERRORS.NONE, endOffset: 2 });
+  });
+
+  test('when it asks while its fetch is waiting', async (context) => {
+    const storage = await new SingleNode(context).start();
+    const leaderEpoch = await write(storage);
+    const wire = new CoreClient({}, { storage, clock: systemClock });
+    const partitions = [{ partition: 0, leaderEpoch, currentLeaderEpoch: leaderEpoch }];
+    wire.send(1, 12, fetchOne('t', 2, { maxWaitMs: 60_000 }));
+    wire.send(23, 4, { topics: [{ topic: 't', partitions }] });
+    await vi.waitUntil(() => wire.connection.inFlight === 2, WAIT);
+    await write(storage);
+    expect((await wire.answer(1, 12)).responses[0].partitions[0].highWatermark).toBe(4);
+    expect((await wire.answer(23, 4)).topics[0].partitions[0].endOffset).toBe(4);
+  });
+});
+
 describe.concurrent('all nodes of a cluster report the leader epoch that the leader accepts', () => {
   test('after a failover', async (context) => {
     const { nodes, clients } = await startCluster(context);

@@ -1,0 +1,30 @@
+import type { Shard } from '@robustmq/core';
+
+/**
+ * What OffsetForLeaderEpoch must know about the Fetch requests before it on the same connection. librdkafka compares
+ * the response with its position at that time, not with the position that it asked about. If a Fetch has moved it past
+ * the reported end in between, it assumes that the log was truncated and reads those records again.
+ */
+export class RecentFetches {
+  /** Settles when the latest Fetch has finished reading. */
+  reading: Promise<void> | undefined;
+  /** The shard's epoch at the last read that a client with an older epoch made. */
+  #unknownEpochs: WeakMap<Shard, number> | undefined;
+
+  /** Records that a client which knows the epoch `known` got records from a shard that is at `current`. */
+  served(shard: Shard, known: number, current: number): void {
+    if (known < 0 || known >= current) return;
+    this.#unknownEpochs ??= new WeakMap();
+    this.#unknownEpochs.set(shard, current);
+  }
+
+  /**
+   * Whether the client may have read past the end of `epoch` with a Fetch that Kafka would have fenced. True only once,
+   * so that the client's retry, which names its new position, is answered.
+   */
+  takeOvertaken(shard: Shard, epoch: number): boolean {
+    const served = this.#unknownEpochs?.get(shard) ?? -1;
+    this.#unknownEpochs?.delete(shard);
+    return epoch < served;
+  }
+}
