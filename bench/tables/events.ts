@@ -61,10 +61,15 @@ export const FORMATS: Readonly<Record<string, Format>> = {
   },
 };
 
-export function eventBatch(format: Format, length: number, baseOffset = 0): Uint8Array {
+export function eventBatch(
+  format: Format,
+  length: number,
+  baseOffset = 0,
+  timeOf: (offset: number) => number = Date.now,
+): Uint8Array {
   const records = Array.from({ length }, (_, at) => {
     const event = eventAt(baseOffset + at);
-    return { timestamp: Date.now(), key: Buffer.from(`${event.sensor}`), value: format.encode(event) };
+    return { timestamp: timeOf(baseOffset + at), key: Buffer.from(`${event.sensor}`), value: format.encode(event) };
   });
   return encodeBatch(records, { baseOffset });
 }

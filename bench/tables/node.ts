@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,8 +35,19 @@ export class BenchNode {
     }
   }
 
-  async createTopic(name: string): Promise<void> {
-    await this.#admin('POST', 'topics', { name });
+  /** Resident memory. */
+  get peakMib(): number {
+    return Math.round(
+      Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${this.server.pid}/status`, 'latin1'))?.[1]) / 1024,
+    );
+  }
+
+  async totalsOf(topic: string): Promise<{ rows: number; files: number }> {
+    return (await this.#admin('GET', 'tables')).tables.find((table) => table.topic === topic) ?? { rows: 0, files: 0 };
+  }
+
+  async createTopic(name: string, settings: object = {}): Promise<void> {
+    await this.#admin('POST', 'topics', { name, settings });
   }
 
   async enableTable(topic: string, everySeconds: number): Promise<void> {

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { Pace, systemClock } from '@robustmq/core';
 import { Latencies } from '../peers/latencies.ts';
 import { paced } from '../peers/paced.ts';
@@ -10,6 +9,7 @@ export interface Sizes {
   readonly backlogBytes: number;
   readonly seconds: number;
   readonly everySeconds: number;
+  readonly records: number;
 }
 
 const REQUESTS_PER_SECOND = 500;
@@ -66,9 +66,7 @@ export async function memory({ tables, backlogBytes, everySeconds }: Sizes): Pro
         for (let at = 0; at < batchesOf(topic); at++) await node.produce(topic, batches[at % batches.length], records);
       });
       await read(node);
-      return Math.round(
-        Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${node.server.pid}/status`, 'latin1'))?.[1]) / 1024,
-      );
+      return node.peakMib;
     });
   const without = await peakMib((node) => forEach(topics, (topic) => node.consume(topic, batchesOf(topic), records)));
   const peak = await peakMib(async (node) => {

@@ -3,6 +3,10 @@ import type { Topic } from '@robustmq/core';
 import type { TableColumns } from './schema.ts';
 import type { VersionInForce } from './values/version-in-force.ts';
 
+export const SORT_PARTITIONS = 16;
+/** About 45 years. It limits the files of one commit. */
+export const MAX_SORTED_DAYS = 16_384;
+
 /** The lowest and the highest value, inclusive. */
 export type Bounds = readonly [lower: number, upper: number];
 
@@ -41,13 +45,17 @@ export interface ShardBatches {
   readonly from: number;
 }
 
-export interface EncodeRequest {
+export type EncodeInput =
+  /** Each shard appears at most once. */
+  | { readonly shards: readonly ShardBatches[] }
+  /** Runs are encoded day by day. `skip` is the number of rows that earlier requests for the same runs gave. */
+  | { readonly runs: readonly Uint8Array[]; readonly skip: number };
+
+export type EncodeRequest = EncodeInput & {
   readonly topic: Topic;
   readonly inForce?: VersionInForce | undefined;
-  /** Each shard appears at most once. */
-  readonly shards: readonly ShardBatches[];
   readonly columns: TableColumns;
-}
+};
 
 export interface EncodeResult {
   /** That of the request, unless the topic's subject has changed. */
@@ -61,13 +69,29 @@ export interface EncodeResult {
    * either. At least one record is always written.
    */
   readonly stoppedAt?: { readonly shard: number; readonly offset: number };
+  /** Set if it stopped because the shards' records are spread over many days, and should be split first. */
+  readonly isScattered?: boolean;
   /** The number of rows whose `error` column is set. */
   readonly undecoded: number;
+}
+
+/** Some records of one chunk. A day is always in the same partition. */
+export interface Run {
+  readonly partition: number;
+  readonly content: Uint8Array;
+  readonly uncompressedBytes: number;
+}
+
+export interface SplitResult extends Pick<EncodeResult, 'stoppedAt'> {
+  readonly runs: readonly Run[];
+  readonly days: ReadonlySet<number>;
+  readonly rows: number;
 }
 
 /** Writes Parquet off the event loop. */
 export interface FileEncoder {
   encode(request: EncodeRequest): Promise<EncodeResult>;
+  split(shards: readonly ShardBatches[]): Promise<SplitResult>;
   /** Rewrites files of one day as one file. They may have been written with earlier columns. */
   merge(files: readonly Uint8Array[], columns: TableColumns): Promise<EncodedFile>;
   close(): Promise<void>;

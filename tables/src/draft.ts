@@ -54,6 +54,11 @@ export class Draft {
     return { ...stats, snapshotId, version, path, counts: encodeCounts(counts) };
   }
 
+  /** Stores a temporary file, and returns its path. Every sweep covers this folder. */
+  putSpill(content: Uint8Array): Promise<string> {
+    return this.#put(`metadata/${this.#newName()}.spill`, content);
+  }
+
   /** Removes a manifest from the snapshot, and returns its files. */
   async take(manifest: Manifest): Promise<DataFile[]> {
     const files = decodeManifest(await this.folder.get(manifest.path), manifest.path);

@@ -5,6 +5,7 @@
  *     data/<day>/<version>-<uuid>.parquet
  *     metadata/<version>-<uuid>.avro          manifests and manifest lists
  *     metadata/<version>-<uuid>-<role>.avro   see FileRole
+ *     metadata/<version>-<uuid>.spill         records that a running commit is sorting
  *     metadata/v<version>.metadata.json       this and the hint are for readers without a catalog
  *     metadata/version-hint.text
  *
@@ -26,11 +27,13 @@ export const VERSION_HINT = 'metadata/version-hint.text';
 const MAX_FILE_BYTES = 2 ** 30;
 /** Leaves room for a suffix within the 255 bytes of a file name. */
 const MAX_PREFIX_LENGTH = 200;
-const DELETES_AT_ONCE = 4;
+const REQUESTS_AT_ONCE = 4;
 
 export class TableFolder {
   readonly name: string;
   readonly url: string;
+  /** How many files this object has stored. */
+  puts = 0;
   readonly #store: TableStore;
   readonly #mark: string;
   readonly #signal: AbortSignal;
@@ -73,6 +76,7 @@ export class TableFolder {
 
   async put(path: string, bytes: Uint8Array): Promise<void> {
     await this.#store.put(this.#pathOf(path), bytes);
+    this.puts++;
   }
 
   async find(path: string): Promise<Buffer | undefined> {
@@ -95,8 +99,7 @@ export class TableFolder {
   }
 
   async delete(paths: readonly string[]): Promise<void> {
-    for (let at = 0; at < paths.length; at += DELETES_AT_ONCE)
-      await Promise.all(paths.slice(at, at + DELETES_AT_ONCE).map((path) => this.#store.delete(this.#pathOf(path))));
+    await mapRequests(paths, (path) => this.#store.delete(this.#pathOf(path)));
   }
 
   /** Deletes the files directly in `folder` for which `isUnwanted` is true. */
@@ -119,6 +122,17 @@ export class TableFolder {
   }
 }
 
+/** Sends a few requests at a time. None is still running when it fails, so the caller can delete what they wrote. */
+export async function mapRequests<T, R>(items: readonly T[], request: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (let at = 0; at < items.length; at += REQUESTS_AT_ONCE) {
+    const running = items.slice(at, at + REQUESTS_AT_ONCE).map(async (item) => await request(item));
+    await Promise.allSettled(running);
+    results.push(...(await Promise.all(running)));
+  }
+  return results;
+}
+
 export function metadataPath(version: number): string {
   return `metadata/v${version}.metadata.json`;
 }
@@ -133,6 +147,8 @@ export function isCounted(manifestPath: string): boolean {
 
 /** The version for which a file, or a store's temporary copy of it, was written. Undefined for any other file. */
 export function versionOf(path: string): number | undefined {
-  const version = /\/\.?v?(\d+)(?:-[0-9a-f-]{36}(?:-[a-z]+)?\.(?:parquet|avro)|\.metadata\.json)[^/]*$/.exec(path)?.[1];
+  const version = /\/\.?v?(\d+)(?:-[0-9a-f-]{36}(?:-[a-z]+)?\.(?:parquet|avro|spill)|\.metadata\.json)[^/]*$/.exec(
+    path,
+  )?.[1];
   return version === undefined ? undefined : Number(version);
 }

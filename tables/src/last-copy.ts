@@ -9,6 +9,8 @@ import { sourceOf, type TableKey, type Writers } from './writers.ts';
 
 /** Shorter than the 30 s after which Kafka's clients give up on a request. */
 const STALL_TIMEOUT_MS = 20_000;
+/** A backfill's commit can store files for this long before the lag falls. */
+const COMMIT_TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 100;
 /** Later passes copy what arrived meanwhile. A producer that never stops must not hold up the deletion. */
 const MAX_PASSES = 3;
@@ -44,14 +46,17 @@ async function catchUp(context: TableContext, writers: Writers, table: TableKey,
   const { storage, clock, signal } = context;
   const writer = writers.writerOf(table);
   let [ends, lastLag, advancedAt] = [target, -1, 0];
+  let [lastActivity, activeAt] = [writer.activity, 0];
   while (!signal.aborted) {
     const source = sourceOf(storage, table);
     if (source === undefined) return false;
     if (ends.failure !== undefined) ends = await readLogEnds(context, source.topic, ends);
     const lag = lagOf(context, table, ends);
     if (lag === 0 && ends.failure === undefined && !writer.isPublishing) return true;
-    if (lag !== lastLag) [lastLag, advancedAt] = [lag, clock.monotonic()];
-    if (clock.monotonic() - advancedAt >= STALL_TIMEOUT_MS) return false;
+    const [now, { activity }] = [clock.monotonic(), writer];
+    if (lag !== lastLag) [lastLag, advancedAt, activeAt] = [lag, now, now];
+    if (activity && activity !== lastActivity) [lastActivity, activeAt] = [activity, now];
+    if (now - activeAt >= STALL_TIMEOUT_MS || now - advancedAt >= COMMIT_TIMEOUT_MS) return false;
     if (lag > 0) writer.copyNow(source);
     await sleep(context, POLL_INTERVAL_MS);
   }

@@ -13,15 +13,20 @@ import { addSkipped } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
 import { type BatchSpan, ChunkTally } from './chunk-tally.ts';
 import type { TableContext } from './context.ts';
-import type { EncodeResult, ShardBatches } from './data-file.ts';
-import { type Draft, FILES_PER_MANIFEST } from './draft.ts';
+import type { EncodeInput, EncodeResult, ShardBatches } from './data-file.ts';
+import { DaySort } from './day-sort.ts';
+import { type Draft, FILES_PER_MANIFEST, sumOf } from './draft.ts';
+import { mapRequests } from './folder.ts';
 import type { DataFile } from './iceberg/manifest.ts';
 import type { SkipCounts, TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
+import { byDay, extendBackfill } from './upkeep/merge-backfill.ts';
 import { settle, type VersionInForce } from './values/version-in-force.ts';
 
 /** A table that is far behind commits after this long, and lets other tables have their turn. */
 const MAX_COPY_MS = 5000;
+/** A sort reads for longer, because each of its commits adds a file to every day. */
+const MAX_SORT_MS = 20_000;
 const READ_BYTES = 512 * 1024;
 const READ_TIMEOUT_MS = 30_000;
 /** The memory of the objects that refer to a batch. */
@@ -59,6 +64,8 @@ export class LogCopy {
   readonly #pending = new Set<Range>();
   readonly #files: DataFile[] = [];
   readonly #skipped: SkipCounts;
+  readonly #sort: DaySort;
+  #chunkBytes: number;
   #undecoded = 0;
   #missed = 0;
   #freeBytes = 0;
@@ -68,6 +75,8 @@ export class LogCopy {
     this.#context = context;
     this.#plan = plan;
     this.#draft = draft;
+    this.#sort = new DaySort(draft, context.chunkBytes);
+    this.#chunkBytes = context.chunkBytes;
     this.#inForce = draft.base.inForce;
     this.#next = { ...draft.base.next };
     this.#oldGapsEnd = { ...draft.base.oldGapsEnd };
@@ -96,9 +105,11 @@ export class LogCopy {
     const { clock, slots } = this.#context;
     const [draft, files] = [this.#draft, this.#files];
     const { base } = draft;
-    const until = clock.monotonic() + MAX_COPY_MS;
-    while (this.hasMore && clock.monotonic() < until && files.length < FILES_PER_MANIFEST)
+    const startedAt = clock.monotonic();
+    while (this.hasMore && this.#hasRoom(clock.monotonic() - startedAt))
       await slots.run('chunk', base.store, () => this.#copyChunk());
+    for (const runs of this.#sort.chunks())
+      await slots.run('chunk', base.store, async () => this.#copyRuns(await this.#sort.take(runs)));
     const progress = {
       inForce: await this.#settledVersion(),
       next: this.#next,
@@ -109,33 +120,76 @@ export class LogCopy {
     };
     // transaction markers and aborted records advance the positions without a new version
     if (files.length === 0) return { ...base, ...progress };
-    await draft.add(files);
+    await draft.add(files.sort(byDay));
+    const backfill = extendBackfill(base.backfill, files, clock.wall());
     const isCompactionDue = base.isCompactionDue === true || hasManyManifests(draft);
-    return { ...(await draft.finish('append')), ...progress, committedAt: clock.wall(), isCompactionDue };
+    return { ...(await draft.finish('append')), ...progress, committedAt: clock.wall(), isCompactionDue, backfill };
+  }
+
+  #hasRoom(elapsedMs: number): boolean {
+    if (this.#sort.isEmpty) return elapsedMs < MAX_COPY_MS && this.#files.length < FILES_PER_MANIFEST;
+    return elapsedMs < MAX_SORT_MS && !this.#sort.isFull;
   }
 
   async #copyChunk(): Promise<void> {
-    const draft = this.#draft;
     const reads = await this.#readChunk();
     const shards = reads.flatMap(({ shard, batches, from }) => (batches.length > 0 ? { shard, batches, from } : []));
-    const request = { topic: this.#plan.topic, shards, columns: draft.columns, inForce: this.#inForce };
-    const result = shards.length > 0 ? await this.#context.encoder.encode(request) : undefined;
-    if (result !== undefined) {
-      this.#inForce = result.inForce;
-      draft.columns = result.columns;
-      this.#undecoded += result.undecoded;
-      for (const file of result.files)
-        if (file.stats.day >= this.#plan.firstKeptDay) this.#files.push(await draft.putData(file));
-        else addSkipped(this.#skipped, 'tooOld', file.stats.rows);
-    }
-    this.#advance(reads, result);
+    if (shards.length === 0) return this.#advance(reads, 0, undefined);
+    const result = this.#sort.isEmpty ? await this.#encode({ shards }) : undefined;
+    if (result === undefined || result.isScattered) await this.#sortChunk(reads, shards);
+    else this.#advance(reads, await this.#store(result), result.stoppedAt);
   }
 
-  #advance(reads: readonly ReadRange[], result: EncodeResult | undefined): void {
+  async #sortChunk(reads: readonly ReadRange[], shards: readonly ShardBatches[]): Promise<void> {
+    const { encoder, chunkBytes } = this.#context;
+    const split = await encoder.split(shards);
+    this.#advance(reads, split.rows, split.stoppedAt);
+    // compressed batches fill the runs early, and the rest is read again, so read only a little more than was used
+    const usedShare =
+      split.rows /
+      Math.max(
+        1,
+        sumOf(
+          reads.flatMap(({ spans }) => spans),
+          'records',
+        ),
+      );
+    const wanted = split.stoppedAt === undefined ? 2 * this.#chunkBytes : this.#chunkBytes * usedShare + READ_BYTES;
+    this.#chunkBytes = Math.min(chunkBytes, Math.ceil(wanted));
+    if (this.hasMore || !this.#sort.isEmpty) await this.#sort.spill(split);
+    else for (const { content } of split.runs) await this.#copyRuns([content]);
+  }
+
+  async #copyRuns(runs: readonly Uint8Array[]): Promise<void> {
+    for (let skip = 0; ; ) {
+      const result = await this.#encode({ runs, skip });
+      skip += await this.#store(result);
+      if (result.stoppedAt === undefined) return;
+    }
+  }
+
+  #encode(input: EncodeInput): Promise<EncodeResult> {
+    const { topic } = this.#plan;
+    return this.#context.encoder.encode({ ...input, topic, columns: this.#draft.columns, inForce: this.#inForce });
+  }
+
+  /** @returns the number of rows, including those that are too old */
+  async #store({ files, columns, inForce, undecoded }: EncodeResult): Promise<number> {
+    this.#inForce = inForce;
+    this.#draft.columns = columns;
+    this.#undecoded += undecoded;
+    await mapRequests(files, async (file) => {
+      if (file.stats.day >= this.#plan.firstKeptDay) this.#files.push(await this.#draft.putData(file));
+      else addSkipped(this.#skipped, 'tooOld', file.stats.rows);
+    });
+    return files.reduce((sum, { stats }) => sum + stats.rows, 0);
+  }
+
+  #advance(reads: readonly ReadRange[], rows: number, stop: EncodeResult['stoppedAt']): void {
     const { ends } = this.#plan;
     const tally = new ChunkTally(this.#skipped);
     for (const { range, from, next, spans } of reads) {
-      const stoppedAt = result?.stoppedAt?.shard === range.shard ? result.stoppedAt.offset : undefined;
+      const stoppedAt = stop?.shard === range.shard ? stop.offset : undefined;
       const to = stoppedAt ?? next;
       const lost = lostBetween(ends, range.shard, from, to);
       const newlyLost = lostBetween(ends, range.shard, Math.max(from, this.#oldGapsEnd[range.shard] ?? 0), to);
@@ -148,7 +202,7 @@ export class LogCopy {
       if (this.#pending.delete(range) && range.from < range.end) this.#pending.add(range);
       if (stoppedAt !== undefined) break;
     }
-    tally.finish(result?.files.reduce((sum, { stats }) => sum + stats.rows, 0) ?? 0);
+    tally.finish(rows);
   }
 
   async #settledVersion(): Promise<VersionInForce | undefined> {
@@ -163,7 +217,7 @@ export class LogCopy {
     const pace = new Pace(this.#context.clock, 1);
     const reads: ReadRange[] = [];
     const until = this.#context.clock.monotonic() + MAX_COPY_MS;
-    this.#freeBytes = this.#context.chunkBytes;
+    this.#freeBytes = this.#chunkBytes;
     for (const range of this.#pending) {
       reads.push(await this.#readRange(range, pace));
       if (this.#freeBytes <= 0 || this.#context.clock.monotonic() >= until) break;

@@ -1,5 +1,6 @@
 /** A table's row in Meta. It is the only source of truth: the files and the positions change in one guarded commit. */
 import { type RowCodec, rowCodec } from '@robustmq/core';
+import type { Bounds } from './data-file.ts';
 import type { TableColumns } from './schema.ts';
 import type { SkippedOffsets } from './tables.ts';
 import type { VersionInForce } from './values/version-in-force.ts';
@@ -32,6 +33,9 @@ export interface TableHead {
   /** The latest version in which all files are known to have value and null counts. */
   readonly countedVersion?: number | undefined;
   readonly isCompactionDue?: boolean;
+  readonly backfill?: Backfill | undefined;
+  /** The days of a backfill that the running pass has yet to merge. */
+  readonly mergePass?: { readonly days: Bounds; readonly isFinal: boolean } | undefined;
   /** The snapshot from which the next sweep starts. Absent if nothing has changed since the last sweep. */
   readonly horizon?: Horizon | undefined;
   readonly problem?: string | undefined;
@@ -49,6 +53,15 @@ export interface TableRow extends TableHead {
 }
 
 export type SkipCounts = Partial<Record<Exclude<SkippedOffsets['reason'], 'missed' | 'unrecorded'>, number>>;
+
+/** Files that commits have added to days other than the recent ones. */
+export interface Backfill {
+  readonly days: Bounds;
+  /** Since the last merge pass began. */
+  readonly files: number;
+  /** When the last one was added. */
+  readonly at: number;
+}
 
 export interface Totals {
   readonly rows: number;

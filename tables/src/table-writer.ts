@@ -13,6 +13,7 @@ import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
 import { addCounts, mayLackCounts } from './upkeep/add-counts.ts';
 import { compact } from './upkeep/compact.ts';
+import { duePass, mergeBackfill } from './upkeep/merge-backfill.ts';
 import { dropDaysBefore, relocate } from './upkeep/rewrite-manifests.ts';
 import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
 
@@ -37,6 +38,7 @@ export class TableWriter {
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
   #published: Pick<TableHead, 'id' | 'version' | 'isSuperseded'> | undefined;
+  #folder: TableFolder | undefined;
   #sweptList: string | undefined;
   #running: Promise<void> | undefined;
   #sweeping: Promise<void> | undefined;
@@ -64,6 +66,12 @@ export class TableWriter {
   get isPublishing(): boolean {
     const head = this.#context.rows.head(this.#key);
     return this.#running !== undefined && head !== undefined && !this.#isPublished(head);
+  }
+
+  /** Changes while a round stores files, unless copying keeps failing. */
+  get activity(): number | undefined {
+    const { round, read } = this.#steps;
+    return (round.problem ?? read.problem) === undefined ? this.#folder?.puts : undefined;
   }
 
   get problem(): string | undefined {
@@ -139,7 +147,9 @@ export class TableWriter {
     return this.#steps.tidy.isReady && this.#needsTidying(head, source);
   }
 
-  #needsTidying({ isCompactionDue, firstDay = Infinity }: TableHead, source: TableSource): boolean {
+  #needsTidying(head: TableHead, source: TableSource): boolean {
+    const { isCompactionDue, firstDay = Infinity } = head;
+    if (duePass(head, this.#context.clock.wall(), source.settings.every) !== undefined) return true;
     return isCompactionDue === true || firstDay < this.#firstKeptDay(source);
   }
 
@@ -189,13 +199,15 @@ export class TableWriter {
       this.#copiedAt = Number.NEGATIVE_INFINITY;
       return;
     }
+    this.#folder = table.folder;
+    const openedAt = clock.monotonic();
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
     await this.#expire(table);
     const { id, version, isSuperseded } = table.row;
     this.#published = { id, version, isSuperseded };
     if (source !== undefined && this.#isTidyDue(table.row, source))
-      await this.#steps.tidy.run(() => this.#tidy(table, this.#firstKeptDay(source)));
+      await this.#steps.tidy.run(() => this.#tidy(table, source, clock.monotonic() - openedAt));
     else if (this.#isCountDue(table.row))
       await this.#steps.count.run(() => table.change((draft) => addCounts(this.#context, draft)));
   }
@@ -260,10 +272,13 @@ export class TableWriter {
     if (failure === undefined && this.lag === 0) this.completeAt = startedAt;
   }
 
-  async #tidy(table: OpenTable, firstKeptDay: number): Promise<void> {
+  async #tidy(table: OpenTable, source: TableSource, copyMs: number): Promise<void> {
+    const firstKeptDay = this.#firstKeptDay(source);
     if ((table.row.firstDay ?? Infinity) < firstKeptDay)
       await table.change(async (draft) => withExpired(draft.base, await dropDaysBefore(draft, firstKeptDay)));
     if (table.row.isCompactionDue) await table.change((draft) => compact(this.#context, draft));
+    const pass = duePass(table.row, this.#context.clock.wall(), source.settings.every);
+    if (pass !== undefined) await table.change((draft) => mergeBackfill(this.#context, draft, pass, copyMs));
   }
 
   /** The sweep runs beside later rounds, since it may delete thousands of files. A later round records its end. */

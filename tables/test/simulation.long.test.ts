@@ -39,6 +39,8 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
     const { storage, clock, random, store } = world;
     const pick = (count) => Math.floor(random.next() * count);
     const table = { every: 1000, retention: 10 * DAY_MS };
+    // with more than three days, the writers sort their chunks
+    const days = seed % 2 === 0 ? 3 : 6;
     const counts = { markers: 0, aborted: 0, tooOld: 0 };
     const topic = await world.create('t', { shards: SHARDS, table, retention: { ms: 5000 }, segment: { ms: 5000 } });
     const faults = { isOn: true };
@@ -50,8 +52,8 @@ test.each(Array.from({ length: cases(80) }, (_, at) => seed + at))(
       const outcome = ['commit', 'abort'][pick(6)];
       const transaction = outcome && { producer: { id: step, epoch: 0, sequence: 0 }, transactional: true };
       const isTooOld = pick(10) === 0;
-      const timestamp = clock.wall() - (isTooOld ? 20 : pick(3)) * DAY_MS;
-      await world.append('t', values, { shard, timestamp, ...transaction });
+      const timestamps = values.map(() => clock.wall() - (isTooOld ? 20 : pick(days)) * DAY_MS);
+      await world.append('t', values, { shard, timestamps, ...transaction });
       await clock.advance(pick(1500));
       if (outcome) await storage.shard(topic, shard).endTransaction({ producerId: step, producerEpoch: 0, outcome });
       if (outcome) counts.markers++;
@@ -117,7 +119,7 @@ async function startWriter({ clock, random, store, meta, start }, faults) {
   const tables = await start({
     meta: faulty(meta, ['get', 'commit']),
     stores: async () => faulty(store, ['get', 'put', 'list', 'delete']),
-    encoder: jsonEncoder(7),
+    encoder: jsonEncoder(7, 3),
     chunkBytes: 4096,
   });
   const crash = () => {

@@ -8,6 +8,7 @@ import { dayOf } from '../src/days.ts';
 import { decodeManifest } from '../src/iceberg/manifest.ts';
 import { decodeManifestList } from '../src/iceberg/manifest-list.ts';
 import { NodeTables } from '../src/node-tables.ts';
+import { recordsByDay, splitIntoRuns } from '../src/parquet/runs.ts';
 
 export const GRACE_MS = 60_000;
 
@@ -73,7 +74,7 @@ export class MemoryStore {
     const names = this.names(`${folder}/`);
     // one history file is in use
     used.add(names.find((name) => name.endsWith('-history.avro')));
-    return names.filter((name) => /\.(avro|parquet)$/.test(name) && !used.has(name));
+    return names.filter((name) => /\.(avro|parquet|spill)$/.test(name) && !used.has(name));
   }
 
   async #request(kind, name, apply) {
@@ -83,18 +84,26 @@ export class MemoryStore {
   }
 }
 
-export function jsonEncoder(maxRows = Number.POSITIVE_INFINITY) {
+/** Records of more than `maxDays` count as scattered. */
+export function jsonEncoder(maxRows = Number.POSITIVE_INFINITY, maxDays = 32) {
+  const recordsOf = (shards) =>
+    shards.flatMap(({ shard, batches, from }) =>
+      batches
+        .flatMap((batch) => decodeRecords(batch))
+        .filter(({ offset }) => offset >= from)
+        .map((record) => ({ ...record, shard })),
+    );
   return {
-    async encode({ shards, columns }) {
-      const rows = shards.flatMap(({ shard, batches, from }) =>
-        batches
-          .flatMap((batch) => decodeRecords(batch))
-          .filter(({ offset }) => offset >= from)
-          .map(({ offset, timestamp, value }) => ({ shard, offset, timestamp, value: `${Buffer.from(value)}` })),
+    async encode({ shards, runs, skip, columns }) {
+      const rows = Array.from(
+        shards ? recordsOf(shards) : recordsByDay(runs, skip),
+        ({ shard, offset, timestamp, value }) => ({ shard, offset, timestamp, value: `${Buffer.from(value)}` }),
       );
       const days = Map.groupBy(rows.slice(0, maxRows), ({ timestamp }) => dayOf(timestamp));
-      return { files: [...days.values()].map(fileOf), columns, undecoded: 0, stoppedAt: rows[maxRows] };
+      const isScattered = shards && days.size > maxDays;
+      return { files: [...days.values()].map(fileOf), columns, undecoded: 0, stoppedAt: rows[maxRows], isScattered };
     },
+    split: async (shards) => splitIntoRuns(recordsOf(shards), 50 * maxRows),
     merge: async (files) => fileOf(files.flatMap((file) => JSON.parse(file))),
     close: async () => {},
   };
@@ -134,8 +143,12 @@ export async function openWorld(seed = 1) {
     },
     create: (name, overrides = {}) =>
       storage.createTopic(name, { overrides: { table: { every: 1000 }, ...overrides } }),
-    append(name, values, { shard = 0, timestamp = Math.floor(clock.wall()), ...options } = {}) {
-      const records = values.map((value) => ({ timestamp, key: null, value: Buffer.from(value) }));
+    append(name, values, { shard = 0, timestamp = Math.floor(clock.wall()), timestamps = undefined, ...options } = {}) {
+      const records = values.map((value, at) => ({
+        timestamp: timestamps?.[at] ?? timestamp,
+        key: null,
+        value: Buffer.from(value),
+      }));
       return storage.shard(storage.topic(name), shard).append([encodeBatch(records, options)]);
     },
   };

@@ -34,10 +34,7 @@ export function takeChunk(column: ColumnBuffer): Chunk {
   const page = Buffer.concat([levels.getBytes(), leaf.type === 'BOOLEAN' ? packBits(values.bytes) : values.bytes]);
   const statistics = { ...boundsOf(column), null_count: BigInt(countNulls(column)) };
   column.clear();
-  const compressed = zstdCompressSync(page, {
-    chunkSize: Math.min(page.length + 64, 256 * 1024),
-    params: { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 },
-  });
+  const compressed = compress(page);
   const header = new ByteWriter(64);
   writePageHeader(header, {
     type: 'DATA_PAGE',
@@ -55,6 +52,13 @@ export function takeChunk(column: ColumnBuffer): Chunk {
   free(page);
   free(compressed);
   return { type: leaf.type, bytes, count, uncompressedBytes, statistics };
+}
+
+export function compress(bytes: Uint8Array): Buffer {
+  return zstdCompressSync(bytes, {
+    chunkSize: Math.min(bytes.length + 64, 256 * 1024),
+    params: { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 },
+  });
 }
 
 /** Appends a chunk's values to the column, whose type may have been widened since. */

@@ -8,6 +8,8 @@ import { appendFile } from './merge.ts';
 const MAX_FILES = 128;
 /** In all files together, so a wide table gets fewer files. */
 const MAX_OPEN_COLUMNS = 8192;
+/** Sorting pays off above this many days, if the day also changes within this many rows on average. */
+const SCATTERED = { days: 32, rows: 256 };
 
 /** The files of one request, which share its memory. */
 export class DayFiles {
@@ -17,6 +19,9 @@ export class DayFiles {
   #layout: Layout;
   #bufferedBytes = 0;
   #writtenBytes = 0;
+  #rows = 0;
+  #dayChanges = 0;
+  #lastDay: number | undefined;
 
   constructor(columns: TableColumns, limits: SizeLimits) {
     this.#limits = limits;
@@ -38,7 +43,15 @@ export class DayFiles {
     return this.#writers.has(day) || (size < MAX_FILES && size * this.#layout.leaves.length < MAX_OPEN_COLUMNS);
   }
 
+  isScatteredWith(day: number): boolean {
+    if (this.#rows >= this.#dayChanges * SCATTERED.rows || this.#writers.has(day)) return false;
+    return this.#writers.size >= Math.min(SCATTERED.days, MAX_OPEN_COLUMNS / this.#layout.leaves.length);
+  }
+
   add(day: number, row: readonly Cell[]): void {
+    this.#rows++;
+    if (day !== this.#lastDay) this.#dayChanges++;
+    this.#lastDay = day;
     const writer = this.#writers.get(day) ?? this.#open(day);
     const before = writer.bufferedBytes;
     writer.addRow(row);

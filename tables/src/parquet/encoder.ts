@@ -1,10 +1,11 @@
 import type { Schemas } from '@robustmq/broker-common';
 import { Semaphore } from '@robustmq/broker-common/internal';
 import { type Clock, Pace } from '@robustmq/core';
-import type { EncodedFile, EncodeRequest, EncodeResult, FileEncoder } from '../data-file.ts';
+import type { EncodedFile, EncodeRequest, EncodeResult, FileEncoder, ShardBatches, SplitResult } from '../data-file.ts';
 import type { TableColumns } from '../schema.ts';
 import { lookUpSubject } from '../values/subject.ts';
 import { observe } from '../values/version-in-force.ts';
+import type { BatchInput, FileInput } from './jobs.ts';
 import { EncoderThread } from './thread.ts';
 
 export interface EncoderOptions {
@@ -38,25 +39,37 @@ export class ParquetEncoder implements FileEncoder {
     const inForce = found?.subject.isChecked
       ? observe(request.inForce, found.subject, this.#options.clock.wall())
       : undefined;
-    const shards = request.shards.map(({ shard, from, batches }) => ({ shard, from, batchCount: batches.length }));
     return await this.#turns.run(async () => {
-      const input = await this.#concat(request.shards.map(({ batches }) => batches));
-      const job = { kind: 'encode', input, shards, columns, subject: found?.subject, inForce } as const;
+      const input =
+        'shards' in request
+          ? await this.#batchInput(request.shards)
+          : { ...(await this.#fileInput(request.runs)), skip: request.skip };
+      const job = { kind: 'encode', ...input, columns, subject: found?.subject, inForce } as const;
       return { ...(await this.#thread.run(job, found?.sourceOf)), inForce };
     });
   }
 
   /** @throws CLOSED, TIMEOUT, IO_ERROR */
   merge(files: readonly Uint8Array[], columns: TableColumns): Promise<EncodedFile> {
-    const lengths = files.map(({ length }) => length);
-    return this.#turns.run(async () => {
-      const input = await this.#concat([files]);
-      return await this.#thread.run({ kind: 'merge', input, lengths, columns });
-    });
+    return this.#turns.run(async () => this.#thread.run({ kind: 'merge', ...(await this.#fileInput(files)), columns }));
+  }
+
+  /** @throws CLOSED, TIMEOUT, IO_ERROR */
+  split(shards: readonly ShardBatches[]): Promise<SplitResult> {
+    return this.#turns.run(async () => this.#thread.run({ kind: 'split', ...(await this.#batchInput(shards)) }));
   }
 
   close(): Promise<void> {
     return this.#thread.close();
+  }
+
+  async #batchInput(shards: readonly ShardBatches[]): Promise<BatchInput> {
+    const input = await this.#concat(shards.map(({ batches }) => batches));
+    return { input, shards: shards.map(({ shard, from, batches }) => ({ shard, from, batchCount: batches.length })) };
+  }
+
+  async #fileInput(files: readonly Uint8Array[]): Promise<FileInput> {
+    return { input: await this.#concat([files]), lengths: files.map(({ length }) => length) };
   }
 
   /** The parts may be shared with a cache, so they cannot be transferred themselves. */

@@ -1,6 +1,6 @@
 /** Messages between the main thread and the encoder's thread, which runs one job at a time. */
 import type { Source } from '@robustmq/broker-common/internal/schemas';
-import type { EncodedFile, EncodeResult } from '../data-file.ts';
+import type { EncodedFile, EncodeResult, SplitResult } from '../data-file.ts';
 import type { TableColumns } from '../schema.ts';
 import type { ValueSubject } from '../values/subject.ts';
 import type { VersionInForce } from '../values/version-in-force.ts';
@@ -18,28 +18,39 @@ export interface WorkerData {
   readonly overdue: Int32Array;
 }
 
-export interface EncodeJob {
-  readonly kind: 'encode';
+export interface BatchInput {
   /** All batches, concatenated. */
   readonly input: Uint8Array<ArrayBuffer>;
   readonly shards: readonly { readonly shard: number; readonly from: number; readonly batchCount: number }[];
+}
+
+export interface FileInput {
+  /** All files or runs, concatenated. */
+  readonly input: Uint8Array<ArrayBuffer>;
+  readonly lengths: readonly number[];
+}
+
+export type EncodeJob = (BatchInput | (FileInput & { readonly skip: number })) & {
+  readonly kind: 'encode';
   readonly columns: TableColumns;
   readonly inForce: VersionInForce | undefined;
   readonly subject: ValueSubject | undefined;
+};
+
+export interface SplitJob extends BatchInput {
+  readonly kind: 'split';
 }
 
-export interface MergeJob {
+export interface MergeJob extends FileInput {
   readonly kind: 'merge';
-  /** All files, concatenated. */
-  readonly input: Uint8Array<ArrayBuffer>;
-  readonly lengths: readonly number[];
   readonly columns: TableColumns;
 }
 
-export type Job = EncodeJob | MergeJob;
+export type Job = EncodeJob | SplitJob | MergeJob;
 
 export interface Results {
   readonly encode: EncodeResult;
+  readonly split: SplitResult;
   readonly merge: EncodedFile;
 }
 
@@ -51,3 +62,11 @@ export type Answer =
   | { readonly error: unknown }
   /** Requests the source of the schema with this id. */
   | { readonly needs: number };
+
+export function partsOf({ input, lengths }: FileInput): Uint8Array[] {
+  let end = 0;
+  return lengths.map((length) => {
+    end += length;
+    return input.subarray(end - length, end);
+  });
+}

@@ -7,9 +7,20 @@ import type { ValueDecoder } from '../values/value-decoder.ts';
 import { encode } from './encode.ts';
 import { FileWriter } from './file-writer.ts';
 import { free } from './growing-buffer.ts';
-import type { Answer, EncodeJob, Job, MergeJob, Request, WorkerData } from './jobs.ts';
+import {
+  type Answer,
+  type EncodeJob,
+  type Job,
+  type MergeJob,
+  partsOf,
+  type Request,
+  type Results,
+  type WorkerData,
+} from './jobs.ts';
 import { layoutOf } from './layout.ts';
+import { recordsOf } from './log-records.ts';
 import { appendFile } from './merge.ts';
+import { splitIntoRuns } from './runs.ts';
 
 /** On a saturated core, this leaves the thread about a quarter of the time. */
 const NICE_INCREMENT = 5;
@@ -35,8 +46,9 @@ function lowerPriority(): void {
 
 async function serve(job: Job): Promise<void> {
   try {
-    const result = job.kind === 'merge' ? merge(job) : await encode(job, data, await decoderFor(job));
-    const buffers = ('files' in result ? result.files : [result]).map(({ content }) => content.buffer);
+    const result = await run(job);
+    const outputs = 'files' in result ? result.files : 'runs' in result ? result.runs : [result];
+    const buffers = outputs.map(({ content }) => content.buffer);
     parentPort?.postMessage(
       { result } satisfies Answer,
       buffers.filter((buffer) => buffer instanceof ArrayBuffer),
@@ -47,13 +59,14 @@ async function serve(job: Job): Promise<void> {
   free(job.input);
 }
 
-function merge({ input, lengths, columns }: MergeJob): EncodedFile {
-  const writer = new FileWriter(layoutOf(columns.schema.fields));
-  let at = 0;
-  for (const length of lengths) {
-    appendFile(writer, input.subarray(at, at + length), data.limits.groupBytes);
-    at += length;
-  }
+async function run(job: Job): Promise<Results[Job['kind']]> {
+  if (job.kind === 'split') return splitIntoRuns(recordsOf(job), data.limits.outputBytes);
+  return job.kind === 'merge' ? merge(job) : await encode(job, data, await decoderFor(job));
+}
+
+function merge(job: MergeJob): EncodedFile {
+  const writer = new FileWriter(layoutOf(job.columns.schema.fields));
+  for (const file of partsOf(job)) appendFile(writer, file, data.limits.groupBytes);
   return writer.finish();
 }
 

@@ -3,6 +3,7 @@ import { TABLE_FAN_IN, TABLE_MAX_OPEN_MANIFESTS } from '@robustmq/core/internal'
 import type { TableContext } from '../context.ts';
 import { dayOf } from '../days.ts';
 import { type Draft, FILES_PER_MANIFEST, sumOf } from '../draft.ts';
+import { mapRequests } from '../folder.ts';
 import type { DataFile } from '../iceberg/manifest.ts';
 import type { Manifest } from '../iceberg/manifest-list.ts';
 import type { TableRow } from '../table-row.ts';
@@ -11,7 +12,7 @@ import type { TableRow } from '../table-row.ts';
 const TINY_BYTES = 32 * 1024;
 const MAX_FILES_PER_MERGE = 64;
 /** New records wait during a compaction, so it starts no more merges after this long. */
-const MAX_MERGE_MS = 2000;
+export const MAX_MERGE_MS = 2000;
 
 export function hasManyManifests(draft: Draft): boolean {
   return draft.manifests.filter(isOpen).length >= TABLE_MAX_OPEN_MANIFESTS;
@@ -23,19 +24,18 @@ export async function compact(context: TableContext, draft: Draft): Promise<Tabl
   const today = dayOf(clock.wall());
   const files = new Set<DataFile>();
   for (const manifest of draft.manifests.filter(isOpen)) for (const file of await draft.take(manifest)) files.add(file);
-  const isSmall = ({ bytes }: DataFile): boolean => bytes < chunkBytes / TABLE_FAN_IN;
   // once a day, the remaining small files of past days are merged regardless of their sizes
   const isClosed = (day: number): boolean => day < today && draft.base.compactedDay !== today;
-  const merges = planMerges([...files].filter(isSmall), isClosed, chunkBytes);
+  const merges = planMerges([...files], isClosed, chunkBytes);
   const until = clock.monotonic() + MAX_MERGE_MS;
   while (merges.length > 0 && clock.monotonic() < until) {
     const inputs = merges.pop() ?? [];
-    files.add(await context.slots.run('chunk', draft.base.store, () => merge(context, draft, inputs)));
+    files.add(await merge(context, draft, inputs));
     for (const input of inputs) files.delete(input);
   }
   const byDay = [...files].sort((a, b) => a.day - b.day || a.version - b.version);
   // the newest small files get a manifest that is never full, so that later compactions see them
-  const mergeable = new Set(byDay.filter(isSmall).slice(-FILES_PER_MANIFEST / 2));
+  const mergeable = new Set(byDay.filter((file) => isSmall(file, chunkBytes)).slice(-FILES_PER_MANIFEST / 2));
   await draft.add(byDay.filter((file) => !mergeable.has(file)));
   await draft.add([...mergeable]);
   const row = await draft.finish('replace');
@@ -46,7 +46,16 @@ function isOpen({ files }: Manifest): boolean {
   return files < FILES_PER_MANIFEST;
 }
 
-function planMerges(small: readonly DataFile[], isClosed: (day: number) => boolean, maxBytes: number): DataFile[][] {
+function isSmall({ bytes }: DataFile, chunkBytes: number): boolean {
+  return bytes < chunkBytes / TABLE_FAN_IN;
+}
+
+export function planMerges(
+  all: readonly DataFile[],
+  isClosed: (day: number) => boolean,
+  maxBytes: number,
+): DataFile[][] {
+  const small = all.filter((file) => isSmall(file, maxBytes));
   const classes = Map.groupBy(small, ({ day, bytes }) => (isClosed(day) ? day : `${day} ${sizeClassOf(bytes)}`));
   return [...classes.values()]
     .filter((files) => files.length >= TABLE_FAN_IN || files.some(({ day }) => isClosed(day)))
@@ -72,11 +81,12 @@ function splitBySize(files: readonly DataFile[], maxBytes: number): DataFile[][]
   return groups;
 }
 
-async function merge({ encoder }: TableContext, draft: Draft, inputs: readonly DataFile[]): Promise<DataFile> {
-  const contents: Uint8Array[] = [];
-  for (const { path } of inputs) contents.push(await draft.folder.get(path));
-  const merged = await encoder.merge(contents, draft.columns);
-  const rows = sumOf(inputs, 'rows');
-  if (merged.stats.rows !== rows) throw new Error(`merging files with ${rows} rows gave ${merged.stats.rows} rows`);
-  return await draft.putData(merged);
+export function merge({ encoder, slots }: TableContext, draft: Draft, inputs: readonly DataFile[]): Promise<DataFile> {
+  return slots.run('chunk', draft.base.store, async () => {
+    const contents = await mapRequests(inputs, ({ path }) => draft.folder.get(path));
+    const merged = await encoder.merge(contents, draft.columns);
+    const rows = sumOf(inputs, 'rows');
+    if (merged.stats.rows !== rows) throw new Error(`merging files with ${rows} rows gave ${merged.stats.rows} rows`);
+    return await draft.putData(merged);
+  });
 }

@@ -89,9 +89,51 @@ test.each([
 ])('stops at its limit of %s, and resumes without a gap', async (_limit, recordAt) => {
   const records = Array.from({ length: 200 }, (_, at) => recordAt(at));
   const batches = [batchOf(records)];
-  const { files, stoppedAt } = await encoder.encode(requestOf(batches));
-  const rows = [...(await rowsOf(...files)), ...(await rowsFor(batches, stoppedAt.offset))];
+  const results = [];
+  for (let from = 0; from !== undefined; from = results.at(-1).stoppedAt?.offset)
+    results.push(await encoder.encode(requestOf(batches, from)));
+  const rows = await rowsOf(...results.flatMap(({ files }) => files));
+  expect(results.length).toBeGreaterThan(1);
   expect(rows.map(({ offset }) => Number(offset))).toEqual([...records.keys()]);
+});
+
+test.each([
+  [true, 'change days often', (at) => at % 40],
+  [undefined, 'have few days', (at) => at % 3],
+  [undefined, 'are in order', (at) => Math.floor(at / 300)],
+])('isScattered is %s for records that %s', async (expected, _, dayAt) => {
+  const records = Array.from({ length: 12_000 }, (_, at) => ({ timestamp: NOW + dayAt(at) * DAY_MS }));
+  expect((await openEncoder(onTestFinished).encoder.encode(requestOf([batchOf(records)]))).isScattered).toBe(expected);
+});
+
+test('runs give the same rows as their batches, in one file a day', async () => {
+  const { encoder } = openEncoder(onTestFinished);
+  const headers = [
+    { key: 'é', value: Buffer.of(0) },
+    { key: '', value: null },
+  ];
+  const records = Array.from({ length: 300 }, (_, at) => ({
+    timestamp: ((at % 150) - 75) * DAY_MS,
+    ...(at % 7 > 0 && { key: noise(at, at % 3), value: noise(at, at), headers }),
+  }));
+  const damaged = Buffer.from(batchOf([{}], { baseOffset: 2 ** 40 })).fill(0xff, 61);
+  const batches = [
+    batchOf(records, { codec: 'zstd' }),
+    batchOf([{ timestamp: 2 ** 52 }], { baseOffset: 300 }),
+    damaged,
+  ];
+  const filesOf = async (requestAfter) => {
+    const files = [];
+    for (let rows = 0; rows < 302; rows = files.reduce((sum, { stats }) => sum + stats.rows, 0))
+      files.push(...(await encoder.encode(requestAfter(rows))).files);
+    return files;
+  };
+  const { shards, ...request } = requestOf(batches);
+  const runs = (await encoder.split(shards)).runs.map(({ content }) => content);
+  const sorted = await filesOf((skip) => ({ ...request, runs, skip }));
+  const byOffset = async (files) => (await rowsOf(...files)).sort((a, b) => Number(a.offset - b.offset));
+  expect(await byOffset(sorted)).toEqual(await byOffset(await filesOf((from) => requestOf(batches, from))));
+  expect(sorted).toHaveLength(152);
 });
 
 test('splits a highly compressed batch into bounded row groups', async () => {
