@@ -1,7 +1,8 @@
 /**
  * The thread's part of sorting records by day. A run is a zstd frame of records, and never outlives its commit:
  *
- *     length int32 | timestamp float64 | offset float64 | shard int32 | header count int32 | key | value | error | headers
+ *     length int32 | timestamp float64 | offset float64 | shard int32 | header count int32
+ *       | key | value | error | headers
  *
  * The key and the later fields each begin with an int32 length, which is -1 for null.
  */
