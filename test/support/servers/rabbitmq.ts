@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from '../free-port.ts';
@@ -17,10 +17,19 @@ export interface RabbitMq {
 
 /** Installed by tools/install/rabbitmq.sh. */
 const SERVER = join(import.meta.dirname, '../../../.cache/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server');
+/** Installed by tools/install/rabbitmq-4.sh, with its own Erlang. */
+const VERSION_4 = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'rabbitmq-4');
 const START_MS = 180_000;
 
+interface RabbitMqOptions {
+  readonly version?: '3.10' | '4.2';
+  readonly withManagement?: boolean;
+  readonly withShovel?: boolean;
+}
+
 /** Starts a real RabbitMQ with its own port mapper. All its ports are on the loopback address. */
-export async function startRabbitMq({ withManagement = false, withShovel = false } = {}): Promise<RabbitMq> {
+export async function startRabbitMq(options: RabbitMqOptions = {}): Promise<RabbitMq> {
+  const { version = '3.10', withManagement = false, withShovel = false } = options;
   const [port = 0, managementPort = 0, mapperPort = 0, nodePort = 0] = await Promise.all([1, 2, 3, 4].map(freePort));
   const directory = await mkdtemp(join(tmpdir(), 'robust-rabbitmq-'));
   const management = ['management.tcp.ip = 127.0.0.1', `management.tcp.port = ${managementPort}`];
@@ -34,6 +43,7 @@ export async function startRabbitMq({ withManagement = false, withShovel = false
   await writeFile(join(directory, 'plugins'), `[${plugins.join()}].`);
   const env = {
     ...process.env,
+    ...(version === '4.2' && { PATH: `${join(VERSION_4, 'bin')}:${process.env.PATH}` }),
     HOME: directory,
     ERL_EPMD_PORT: `${mapperPort}`,
     ERL_FLAGS: '-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}',
@@ -48,7 +58,8 @@ export async function startRabbitMq({ withManagement = false, withShovel = false
     RUNNING_UNDER_SYSTEMD: 'true',
   };
   const mapper = spawn('epmd', ['-address', '127.0.0.1'], { env, stdio: 'ignore' });
-  const broker = spawn(SERVER, { env, cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] });
+  const server = version === '4.2' ? join(VERSION_4, 'lib/rabbitmq/sbin/rabbitmq-server') : SERVER;
+  const broker = spawn(server, { env, cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] });
   const ended = Promise.all([once(mapper, 'exit'), once(broker, 'exit')]);
   let log = '';
   for (const stream of [broker.stdout, broker.stderr])
