@@ -59,6 +59,17 @@ export class Draft {
     return this.#put(`metadata/${this.#newName()}.spill`, content);
   }
 
+  /** True if an entry lacks counts, or was added with earlier columns. */
+  isOutdated({ path, minVersion }: Manifest): boolean {
+    return !isCounted(path) || minVersion < this.#schemaVersion();
+  }
+
+  /** If a taken file was added with earlier columns, returns an entry with which this snapshot adds it again. */
+  withCurrentSchema(file: DataFile): DataFile {
+    const { snapshotId, version } = this.#target;
+    return file.version < this.#schemaVersion() ? { ...file, snapshotId, version } : file;
+  }
+
   /** Removes a manifest from the snapshot, and returns its files. */
   async take(manifest: Manifest): Promise<DataFile[]> {
     const files = decodeManifest(await this.folder.get(manifest.path), manifest.path);
@@ -70,7 +81,8 @@ export class Draft {
   /** Adds the files to the snapshot, in new manifests. */
   async add(files: readonly DataFile[]): Promise<void> {
     for (const manifest of await this.#putManifests(files, 'live')) this.#manifests.add(manifest);
-    for (const file of files) if (!this.#deleted.delete(file.path)) this.#added.set(file.path, file);
+    for (const file of files)
+      if (file.version === this.#target.version || !this.#deleted.delete(file.path)) this.#added.set(file.path, file);
   }
 
   /** Writes the manifest list, and returns the row to commit. */
@@ -111,7 +123,8 @@ export class Draft {
       columns,
       totals,
       ...(await this.#extendHistory(earlier, snapshot)),
-      countedVersion: manifests.every(({ path }) => isCounted(path)) ? version : undefined,
+      schemaSince: { schemaId: columns.schema['schema-id'], version: this.#schemaVersion() },
+      countedVersion: manifests.some((manifest) => this.isOutdated(manifest)) ? undefined : version,
       firstDay: manifests.map(({ days }) => days[0]).sort((a, b) => a - b)[0],
       horizon: base.horizon ?? { version, list, since: deletionTime(clock), keptFrom: earlier[0]?.version },
     };
@@ -120,6 +133,11 @@ export class Draft {
   /** Deletes what was written. Call it only if the row was certainly not committed. */
   discard(): Promise<void> {
     return this.folder.delete(this.#written);
+  }
+
+  #schemaVersion(): number {
+    const { schemaId, version } = this.base.schemaSince ?? { schemaId: 0, version: 0 };
+    return schemaId === this.columns.schema['schema-id'] ? version : this.#target.version;
   }
 
   /** Writes a new history file when the row is full or the schema is new. */

@@ -30,7 +30,7 @@ export interface TableHead {
   readonly firstDay?: number | undefined;
   /** The day on which the last compaction finished. */
   readonly compactedDay: number;
-  /** The latest version in which all files are known to have value and null counts. */
+  /** The latest version in which no manifest entry needs `refreshEntries`. */
   readonly countedVersion?: number | undefined;
   readonly isCompactionDue?: boolean;
   readonly backfill?: Backfill | undefined;
@@ -46,6 +46,8 @@ export interface TableHead {
 
 export interface TableRow extends TableHead {
   readonly columns: TableColumns;
+  /** The first version that is known to have this schema. Commit a633bc55 changes the columns without updating it. */
+  readonly schemaSince?: { readonly schemaId: number; readonly version: number };
   /** The file with `count` older snapshots that have not expired, and with the schemas up to `schemaId`. */
   readonly history?: { readonly path: string; readonly count: number; readonly schemaId: number } | undefined;
   /** The latest ones, oldest first. */

@@ -11,9 +11,9 @@ import { RetriedStep } from './retried-step.ts';
 import { supersededFlag, updateSuperseded } from './superseded.ts';
 import type { Horizon, TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
-import { addCounts, mayLackCounts } from './upkeep/add-counts.ts';
 import { compact } from './upkeep/compact.ts';
 import { duePass, mergeBackfill } from './upkeep/merge-backfill.ts';
+import { mayNeedRefresh, refreshEntries } from './upkeep/refresh-entries.ts';
 import { dropDaysBefore, relocate } from './upkeep/rewrite-manifests.ts';
 import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
 
@@ -33,7 +33,7 @@ export class TableWriter {
   readonly #context: TableContext;
   readonly #key: string;
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
-  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'count' | 'sweep', RetriedStep>>;
+  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
@@ -53,7 +53,7 @@ export class TableWriter {
       round: step(10_000),
       read: step(10_000),
       tidy: step(600_000),
-      count: step(600_000),
+      refresh: step(600_000),
       sweep: step(600_000),
     };
   }
@@ -107,10 +107,10 @@ export class TableWriter {
   /** A step that is not needed any more would never run again to clear its failure. */
   #forgetObsoleteFailures(source: TableSource | undefined): void {
     const head = this.#context.rows.head(this.#key);
-    const { read, tidy, count, sweep } = this.#steps;
+    const { read, tidy, refresh, sweep } = this.#steps;
     if (source === undefined) read.record(undefined);
     if (head === undefined || source === undefined || !this.#needsTidying(head, source)) tidy.record(undefined);
-    if (head === undefined || !mayLackCounts(head)) count.record(undefined);
+    if (head === undefined || !mayNeedRefresh(head)) refresh.record(undefined);
     if (head?.horizon === undefined) sweep.record(undefined);
   }
 
@@ -128,7 +128,7 @@ export class TableWriter {
   #hasUpkeep(source: TableSource | undefined): boolean {
     const head = this.#context.rows.head(this.#key);
     if (head === undefined) return source !== undefined;
-    if (head.isDropping || !this.#isPublished(head) || this.#isCountDue(head)) return true;
+    if (head.isDropping || !this.#isPublished(head) || this.#isRefreshDue(head)) return true;
     if (head.isSuperseded !== supersededFlag(this.#context.storage, head)) return true;
     return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
   }
@@ -139,8 +139,8 @@ export class TableWriter {
     );
   }
 
-  #isCountDue(head: TableHead): boolean {
-    return this.#steps.count.isReady && mayLackCounts(head);
+  #isRefreshDue(head: TableHead): boolean {
+    return this.#steps.refresh.isReady && mayNeedRefresh(head);
   }
 
   #isTidyDue(head: TableHead, source: TableSource): boolean {
@@ -208,8 +208,8 @@ export class TableWriter {
     this.#published = { id, version, isSuperseded };
     if (source !== undefined && this.#isTidyDue(table.row, source))
       await this.#steps.tidy.run(() => this.#tidy(table, source, clock.monotonic() - openedAt));
-    else if (this.#isCountDue(table.row))
-      await this.#steps.count.run(() => table.change((draft) => addCounts(this.#context, draft)));
+    else if (this.#isRefreshDue(table.row))
+      await this.#steps.refresh.run(() => table.change((draft) => refreshEntries(this.#context, draft)));
   }
 
   /** Undefined if the table does not exist any more. */

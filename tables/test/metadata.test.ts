@@ -1,10 +1,17 @@
 import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
+import { sumOf } from '../src/draft.ts';
 import { AvroFile } from '../src/iceberg/avro-file.ts';
+import { encodeCounts } from '../src/iceberg/counts.ts';
+import { decodeManifest, encodeManifest } from '../src/iceberg/manifest.ts';
 import { decodeManifestList, encodeManifestList } from '../src/iceberg/manifest-list.ts';
+import { BASE_COLUMNS } from '../src/schema.ts';
 import { tableCodec } from '../src/table-row.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
+
+const DATA = { id: 11, name: 'data', type: { type: 'struct', fields: [{ id: 12, name: 'a', type: 'int' }] } };
+const TYPED = { ...BASE_COLUMNS.schema, 'schema-id': 1, fields: [...BASE_COLUMNS.schema.fields, DATA] };
 
 test('snapshots never change and keep their schemas, while the row stays small', async () => {
   const world = await openWorld();
@@ -84,6 +91,54 @@ test('upkeep adds counts to a table of a633bc55 in steps, even if it is only kep
   await clock.advance(3 * GRACE_MS);
   expect([await filesOf(), store.unused('t')]).toEqual([before, []]);
   expect((await entriesOf(store))[0].data_file.value_counts).toEqual([{ key: 1, value: 1 }]);
+});
+
+test.each(['this release', 'a633bc55'])(
+  'files are added again once after %s has changed the columns',
+  async (writer) => {
+    const world = await openWorld();
+    const { store, clock, meta } = world;
+    await world.create('t');
+    for (let age = 0; age < 600; age++) await world.append('t', [`${age}`], { timestamp: clock.wall() - age * DAY_MS });
+    const first = await world.start();
+    await clock.advance(5000);
+    await Promise.all([first.close(), clock.advance(1000)]);
+    const before = store.values('t');
+    const { key, row } = await rowOf(world);
+    const columns = { ...row.columns, schema: TYPED };
+    if (writer === 'a633bc55')
+      await meta.commit({ id: 'changed', guards: [], puts: [{ key, value: tableCodec.encode({ ...row, columns }) }] });
+    await world.append('t', ['typed']);
+    await world.start({
+      encoder: { ...jsonEncoder(), encode: (request) => jsonEncoder().encode({ ...request, columns }) },
+    });
+    await clock.advance(20_000);
+    const snapshots = store.metadata('t').snapshots.filter((snapshot) => snapshot['schema-id'] === 1);
+    const ids = snapshots.map((snapshot) => snapshot['snapshot-id']);
+    expect(store.plan('t').files.filter(({ snapshotId }) => !ids.includes(snapshotId))).toEqual([]);
+    const sum = (name) => snapshots.reduce((total, { summary }) => total + Number(summary[name] ?? 0), 0);
+    expect([sum('added-records'), sum('deleted-records')]).toEqual([601, 600]);
+    expect(snapshots.filter(({ summary }) => summary.operation !== 'replace')).toHaveLength(1);
+    await clock.advance(3 * GRACE_MS);
+    expect([store.values('t'), store.unused('t')]).toEqual([[...before, 'typed'], []]);
+    expect((await rowOf(world)).row.totals.bytes).toBe(sumOf(store.plan('t').files, 'bytes'));
+  },
+);
+
+test.each([
+  ['a table without `data`', BASE_COLUMNS.schema, { id: 1, nulls: 0 }, 3],
+  ['a file with a field in every row', TYPED, { id: 12, nulls: 0 }, 3],
+  ['a file in which `data` may be null', TYPED, { id: 12, nulls: 1 }, undefined],
+  ['a file from before `data`', TYPED, { id: 1, nulls: 0 }, undefined],
+])('the lower bounds of %s', async (_, schema, count, visible) => {
+  const target = { location: 's3://lake/t', snapshotId: 1, version: 1 };
+  const stats = { day: 0, rows: 2, bytes: 9, shards: [0, 1], offsets: [5, 2 ** 40], timestamps: [1, 2] };
+  const file = { ...stats, path: 'data/f', snapshotId: 1, version: 1, counts: encodeCounts([{ ...count, values: 2 }]) };
+  const bytes = encodeManifest([file, file], target, schema, 'live');
+  const [, { data_file }] = await new avro.streams.BlockDecoder().end(bytes).toArray();
+  expect([data_file.lower_bounds?.length, data_file.upper_bounds.length]).toEqual([visible, 3]);
+  expect(decodeManifest(bytes, '')).toEqual([file, file]);
+  expect(RELEASED_MANIFEST.decode(bytes, '')[1].lower).toHaveLength(3);
 });
 
 const LONG = ['null', 'long'];

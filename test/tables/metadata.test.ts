@@ -9,7 +9,8 @@ test('snapshots and manifests match those that PyIceberg writes for the same row
   const write = await registerReadings(site, 'compared', 'AVRO', 2);
   await site.createTopic('compared', { shards: 1, valueSchema: 'compared-value' });
   for (const commit of [1, 2]) {
-    const records = [...[0, 1, 2].map((id) => write(commit * id)), { key: 'tombstone', value: null }];
+    const last = commit === 1 ? write(3) : { key: 'tombstone', value: null };
+    const records = [...[0, 1, 2].map((id) => write(commit * id)), last];
     await site.produce(
       'compared',
       records.map((record) => ({ ...record, timestamp: midnight(5) + commit })),
@@ -20,6 +21,8 @@ test('snapshots and manifests match those that PyIceberg writes for the same row
   await site.untilTable('compared', ({ rows }) => rows === 0);
   const table = await site.addressOf('compared');
   const [ours, theirs] = await site.python.call<object[][]>('compare_metadata', 'describe_both', { table });
+  // we withhold the lower bounds in each manifest that lists the tombstone's file
+  for (const entry of [theirs.at(-2).entries[3], ...Object.values(theirs.at(-1).entries)]) entry.lower = null;
   // we also count the partitions, which the copy lacks, and the top-level nested columns
   expect(ours).toMatchObject(theirs);
   expect(ours.at(-1)).toMatchObject({

@@ -36,9 +36,10 @@ export class PythonClients {
   readonly #answers: AsyncIterator<string>;
   #log = '';
 
-  constructor() {
+  /** @param home a virtual environment from tools/install/table-readers.sh */
+  constructor(home: string = READERS_DIR) {
     const program = join(import.meta.dirname, 'python/serve.py');
-    this.#child = spawn(join(READERS_DIR, 'bin/python'), [program], { env: READERS_ENV, cwd: tmpdir() });
+    this.#child = spawn(join(home, 'bin/python'), [program], { env: { ...READERS_ENV, HOME: home }, cwd: tmpdir() });
     this.#exit = once(this.#child, 'close');
     this.#answers = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]();
     // `call` reports that the process has ended

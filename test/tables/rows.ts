@@ -19,7 +19,9 @@ export interface Row extends Required<NewRecord> {
   readonly error?: unknown;
 }
 
-export type Condition = readonly [column: string, operator: '=' | '<' | '>=', value: number | string | Date];
+export type Condition =
+  | readonly [column: string, operator: '=' | '<' | '>=', value: number | string | Date]
+  | readonly [column: string, operator: 'IS' | 'IS NOT', value: null];
 /** Selects the rows that meet all conditions. */
 export type Filter = readonly Condition[];
 
@@ -54,17 +56,23 @@ export function comparable(rows: readonly Row[]): Row[] {
 export function sqlOf(filter: Filter): string {
   const conditions = filter.map(([column, operator, value]) => {
     const text = value instanceof Date ? value.toISOString().replace('Z', '+00:00') : value;
-    return `${column === 'offset' ? '"offset"' : column} ${operator} ${typeof text === 'string' ? `'${text}'` : text}`;
+    return `${column === 'offset' ? '"offset"' : column} ${operator} ${typeof text === 'string' ? `'${text}'` : (text ?? 'NULL')}`;
   });
   return conditions.join(' AND ') || 'true';
 }
 
 export function matches(row: Row, filter: Filter): boolean {
   return filter.every(([column, operator, operand]) => {
-    const value = column.split('.').reduce((struct, name) => struct?.[name], row);
-    if (value === null || value === undefined) return false;
+    const value = valueAt(row, column);
+    if (operand === null) return (value === null) === (operator === 'IS');
+    if (value === null) return false;
     return { '=': value === operand.valueOf(), '<': value < operand, '>=': value >= operand }[operator];
   });
+}
+
+export function valueAt(row: Row, column: string): unknown {
+  if (column === 'error') return row.error || null;
+  return column.split('.').reduce((struct, name) => struct?.[name], row) ?? null;
 }
 
 /** Midnight UTC, some days ago. */

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs PyIceberg, DuckDB and librdkafka for Python into .cache/table-readers: tools/install/table-readers.sh [spark]. With `spark`, it installs
-# Spark and Iceberg's runtime as well. Does nothing when they are there.
+# Installs PyIceberg, DuckDB and librdkafka for Python into .cache/table-readers: tools/install/table-readers.sh [spark|more]. With `spark`, it installs
+# Spark and Iceberg's runtime as well. With `more`, it installs DuckDB 1.4, ClickHouse and Polars into .cache/more-table-readers instead.
+# Does nothing when they are there.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
@@ -8,10 +9,14 @@ requirements=test/tables/python/requirements.txt
 home=$PWD/.cache/table-readers
 spark=4.1.1
 iceberg=1.12.0
+if [ "${1:-}" = more ]; then
+  requirements=test/tables/python/more-requirements.txt
+  home=$PWD/.cache/more-table-readers
+fi
 
 if ! cmp -s "$requirements" "$home/requirements.txt"; then
   python3 -c 'import ensurepip' 2>/dev/null || tools/install/apt-install.sh "Python" python3-venv ca-certificates
-  echo "fetching PyIceberg and DuckDB"
+  echo "fetching the readers in $requirements"
   rm -rf "$home"
   python3 -m venv "$home"
   "$home/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: -r "$requirements"
@@ -23,7 +28,7 @@ SQL
   find "$home/lib" -name '*.duckdb_extension' -print0 | HOME=$home xargs -0 "$home/bin/python" -c '
 import duckdb, sys
 for file in sys.argv[1:]: duckdb.install_extension(file)'
-  cp "$requirements" "$home/"
+  cp "$requirements" "$home/requirements.txt"
 fi
 
 if [ "${1:-}" = spark ] && [ ! -f "$home/spark-$spark-$iceberg" ]; then

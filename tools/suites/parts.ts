@@ -101,6 +101,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands mosquitto_pub', 's3-servers minio', 'table-readers spark'],
     run: 'ROBUST_TEST_SPARK=1 vitest run --project tables',
   },
+  'table-readers': {
+    what: 'generated schemas, records and filters in five readers of tables, including ClickHouse and Polars',
+    needs: ['table-readers', 'table-readers more'],
+    run: 'vitest run --project table-readers',
+  },
   'kafka-clients': {
     what: 'all features of ten Kafka clients, and invalid requests',
     needs: ['kafka-clients'],

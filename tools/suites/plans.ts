@@ -79,6 +79,7 @@ export const ALL: readonly Step[] = [
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 15 },
   { suite: 'crash-cluster', minutes: 10 },
   { suite: 'tables-spark', minutes: 25 },
+  { suite: 'table-readers', minutes: 25 },
   { suite: 'upgrade', minutes: 30 },
   { suite: 'helm', minutes: 20 },
   { suite: 'three-hosts', minutes: 8 },

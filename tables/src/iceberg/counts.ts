@@ -8,6 +8,7 @@
  */
 import avro from 'avsc';
 import type { ColumnCounts } from '../data-file.ts';
+import { BASE_COLUMNS } from '../schema.ts';
 import { intMap, optional, record, required } from './avro-file.ts';
 
 const FORMAT = 'PARQUET';
@@ -28,6 +29,12 @@ export function encodeCounts(counts: readonly ColumnCounts[]): Buffer {
     value_counts: counts.map(({ id, values }) => ({ key: id, value: values })),
     null_value_counts: counts.flatMap(({ id, nulls }) => (nulls === undefined ? [] : { key: id, value: nulls })),
   });
+}
+
+/** False if a column within `data` has no nulls, which proves that `data` has none. */
+export function mayHaveNullData(encoded: Buffer = NO_COUNTS): boolean {
+  const nulls: { key: number; value: number }[] = TYPE.fromBuffer(encoded).null_value_counts ?? [];
+  return !nulls.some(({ key, value }) => key > BASE_COLUMNS.lastColumnId && value === 0);
 }
 
 /** False for {@link NO_COUNTS}, and for the bare format that a633bc55 writes. */

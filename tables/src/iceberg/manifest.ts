@@ -2,7 +2,7 @@
 import type { Bounds, FileStats } from '../data-file.ts';
 import { FIELD_IDS, type IcebergSchema } from '../schema.ts';
 import { AvroFile, intMap, optional, record, required } from './avro-file.ts';
-import { COUNTS_FIELDS, hasCounts, NO_COUNTS } from './counts.ts';
+import { COUNTS_FIELDS, hasCounts, mayHaveNullData, NO_COUNTS } from './counts.ts';
 
 export interface DataFile extends FileStats {
   /** In the table's folder. */
@@ -48,7 +48,16 @@ interface Entry {
 
 const STATUS = { existing: 0, added: 1, deleted: 2 } as const;
 
-const FILE = new AvroFile<Entry>(entryType([{ name: 'counts', type: 'bytes' }]), entryType(COUNTS_FIELDS));
+/** Readers skip this unknown field. It covers the three lower bounds, whose closing zero then reads as null. */
+const PRIVATE_BOUNDS = required(9125, 'writer_bounds', { type: 'fixed', name: 'f9125', size: 28 });
+const STORED_ENTRY = entryType([{ name: 'counts', type: 'bytes' }]);
+
+const FILE = new AvroFile<Entry>(STORED_ENTRY, entryType(COUNTS_FIELDS));
+/**
+ * For `data IS NULL`, DuckDB 1.4 skips every file that has both bounds and no null count for `data`. Polars fails on
+ * such a count, so we withhold the lower bounds, which are optional. Only the header differs from {@link FILE}.
+ */
+const FILE_WITH_NULL_DATA = new AvroFile<Entry>(STORED_ENTRY, entryType(COUNTS_FIELDS, [PRIVATE_BOUNDS]));
 
 /** Writes out snapshot ids and sequence numbers, because not every reader inherits them from the manifest list. */
 export function encodeManifest(
@@ -76,7 +85,9 @@ export function encodeManifest(
       },
     }),
   );
-  return FILE.encode(entries, {
+  const isTyped = schema.fields.some(({ name }) => name === 'data');
+  const format = isTyped && files.some(({ counts }) => mayHaveNullData(counts)) ? FILE_WITH_NULL_DATA : FILE;
+  return format.encode(entries, {
     schema: JSON.stringify(schema),
     'schema-id': `${schema['schema-id']}`,
     'partition-spec': JSON.stringify(PARTITION_FIELDS),
@@ -128,7 +139,7 @@ function columnBounds({ shards, offsets, timestamps }: FileStats, side: 0 | 1): 
   ];
 }
 
-function entryType(countsFields: readonly object[]): object {
+function entryType(countsFields: readonly object[], beforeBounds: readonly object[] = []): object {
   const day = optional(PARTITION_FIELD_ID, 'timestamp_day', { type: 'int', logicalType: 'date' });
   const dataFile = record('r2', [
     required(134, 'content', 'int'),
@@ -137,6 +148,7 @@ function entryType(countsFields: readonly object[]): object {
     required(102, 'partition', record('r102', [day])),
     required(103, 'record_count', 'long'),
     required(104, 'file_size_in_bytes', 'long'),
+    ...beforeBounds,
     optional(125, 'lower_bounds', intMap(126, 127, 'bytes')),
     optional(128, 'upper_bounds', intMap(129, 130, 'bytes')),
   ]);

@@ -64,5 +64,6 @@ def describe_entry(schema, entry, numbers):
         "rows": file.record_count,
         "values": {schema.find_column_name(key): count for key, count in file.value_counts.items()},
         "nulls": {schema.find_column_name(key): count for key, count in file.null_value_counts.items()},
-        "bounds": [[file.lower_bounds[key], file.upper_bounds[key]] for key in bounded],
+        "lower": [file.lower_bounds[key] for key in bounded] if file.lower_bounds else None,
+        "upper": [file.upper_bounds[key] for key in bounded],
     }

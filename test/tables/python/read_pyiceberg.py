@@ -9,12 +9,25 @@ def scan(table, way, filters):
     return [loaded.scan(condition).to_arrow().to_pylist(maps_as_pydicts="strict") for condition in filters]
 
 
+def offsets(table, way, filters):
+    loaded = load(table, way)
+    return [loaded.scan(condition, ("offset",)).to_arrow().to_pylist() for condition in filters]
+
+
 def planned_files(table, condition):
     return [task.file.file_path for task in load(table, "catalog").scan(condition).plan_files()]
 
 
 def is_hint_current(table):
     return load(table, "folder").metadata_location == load(table, "catalog").metadata_location
+
+
+def has_one_schema(table):
+    """Whether all files were added with the current schema, as far as the unexpired snapshots tell."""
+    loaded = load(table, "folder")
+    earlier = [each.sequence_number for each in loaded.snapshots() if each.schema_id != loaded.schema().schema_id]
+    manifests = loaded.current_snapshot().manifests(loaded.io)
+    return all(each.min_sequence_number > max(earlier, default=0) for each in manifests)
 
 
 def load(table, way):

@@ -1,7 +1,11 @@
-/** Adds value and null counts to the manifests that a633bc55 wrote. The data files stay as they are. */
+/**
+ * Updates manifest entries. The data files stay as they are.
+ * - An entry that a633bc55 wrote gets value and null counts.
+ * - A file from before the last change of columns is removed and added again. ClickHouse reads a file with the schema
+ *   of the snapshot that added it, and cannot filter by `data.FIELD` unless that is the current one.
+ */
 import type { TableContext } from '../context.ts';
 import type { Draft } from '../draft.ts';
-import { isCounted } from '../folder.ts';
 import { encodeCounts } from '../iceberg/counts.ts';
 import type { DataFile } from '../iceberg/manifest.ts';
 import type { TableHead, TableRow } from '../table-row.ts';
@@ -10,28 +14,30 @@ import type { TableHead, TableRow } from '../table-row.ts';
 const MAX_STEP_MS = 2000;
 const MAX_FILES_PER_STEP = 100;
 
-export function mayLackCounts({ version, countedVersion = 0 }: TableHead): boolean {
+export function mayNeedRefresh({ version, countedVersion = 0 }: TableHead): boolean {
   return countedVersion !== version;
 }
 
 /** Takes one step. @returns the row to commit */
-export async function addCounts(context: TableContext, draft: Draft): Promise<TableRow> {
+export async function refreshEntries(context: TableContext, draft: Draft): Promise<TableRow> {
   const { clock, slots } = context;
   const { base } = draft;
-  const manifests = draft.manifests.filter(({ path }) => !isCounted(path));
+  const manifests = draft.manifests.filter((manifest) => draft.isOutdated(manifest));
   if (manifests.length === 0) return { ...base, countedVersion: base.version };
   const until = clock.monotonic() + MAX_STEP_MS;
-  let counted = 0;
-  const canContinue = (): boolean => counted === 0 || (counted < MAX_FILES_PER_STEP && clock.monotonic() < until);
+  let updated = 0;
+  const canContinue = (): boolean => updated === 0 || (updated < MAX_FILES_PER_STEP && clock.monotonic() < until);
   for (const manifest of manifests) {
     if (!canContinue()) break;
     const files = await draft.take(manifest);
     for (const [at, file] of files.entries()) {
       if (file.counts !== undefined || !canContinue()) continue;
       files[at] = await slots.run('chunk', base.store, () => withCounts(context, draft, file));
-      counted++;
+      updated++;
     }
-    await draft.add(files);
+    const renewed = files.map((file) => draft.withCurrentSchema(file));
+    updated += renewed.filter((file, at) => file !== files[at]).length;
+    await draft.add(renewed);
   }
   return await draft.finish('replace');
 }
