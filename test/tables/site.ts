@@ -13,7 +13,7 @@ import { comparable, expectedRow, type Filter, matches, type NewRecord, type Row
 
 /** On a busy machine, a node has needed more than a minute. */
 const START_TIMEOUT_MS = 180_000;
-const HAS_SPARK = process.env.ROBUST_TEST_SPARK === '1';
+export const HAS_SPARK: boolean = process.env.ROBUST_TEST_SPARK === '1';
 export const READERS: readonly (readonly [reader: string, way: 'catalog' | 'folder'])[] = [
   ['pyiceberg', 'catalog'],
   ['pyiceberg', 'folder'],

@@ -16,13 +16,19 @@ SETTINGS = {
 
 
 def scan(table, way, filters):
-    spark = SparkSession.builder.master("local[1]").config(map=SETTINGS).getOrCreate()
-    records = spark.read.format("iceberg").load(table["location"]) if way == "folder" else from_catalog(spark, table)
+    spark = session()
+    records = spark.read.format("iceberg").load(address(spark, table, way))
     results = (records.where(condition.replace('"', "`")).collect() for condition in filters)
     return [[row.asDict(recursive=True) for row in rows] for rows in results]
 
 
-def from_catalog(spark, table):
+def session():
+    return SparkSession.builder.master("local[1]").config(map=SETTINGS).getOrCreate()
+
+
+def address(spark, table, way):
+    if way == "folder":
+        return table["location"]
     # a new catalog each time, because Spark caches a catalog's settings and tables
     catalog = f"robust_{uuid.uuid4().hex}"
     properties = {"type": "rest", "uri": table["catalog"]}
@@ -39,4 +45,4 @@ def from_catalog(spark, table):
     spark.conf.set(f"spark.sql.catalog.{catalog}", "org.apache.iceberg.spark.SparkCatalog")
     for key, value in properties.items():
         spark.conf.set(f"spark.sql.catalog.{catalog}.{key}", value)
-    return spark.table(f"{catalog}.topics.`{table['topic']}`")
+    return f"{catalog}.topics.`{table['topic']}`"
