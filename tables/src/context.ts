@@ -1,5 +1,6 @@
 import type { Clock, Counter, Logger, Metrics, Random, StorageAdapter } from '@robustmq/core';
 import type { FileEncoder } from './data-file.ts';
+import type { HistoryCache } from './history-cache.ts';
 import type { Slots } from './slots.ts';
 import type { TableStores } from './store.ts';
 import type { TableRows } from './table-rows.ts';
@@ -11,6 +12,7 @@ export interface TableContext {
   readonly stores: TableStores;
   readonly encoder: FileEncoder;
   readonly slots: Slots;
+  readonly histories: HistoryCache;
   readonly counters: TableCounters;
   readonly clock: Clock;
   readonly random: Random;

@@ -149,7 +149,7 @@ export class Draft {
     const schemaId = columns.schema['schema-id'];
     if (earlier.length < TABLE_SNAPSHOTS_IN_ROW && schemaId === (base.history?.schemaId ?? 0))
       return { snapshots: [...earlier, latest] };
-    const past = await readHistory(folder, base);
+    const past = await readHistory(this.#context.histories, folder, base);
     const all = earlier.length > 0 ? [...past.snapshots, latest] : [latest];
     const inRow = TABLE_SNAPSHOTS_IN_ROW / 2;
     const older = all.slice(0, -inRow).slice(TABLE_SNAPSHOTS_IN_ROW - this.#context.maxSnapshots);

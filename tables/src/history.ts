@@ -1,5 +1,6 @@
 /** A table's past schemas and older snapshots. They are kept in a file, so that its row in Meta stays small. */
 import type { TableFolder } from './folder.ts';
+import type { HistoryCache } from './history-cache.ts';
 import { AvroFile, record, required } from './iceberg/avro-file.ts';
 import { BASE_COLUMNS, type IcebergSchema } from './schema.ts';
 import type { Snapshot, TableRow } from './table-row.ts';
@@ -18,8 +19,12 @@ export function encodeHistory(history: History): Buffer {
 }
 
 /** All schemas and unexpired snapshots. Without the folder or the file, only those of the row. @throws TABLE_DAMAGED */
-export async function readHistory(folder: TableFolder | undefined, row: TableRow): Promise<History> {
-  const stored = folder && row.history && (await readFile(folder, row.history.path));
+export async function readHistory(
+  cache: HistoryCache,
+  folder: TableFolder | undefined,
+  row: TableRow,
+): Promise<History> {
+  const stored = folder && row.history && (await readFile(cache, folder, row.id, row.history.path));
   const recent = recentSnapshots(row);
   const older = stored?.snapshots.filter(({ version }) => version >= firstKeptVersion(row)) ?? [];
   return {
@@ -50,8 +55,17 @@ function firstKeptVersion({ horizon }: TableRow): number {
   return horizon?.keptFrom ?? horizon?.version ?? Infinity;
 }
 
-async function readFile(folder: TableFolder, path: string): Promise<History | undefined> {
+async function readFile(
+  cache: HistoryCache,
+  folder: TableFolder,
+  tableId: string,
+  path: string,
+): Promise<History | undefined> {
+  const cached = cache.get(tableId, path);
+  if (cached !== undefined) return JSON.parse(cached);
   const bytes = await folder.find(path);
   const content = bytes && FILE.decode(bytes, path)[0];
-  return content && JSON.parse(content.json);
+  if (content === undefined) return undefined;
+  cache.set(tableId, path, content.json);
+  return JSON.parse(content.json);
 }

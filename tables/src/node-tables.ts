@@ -12,6 +12,7 @@ import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
 import { metadataPath, TableFolder } from './folder.ts';
 import { countSnapshots, type History, readHistory } from './history.ts';
+import { HistoryCache } from './history-cache.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { deleteWhenCopied } from './last-copy.ts';
 import type { IcebergType } from './schema.ts';
@@ -22,7 +23,7 @@ import { type StoredTable, TableRows } from './table-rows.ts';
 import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
 import { sourceOf, Writers } from './writers.ts';
 
-export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' | 'counters' | 'signal'> {
+export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' | 'histories' | 'counters' | 'signal'> {
   readonly nodeId: number;
   readonly meta: Meta;
   readonly metrics: Metrics;
@@ -38,7 +39,14 @@ export class NodeTables implements Tables {
 
   private constructor(options: NodeTablesOptions, rows: TableRows) {
     const { signal } = this.#stopping;
-    this.#context = { ...options, rows, signal, slots: new Slots(), counters: tableCounters(options.metrics) };
+    this.#context = {
+      ...options,
+      rows,
+      signal,
+      slots: new Slots(),
+      histories: new HistoryCache(),
+      counters: tableCounters(options.metrics),
+    };
     const { slots, chunkBytes } = this.#context;
     // each running chunk counts in full: its records, and the files made from them
     const bytesOf = (chunks: number): number => 2 * chunkBytes * chunks;
@@ -143,10 +151,10 @@ export class NodeTables implements Tables {
   }
 
   async #historyOf(row: TableRow): Promise<History> {
-    const { stores, signal } = this.#context;
+    const { stores, histories, signal } = this.#context;
     // the catalog still serves a table whose store is not configured any more
     const store = await stores(row.store, row.topic).catch(() => undefined);
-    return await readHistory(store && new TableFolder(store, row, signal), row);
+    return await readHistory(histories, store && new TableFolder(store, row, signal), row);
   }
 
   /** Empty if the store is not configured any more. The table's files may still be readable. */

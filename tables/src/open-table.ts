@@ -59,7 +59,7 @@ export class OpenTable {
     const { row, revision } = this.#stored;
     const snapshots = recentSnapshots(row).filter(({ version }) => version >= horizon.version);
     if (snapshots.length === row.snapshots.length && keptFrom === undefined) return;
-    const kept = await readHistory(this.folder, { ...row, snapshots, horizon });
+    const kept = await readHistory(this.#context.histories, this.folder, { ...row, snapshots, horizon });
     const history = row.history && { ...row.history, count: kept.snapshots.length - snapshots.length };
     const version = row.version + 1;
     const countedVersion = row.countedVersion === row.version ? version : undefined;
@@ -109,7 +109,8 @@ export class OpenTable {
 
   async #publish(): Promise<void> {
     for (let row = this.row; ; ) {
-      const metadata = Buffer.from(JSON.stringify(tableMetadata(row, await readHistory(this.folder, row))));
+      const history = await readHistory(this.#context.histories, this.folder, row);
+      const metadata = Buffer.from(JSON.stringify(tableMetadata(row, history)));
       await this.folder.put(metadataPath(row.version), metadata);
       if (row.isSuperseded) await closeFolder(this.folder, row.version, metadata);
       else await this.folder.put(VERSION_HINT, Buffer.from(`${row.version}`));

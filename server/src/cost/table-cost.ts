@@ -89,9 +89,9 @@ function hourlyRequests(
   const histories = versions / (TABLE_SNAPSHOTS_IN_ROW / 2 + 1);
   // a merge adds a manifest of the removed files, and a second manifest list
   const removals = isMerged ? 2 * compactions : 0;
-  // each version's manifest list, manifest and history are read once, and so is a data file that is merged
+  // each manifest list, manifest and history file is read once, and so is a data file that is merged
   return {
     putsPerHour: versions * PUTS_PER_VERSION + files + histories + removals,
-    getsPerHour: 3 * versions + histories + (isMerged ? files : 0),
+    getsPerHour: 2 * versions + histories + (isMerged ? files : 0),
   };
 }

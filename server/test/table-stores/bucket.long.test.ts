@@ -82,8 +82,8 @@ test("cost shows a table's bytes and requests, and forecasts the requests within
       expect(tables).toEqual([{ instance: 'lake', bytes, perMonth: expect.closeTo(bytes / 1000) }]);
       const text = await run(node, 'cost t --load 1KiB/s --table-every 1m');
       expect(text).toMatch(new RegExp(`^t +lake +table +${bytes} .*^Requests have cost`, 'ms'));
-      expect(text).toMatch(/^proposed +lake \(table\) .* 1\.29 /m);
+      expect(text).toMatch(/^proposed +lake \(table\) .* 1\.28 /m);
       const offline = ['cost', '--load', '1KiB/s', '--set', lake(store), '--set', 'defaults.table.to=lake'];
-      expect((await command(offline, { cwd })).out).toContain('Tables in lake add $1.29 a month for 334 PUT/h');
+      expect((await command(offline, { cwd })).out).toContain('Tables in lake add $1.28 a month for 334 PUT/h');
     }),
   ));
