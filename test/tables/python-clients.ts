@@ -26,6 +26,8 @@ export interface TableAddress {
   readonly location: string;
   readonly catalog: string;
   readonly s3?: S3Access | undefined;
+  /** A connection string. */
+  readonly azure?: string;
   readonly login?: { readonly username: string; readonly password: string } | undefined;
 }
 

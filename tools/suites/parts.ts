@@ -93,12 +93,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   tables: {
     what: 'PyIceberg and DuckDB read from tables what a consumer reads from topics, also after faults',
-    needs: ['commands mosquitto_pub', 's3-servers minio', 'table-readers'],
+    needs: ['commands mosquitto_pub', 's3-servers minio', 'azurite', 'table-readers'],
     run: 'vitest run --project tables',
   },
   'tables-spark': {
     what: 'the same with Spark as a third reader',
-    needs: ['commands mosquitto_pub', 's3-servers minio', 'table-readers spark'],
+    needs: ['commands mosquitto_pub', 's3-servers minio', 'azurite', 'table-readers spark'],
     run: 'ROBUST_TEST_SPARK=1 vitest run --project tables',
   },
   'table-readers': {

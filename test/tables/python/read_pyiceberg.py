@@ -40,6 +40,8 @@ def load(table, way):
             "s3.access-key-id": s3["accessKeyId"],
             "s3.secret-access-key": s3["secretAccessKey"],
         }
+    if azure := table.get("azure"):
+        properties = {"adls.connection-string": azure}
     if way == "folder":
         return StaticTable.from_metadata(table["location"], properties)
     if login := table.get("login"):
