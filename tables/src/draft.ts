@@ -115,6 +115,8 @@ export class Draft {
       deleted: totalsOf(deleted),
       changedDays: new Set([...added, ...deleted].map(({ day }) => day)).size,
     };
+    // streams stay at the last append, so upkeep alone must not expire it
+    const kept = operation === 'append' ? snapshot : (earlier.at(-1) ?? snapshot);
     return {
       ...base,
       folder: folder.name,
@@ -126,7 +128,7 @@ export class Draft {
       schemaSince: { schemaId: columns.schema['schema-id'], version: this.#schemaVersion() },
       countedVersion: manifests.some((manifest) => this.isOutdated(manifest)) ? undefined : version,
       firstDay: manifests.map(({ days }) => days[0]).sort((a, b) => a - b)[0],
-      horizon: base.horizon ?? { version, list, since: deletionTime(clock), keptFrom: earlier[0]?.version },
+      horizon: base.horizon ?? { version: kept.version, list: kept.list, since: deletionTime(clock), keptFrom: earlier[0]?.version },
     };
   }
 

@@ -70,6 +70,8 @@ export class OpenTable {
 
   /** After a sweep, starts the grace period for the snapshots that were replaced in the meantime. */
   async advanceHorizon(): Promise<void> {
+    // a Spark stream's position is always an append, and the stream fails if that expires before there is a newer one
+    if (this.row.snapshots.at(-1)?.operation !== 'append') await this.change((draft) => draft.finish('append'));
     const { row, revision } = this.#stored;
     const current = row.snapshots.at(-1);
     const horizon =

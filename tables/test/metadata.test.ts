@@ -61,13 +61,13 @@ test('readers see which files a snapshot removed, and a633bc55 sees only the liv
   await world.start();
   await commitOne(world);
   await world.storage.alterTopic('t', { table: { retention: DAY_MS } });
-  await clock.advance(3 * GRACE_MS);
-  const [snapshot] = store.metadata('t').snapshots;
+  await clock.advance(2000);
+  const snapshot = store.metadata('t').snapshots.at(-1);
   expect(snapshot.summary).toMatchObject({ operation: 'delete', 'deleted-data-files': '1', 'deleted-records': '2' });
   expect((await entriesOf(store)).filter(({ status }) => status === 2)).toMatchObject([
     { snapshot_id: snapshot['snapshot-id'], data_file: { record_count: 2 } },
   ]);
-  const [{ list }] = (await rowOf(world)).row.snapshots;
+  const { list } = (await rowOf(world)).row.snapshots.at(-1);
   const manifests = decodeManifestList(store.files.get(`t/${list}`), list);
   const entries = manifests.flatMap(({ path }) => RELEASED_MANIFEST.decode(store.files.get(`t/${path}`), path));
   expect(entries).toMatchObject([{ rows: 1, path: `${store.url}/t/${store.plan('t').files[0].path}` }]);
