@@ -128,7 +128,12 @@ export class Draft {
       schemaSince: { schemaId: columns.schema['schema-id'], version: this.#schemaVersion() },
       countedVersion: manifests.some((manifest) => this.isOutdated(manifest)) ? undefined : version,
       firstDay: manifests.map(({ days }) => days[0]).sort((a, b) => a - b)[0],
-      horizon: base.horizon ?? { version: kept.version, list: kept.list, since: deletionTime(clock), keptFrom: earlier[0]?.version },
+      horizon: base.horizon ?? {
+        version: kept.version,
+        list: kept.list,
+        since: deletionTime(clock),
+        keptFrom: earlier[0]?.version,
+      },
     };
   }
 

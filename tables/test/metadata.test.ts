@@ -2,12 +2,14 @@ import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
 import { sumOf } from '../src/draft.ts';
+import { TableFolder } from '../src/folder.ts';
 import { AvroFile } from '../src/iceberg/avro-file.ts';
 import { encodeCounts } from '../src/iceberg/counts.ts';
 import { decodeManifest, encodeManifest } from '../src/iceberg/manifest.ts';
 import { decodeManifestList, encodeManifestList } from '../src/iceberg/manifest-list.ts';
 import { BASE_COLUMNS } from '../src/schema.ts';
 import { tableCodec } from '../src/table-row.ts';
+import { sweep } from '../src/upkeep/sweep.ts';
 import { GRACE_MS, jsonEncoder, openWorld } from './world.ts';
 
 const DATA = { id: 11, name: 'data', type: { type: 'struct', fields: [{ id: 12, name: 'a', type: 'int' }] } };
@@ -62,12 +64,15 @@ test('readers see which files a snapshot removed, and a633bc55 sees only the liv
   await commitOne(world);
   await world.storage.alterTopic('t', { table: { retention: DAY_MS } });
   await clock.advance(2000);
+  const { row } = await rowOf(world);
+  // a633bc55 can make any snapshot the horizon
+  await sweep(new TableFolder(store, row, new AbortController().signal), row.snapshots.at(-1), 'all', undefined);
   const snapshot = store.metadata('t').snapshots.at(-1);
   expect(snapshot.summary).toMatchObject({ operation: 'delete', 'deleted-data-files': '1', 'deleted-records': '2' });
   expect((await entriesOf(store)).filter(({ status }) => status === 2)).toMatchObject([
     { snapshot_id: snapshot['snapshot-id'], data_file: { record_count: 2 } },
   ]);
-  const { list } = (await rowOf(world)).row.snapshots.at(-1);
+  const { list } = row.snapshots.at(-1);
   const manifests = decodeManifestList(store.files.get(`t/${list}`), list);
   const entries = manifests.flatMap(({ path }) => RELEASED_MANIFEST.decode(store.files.get(`t/${path}`), path));
   expect(entries).toMatchObject([{ rows: 1, path: `${store.url}/t/${store.plan('t').files[0].path}` }]);

@@ -50,6 +50,16 @@ test("the manual's queries of device data skip the payloads that are not JSON", 
   await site.run('sh', '-ec', setUp);
   await site.published('devices', 2);
   expect(await site.run('duckdb', '-c', typed)).toContain('21.5');
+
+  const record = { value: '{"celsius":1,"room":"hall"}' };
+  await site.produce('devices', [record]);
+  await site.published('devices', 3);
+  const [write, add] = setUp.replace('"properties":{', '$&"room":{"type":"string"},').split('\n');
+  await site.run('sh', '-ec', `${write}\n${add}`);
+  await site.produce('devices', [record]);
+  await site.published('devices', 4);
+  const counts = typed.replace('avg(data.celsius)', 'count(data.celsius), count(data.room)');
+  expect(await site.run('duckdb', '-csv', '-c', counts)).toMatch(/^3,1$/m);
 });
 
 test.each(['directory', 'lake'])('the query from `table describe` reads a table in the store %s', async (to) => {

@@ -35,6 +35,22 @@ describe.runIf(HAS_SPARK)('Spark', () => {
     expect((await site.describe('stream')).files).toBeLessThan(rows / 2);
   }, 600_000);
 
+  test('a stream continues past an expired day if it skips deletes', async () => {
+    await site.createTopic('expiring');
+    await site.produce('expiring', [{ value: 'old', timestamp: midnight(9) }]);
+    const table = await site.published('expiring', 1);
+    const checkpoint = join(site.nodes.diskOf(1), 'checkpoint-expiring');
+    const resume = (options = {}): Promise<string[]> =>
+      site.python.call('stream_spark', 'resume', { table, way: 'catalog', checkpoint, options });
+    expect(await resume()).toEqual(['old']);
+    await site.run('robust-server', 'topic', 'alter', 'expiring', '--table-retention', '1d');
+    await site.untilTable('expiring', ({ rows }) => rows === 0);
+    await site.produce('expiring', [{ value: 'new' }]);
+    await site.published('expiring', 1);
+    await expect(resume()).rejects.toThrow('Cannot process delete snapshot');
+    expect(await resume({ 'streaming-skip-delete-snapshots': true })).toEqual(['new']);
+  });
+
   test("a session that has read a deleted topic's folder fails once a new topic has the name", async () => {
     const values = async (table: object, way: string): Promise<unknown[]> => {
       const [rows] = await site.python.call<Row[][]>('read_spark', 'scan', { table, way, filters: ['true'] });

@@ -9,6 +9,7 @@ export function tableLocation(settings: AzureSettings): TableLocation {
   const [container, folder] = [settings.container, tablesFolder(settings)];
   // the URL cannot name an emulator or a gateway, so readers take it from their own connection string
   if (account === undefined) return { url: `abfs://${container}/${folder}`, readerConfig: {} };
+  // also for a flat account, whose readers derive the Blob endpoint from it: docs/decisions/090-tables.md
   return {
     url: `abfss://${container}@${account}.dfs.${cloud}/${folder}`,
     readerConfig: { 'adls.account-name': account },
