@@ -1,3 +1,4 @@
+import { AppendFences } from './shard/append-fences.ts';
 import { AppendGuards } from './shard/append-guards.ts';
 import { ColdReads } from './shard/cold-reads.ts';
 import { storageCounters } from './shard/counters.ts';
@@ -17,6 +18,7 @@ export function shardEnvironment(
 ): ShardEnvironment {
   const { policy: _, tuning, busy = loopUtilization(), ...rest } = options;
   const counters = storageCounters(options.metrics);
+  const appending: ShardEnvironment['appending'] = new Set();
   return {
     ...rest,
     ...own,
@@ -33,8 +35,8 @@ export function shardEnvironment(
     pause: new SnapshotPause(options.clock),
     shortage: new SpaceShortage({ engines: options.engines, cluster: own.cluster, clock: options.clock }),
     guards: new AppendGuards(),
-    tablePositions: new TablePositions(),
+    tablePositions: new TablePositions(new AppendFences(options.clock, appending)),
     neighbors: new Map(),
-    appending: new Set(),
+    appending,
   };
 }

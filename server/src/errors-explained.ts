@@ -673,7 +673,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   TABLE_FAILING: {
     means:
-      "Writing or maintaining a topic's table has failed three times in a row. Clients are not affected, and the node keeps retrying.",
+      "Writing or maintaining a topic's table has failed three times in a row, or the folder of a deleted topic's table cannot be closed. Clients are not affected, and the node keeps retrying.",
     todo: 'Fix the cause that `robust-server table describe TOPIC` shows, such as an unreachable store or a missing permission.',
   },
   TABLE_BEHIND: {

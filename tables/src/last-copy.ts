@@ -12,9 +12,8 @@ const STALL_TIMEOUT_MS = 20_000;
 /** A backfill's commit can store files for this long before the lag falls. */
 const COMMIT_TIMEOUT_MS = 600_000;
 const POLL_INTERVAL_MS = 100;
-/** Later passes copy what arrived meanwhile. A producer that never stops must not hold up the deletion. */
-const MAX_PASSES = 3;
 
+/** Call it while appends to the topic are fenced. */
 export async function deleteWhenCopied(
   context: TableContext,
   writers: Writers,
@@ -24,10 +23,10 @@ export async function deleteWhenCopied(
   const table = { topicId: topic.id, store: tableSettingsOf(topic.settings)?.to ?? NO_TABLE };
   const readEnds = (): Promise<LogEnds> => readLogEnds(context, context.storage.topicById(topic.id) ?? topic);
   let ends = await readEnds();
-  for (let pass = 0; pass < MAX_PASSES && (ends.failure !== undefined || lagOf(context, table, ends) > 0); pass++) {
-    const hasCaughtUp = await catchUp(context, writers, table, ends);
+  if (ends.failure !== undefined || lagOf(context, table, ends) > 0) {
+    await catchUp(context, writers, table, ends);
+    // a node that was not fenced may have appended more
     ends = await readEnds();
-    if (!hasCaughtUp) break;
   }
   await remove();
   await recordRest(context, topic, table, ends);
@@ -40,23 +39,23 @@ function lagOf({ rows }: TableContext, table: TableKey, ends: LogEnds): number {
 
 /**
  * This node copies even if another one writes the table. That is safe, and needs nothing from the other node.
- * @returns false if the table has stopped advancing, or the topic no longer writes to it
+ * It gives up if the table has stopped advancing, or the topic no longer writes to it.
  */
-async function catchUp(context: TableContext, writers: Writers, table: TableKey, target: LogEnds): Promise<boolean> {
+async function catchUp(context: TableContext, writers: Writers, table: TableKey, target: LogEnds): Promise<void> {
   const { storage, clock, signal } = context;
   const writer = writers.writerOf(table);
   let [ends, lastLag, advancedAt] = [target, -1, 0];
   let [lastActivity, activeAt] = [writer.activity, 0];
   while (!signal.aborted) {
     const source = sourceOf(storage, table);
-    if (source === undefined) return false;
+    if (source === undefined) return;
     if (ends.failure !== undefined) ends = await readLogEnds(context, source.topic, ends);
     const lag = lagOf(context, table, ends);
-    if (lag === 0 && ends.failure === undefined && !writer.isPublishing) return true;
+    if (lag === 0 && ends.failure === undefined && !writer.isPublishing) return;
     const [now, { activity }] = [clock.monotonic(), writer];
     if (lag !== lastLag) [lastLag, advancedAt, activeAt] = [lag, now, now];
     if (activity && activity !== lastActivity) [lastActivity, activeAt] = [activity, now];
-    if (now - activeAt >= STALL_TIMEOUT_MS || now - advancedAt >= COMMIT_TIMEOUT_MS) return false;
+    if (now - activeAt >= STALL_TIMEOUT_MS || now - advancedAt >= COMMIT_TIMEOUT_MS) return;
     if (lag > 0) writer.copyNow(source);
     await sleep(context, POLL_INTERVAL_MS);
   }
@@ -74,10 +73,8 @@ async function recordRest(
   ends: LogEnds,
 ): Promise<void> {
   const key = keyOf(table);
-  const next = rows.head(key)?.next ?? {};
-  let missed = 0;
-  for (const [shard, offsets] of ends.offsets.entries())
-    if (offsets !== undefined) missed += Math.max(0, offsets.committed - (next[shard] ?? offsets.logStart));
+  const head = rows.head(key) ?? { next: {}, missed: 0 };
+  const missed = withRestMissed(head, ends).missed - head.missed;
   if (missed === 0 && ends.failure === undefined) return;
   counters.missed.value += missed;
   logger.warn({ topic: topic.name, missed, err: ends.failure }, 'the topic was deleted before its table had caught up');
@@ -86,8 +83,9 @@ async function recordRest(
     .catch((err: unknown) => logger.warn({ topic: topic.name, err }, 'the missed offsets cannot be recorded'));
 }
 
-function withRestMissed(row: TableRow, ends: LogEnds): TableRow {
-  const [next, skipped] = [{ ...row.next }, { ...row.skipped }];
+function withRestMissed<Row extends Pick<TableRow, 'next' | 'skipped' | 'missed'>>(row: Row, ends: LogEnds): Row {
+  const next: Record<number, number> = { ...row.next };
+  const skipped = { ...row.skipped };
   let { missed } = row;
   for (const [shard, offsets] of ends.offsets.entries()) {
     if (offsets === undefined) continue;

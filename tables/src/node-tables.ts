@@ -1,4 +1,4 @@
-import type { Meta, Metrics } from '@robustmq/core';
+import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
 import {
   NO_TABLE,
   registerPools,
@@ -15,16 +15,20 @@ import { countSnapshots, type History, readHistory } from './history.ts';
 import { HistoryCache } from './history-cache.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { deleteWhenCopied } from './last-copy.ts';
+import { NameReuse } from './name-reuse.ts';
 import type { IcebergType } from './schema.ts';
 import { Slots } from './slots.ts';
+import type { TableStore } from './store.ts';
 import { KEPT_METADATA } from './superseded.ts';
 import { keyOf, type TableHead, type TableRow } from './table-row.ts';
 import { type StoredTable, TableRows } from './table-rows.ts';
 import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
+import { TopicFence } from './topic-fence.ts';
 import { sourceOf, Writers } from './writers.ts';
 
 export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' | 'histories' | 'counters' | 'signal'> {
   readonly nodeId: number;
+  readonly nodes?: Nodes | undefined;
   readonly meta: Meta;
   readonly metrics: Metrics;
 }
@@ -56,7 +60,11 @@ export class NodeTables implements Tables {
     this.#writers = new Writers(this.#context, options.nodeId);
     const positions = tablePositionsOf(options.storage);
     if (positions === undefined) return;
-    positions.deleteWhenCopied = (topic, remove) => deleteWhenCopied(this.#context, this.#writers, topic, remove);
+    const fence = new TopicFence(this.#context, options.nodeId, options.nodes);
+    const reuse = new NameReuse(this.#context);
+    positions.beforeCreate = (name) => reuse.prepare(name);
+    positions.deleteWhenCopied = (topic, remove) =>
+      fence.during(topic, () => deleteWhenCopied(this.#context, this.#writers, topic, remove));
     positions.source = ({ id, settings }, shard) => {
       const head = rows.head(keyOf({ topicId: id, store: tableSettingsOf(settings)?.to ?? NO_TABLE }));
       return head?.isDropping ? 0 : (head?.next[shard] ?? 0);
@@ -151,18 +159,23 @@ export class NodeTables implements Tables {
   }
 
   async #historyOf(row: TableRow): Promise<History> {
-    const { stores, histories, signal } = this.#context;
-    // the catalog still serves a table whose store is not configured any more
-    const store = await stores(row.store, row.topic).catch(() => undefined);
+    const { histories, signal } = this.#context;
+    const store = await this.#storeOf(row);
     return await readHistory(histories, store && new TableFolder(store, row, signal), row);
   }
 
-  /** Empty if the store is not configured any more. The table's files may still be readable. */
-  #readerConfig({ store, topic }: TableHead): Promise<LoadedTable['readerConfig']> {
-    return this.#context.stores(store, topic).then(
-      ({ readerConfig }) => readerConfig,
-      () => ({}),
-    );
+  async #readerConfig(head: TableHead): Promise<LoadedTable['readerConfig']> {
+    return (await this.#storeOf(head))?.readerConfig ?? {};
+  }
+
+  /** Undefined if the store is not configured on this node. The table's files may still be readable. */
+  async #storeOf({ store, topic }: TableHead): Promise<TableStore | undefined> {
+    try {
+      return await this.#context.stores(store, topic);
+    } catch (error) {
+      if (isStorageError(error, 'ENGINE_UNKNOWN') || isStorageError(error, 'NOT_SUPPORTED')) return undefined;
+      throw error;
+    }
   }
 
   #summaryOf(head: TableHead): TableSummary {

@@ -1,5 +1,5 @@
 import type { Schemas } from '@robustmq/broker-common';
-import type { Clock, Logger, Meta, Metrics, Random, StorageAdapter } from '@robustmq/core';
+import type { Clock, Logger, Meta, Metrics, Nodes, Random, StorageAdapter } from '@robustmq/core';
 import { TABLES_DEFAULTS, tableChunkBytes } from '@robustmq/core/internal';
 import { NodeTables } from './node-tables.ts';
 import { ParquetEncoder } from './parquet/encoder.ts';
@@ -8,6 +8,8 @@ import type { Tables } from './tables.ts';
 
 export interface TablesOptions {
   readonly nodeId: number;
+  /** Absent on a single node. */
+  readonly nodes?: Nodes | undefined;
   readonly storage: StorageAdapter;
   readonly meta: Meta;
   readonly schemas: Schemas;

@@ -10,6 +10,6 @@ export interface TableStore extends Pick<BlobStore, 'put' | 'get' | 'list' | 'de
 
 /**
  * Returns the store with this name, without contacting it. Its requests count towards the topic's cost.
- * @throws ENGINE_UNKNOWN if this node has no such store
+ * @throws ENGINE_UNKNOWN if this node has no such store; NOT_SUPPORTED if it is not configured for tables
  */
 export type TableStores = (name: string, topicName: string) => Promise<TableStore>;

@@ -21,7 +21,10 @@ export function supersededFlag(storage: StorageAdapter, head: TableHead): true |
 export async function updateSuperseded({ storage, rows }: TableContext, stored: StoredTable): Promise<StoredTable> {
   const { row, revision } = stored;
   const isSuperseded = supersededFlag(storage, row);
-  return isSuperseded === row.isSuperseded ? stored : await rows.write({ ...row, isSuperseded }, revision);
+  if (isSuperseded === row.isSuperseded) return stored;
+  // another node may have closed the folder before this one has learned of the deletion
+  if (isSuperseded === undefined && (await storage.isDeleted?.(row.topicId))) return stored;
+  return await rows.write({ ...row, isSuperseded }, revision);
 }
 
 export async function closeFolder(folder: TableFolder, version: number, metadata: Uint8Array): Promise<void> {

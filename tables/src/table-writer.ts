@@ -30,6 +30,8 @@ export class TableWriter {
   lag = 0;
   /** The monotonic time up to which the table has all records. */
   completeAt: number;
+  /** The monotonic time since which the folder may answer under the name of a newer topic. */
+  misleadingSince: number | undefined;
   readonly #context: TableContext;
   readonly #key: string;
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
@@ -80,6 +82,7 @@ export class TableWriter {
 
   /** Starts a round if there is work. An idle table causes no request to Meta or to its store. */
   poll(source: TableSource | undefined): void {
+    this.misleadingSince = this.#isMisleading() ? (this.misleadingSince ?? this.#context.clock.monotonic()) : undefined;
     if (this.#running !== undefined || !this.#steps.round.isReady) return;
     this.#forgetObsoleteFailures(source);
     if (!this.#isCopyDue(source) && !this.#hasUpkeep(source) && !this.#hasUnreportedProblem()) return;
@@ -102,6 +105,12 @@ export class TableWriter {
   async settled(): Promise<void> {
     await this.#running;
     await this.#sweeping;
+  }
+
+  #isMisleading(): boolean {
+    const head = this.#context.rows.head(this.#key);
+    if (head === undefined || this.#published?.isSuperseded) return false;
+    return supersededFlag(this.#context.storage, head) === true && (!head.isDropping || this.#steps.round.isFailing);
   }
 
   /** A step that is not needed any more would never run again to clear its failure. */

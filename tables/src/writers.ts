@@ -10,6 +10,7 @@ export type TableKey = Pick<TableHead, 'topicId' | 'store'>;
 
 const POLL_INTERVAL_MS = 500;
 const WARN_BEHIND_MS = 60_000;
+const WARN_MISLEADING_MS = 2000;
 const MAX_WARNINGS = 20;
 
 /** Runs the writers of the tables that this node is responsible for. */
@@ -47,7 +48,10 @@ export class Writers {
     for (const table of this.#writers.values()) {
       if (warnings.length === MAX_WARNINGS) break;
       const source = sourceOf(this.#context.storage, table);
-      if (source === undefined) continue;
+      if (source === undefined) {
+        warnings.push(...this.#keptWarnings(table, table.writer));
+        continue;
+      }
       const { problem } = table.writer;
       const [where, behindMs] = [source.topic.name, this.#behindMs(table.writer, source)];
       if (behindMs >= WARN_BEHIND_MS) {
@@ -72,6 +76,14 @@ export class Writers {
   async stopped(): Promise<void> {
     await this.#loop.stop();
     await Promise.all([this.#following, ...[...this.#writers.values()].map(({ writer }) => writer.settled())]);
+  }
+
+  #keptWarnings(table: TableKey, { misleadingSince = Infinity, problem }: TableWriter): TableWarning[] {
+    const head = this.#context.rows.head(keyOf(table));
+    if (head === undefined || this.#context.clock.monotonic() - misleadingSince < WARN_MISLEADING_MS) return [];
+    const cause = problem ?? 'the store has not accepted the change';
+    const detail = `queries of ${head.location} may still return the rows of a deleted topic with this name: ${cause}`;
+    return [{ code: 'TABLE_FAILING', where: head.topic, detail }];
   }
 
   #behindMs({ completeAt }: TableWriter, { settings }: TableSource): number {

@@ -56,19 +56,26 @@ test('a deletion outlasts a short outage of a shard and of the store', async () 
   expect(await removeWithin(21_000)).toEqual(['a', 'b', 'c']);
 });
 
-test('a producer that never stops does not hold up a deletion', async () => {
-  const { storage, clock, store, tables, append, removeWithin } = await withBacklog();
-  store.before = async () => {
-    if (storage.topic('t')) await append('t', ['more']);
-    await sleep({ clock }, 10);
+test('the table has every acknowledged record of a producer that never stops', async () => {
+  const { storage, meta, clock, store, tables, append, removeWithin } = await withBacklog();
+  const commit = meta.commit.bind(meta);
+  meta.commit = (request) => sleep({ clock }, 500).then(() => commit(request));
+  store.before = () => sleep({ clock }, 3000);
+  let rows = 3;
+  const produce = async () => {
+    for (; storage.topic('t'); await sleep({ clock }, 100))
+      await append('t', ['more']).then(
+        () => rows++,
+        (error) => expect(error).toMatchObject({ retryable: true, outcome: 'none' }),
+      );
   };
-  expect((await removeWithin(5000)).slice(0, 4)).toEqual(['a', 'b', 'c', 'more']);
-  expect(Object.keys(await countsOf(tables))).toEqual(['offsets', 'rows', 'missed']);
+  await Promise.all([produce(), removeWithin(200_000)]);
+  expect(await countsOf(tables)).toEqual({ offsets: rows, rows });
 });
 
 test('a waiting deletion spares a new topic with the same name', async () => {
   const { storage, clock, store, create, remove } = await withBacklog();
-  store.before = hang;
+  store.before = fail;
   const waiting = remove();
   await clock.advance(1000);
   await storage.deleteTopic('t', { waitForTable: false });
@@ -77,9 +84,11 @@ test('a waiting deletion spares a new topic with the same name', async () => {
   expect([await waiting, storage.topic('t').id]).toEqual(['TOPIC_UNKNOWN', id]);
 });
 
-test('a node that stops during the wait keeps the topic', async () => {
-  const { storage, clock, store, tables, removeWithin } = await withBacklog();
+test('a node that stops during the wait keeps the topic, which accepts records again', async () => {
+  const { append, storage, clock, store, tables, removeWithin } = await withBacklog();
   store.before = fail;
   clock.timer(1000, () => void tables.close());
   expect([await removeWithin(3000), storage.topic('t').name]).toEqual(['CLOSED', 't']);
+  await clock.advance(15_000);
+  expect(await append('t', ['d'])).toMatchObject({ base: 3 });
 });

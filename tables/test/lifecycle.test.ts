@@ -1,3 +1,4 @@
+import { StorageError } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { GRACE_MS, openWorld } from './world.ts';
 
@@ -31,7 +32,6 @@ test("a kept table's folder stops answering once a new topic has its name, and s
   expect(store.values('t')).toEqual(['a']);
   const hint = store.files.get('t/metadata/version-hint.text');
   await create('t', { table: { to: 'none' } });
-  await clock.advance(1000);
   expect(store.metadata('t')).toBeUndefined();
   await storage.deleteTopic('t');
   await tables.close();
@@ -40,6 +40,47 @@ test("a kept table's folder stops answering once a new topic has its name, and s
   await start();
   await clock.advance(1000);
   expect([store.metadata('t'), store.values('t', store.keptSnapshot('t'))]).toEqual([undefined, ['a']]);
+});
+
+test.each(['kept', 'dropped'])('the folder of a %s table stops answering before the new topic exists', async (fate) => {
+  const { storage, clock, store, tables } = await withOneRow();
+  await storage.deleteTopic('t');
+  if (fate === 'dropped') await tables.drop(tables.list()[0].id);
+  const ensure = () => storage.ensureTopic('t').then(() => store.metadata('t') === undefined);
+  expect((await Promise.all([ensure(), ensure(), clock.advance(1000)])).slice(0, 2)).toEqual([true, true]);
+});
+
+test.each(['hangs', 'fails'])('if the store %s, the new topic is created with a warning', async (fault) => {
+  const { storage, clock, store, tables } = await withOneRow();
+  await storage.deleteTopic('t');
+  const outage = Promise.withResolvers();
+  store.before = () => (fault === 'hangs' ? outage.promise : Promise.reject(new Error('down')));
+  await Promise.all([storage.createTopic('t'), clock.advance(4000)]);
+  expect(tables.warnings()).toMatchObject([{ where: 't', detail: expect.stringContaining('deleted topic') }]);
+  store.before = () => {};
+  outage.resolve(undefined);
+  await clock.advance(11_000);
+  expect([store.metadata('t'), tables.warnings()]).toEqual([undefined, []]);
+});
+
+test('a writer that has not learned of the deletion does not reopen the folder', async () => {
+  const { storage, clock, store } = await withOneRow();
+  const old = storage.topic('t');
+  await storage.deleteTopic('t');
+  await storage.createTopic('t');
+  vi.spyOn(storage, 'topicById').mockReturnValue(old);
+  await clock.advance(2000);
+  expect(store.metadata('t')).toBeUndefined();
+});
+
+test('loading a table tolerates only a store that is not configured', async () => {
+  const { start } = await withOneRow();
+  const stores = vi.fn().mockRejectedValue(new StorageError('ENGINE_UNKNOWN', 'removed'));
+  const tables = await start({ stores });
+  const [{ id }] = tables.list();
+  expect(await tables.load(id)).toMatchObject({ readerConfig: {} });
+  stores.mockRejectedValue(new StorageError('IO_ERROR', 'broken'));
+  await expect(tables.load(id)).rejects.toThrow('broken');
 });
 
 test('a folder that was closed by a node with an outdated list of topics is reopened', async () => {

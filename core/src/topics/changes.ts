@@ -120,6 +120,8 @@ export class TopicChanges {
     if (name === PRESENCE_TOPIC) await requireFeature(this.#environment, 'mqtt-presence');
     for (const feature of featuresOfSettings(overrides)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
+    const { beforeCreate } = this.#environment.tablePositions;
+    if (beforeCreate !== undefined) await beforeCreate(name);
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
       guards: absent.map((other) => ({ key: topicKey(other), revision: 0 })),

@@ -121,8 +121,9 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   if (!isStandalone) await steps.run(CLOCKS_STEP, () => waitForClusterTime(local.clock, expedite.signal));
-  await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
+  // before the brokers, because tables take part in creating and deleting topics
   await steps.run('tables', () => startTables(parts, { common, storage, schemas, engines }));
+  await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   const reloadRules = (now: Config): readonly string[] => {
     const effective = withClusterDefaults(now);

@@ -112,5 +112,15 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
   const memoryBytes = parts.memoryPlan.tableBytes;
   const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
   const stores = tableStores({ ...common, config, engines, storage, isCluster: links !== undefined });
-  return await openTables({ ...common, nodeId, storage, schemas, stores, memoryBytes, graceMs, maxSnapshots });
+  return await openTables({
+    ...common,
+    nodeId,
+    nodes: links?.nodes,
+    storage,
+    schemas,
+    stores,
+    memoryBytes,
+    graceMs,
+    maxSnapshots,
+  });
 }

@@ -1,0 +1,44 @@
+import { sleep } from '../async/sleep.ts';
+import { StorageError } from '../errors.ts';
+import type { Clock } from '../world.ts';
+
+interface AppendingLog {
+  readonly topic: { readonly id: string };
+  readonly heldBytes: number;
+}
+
+const POLL_INTERVAL_MS = 10;
+const DRAIN_TIMEOUT_MS = 3000;
+
+/** Refuses appends to topics that are being deleted. A fence expires, because the deleting node may have died. */
+export class AppendFences {
+  readonly #clock: Clock;
+  readonly #appending: Iterable<AppendingLog>;
+  /** The monotonic time at which each fence expires, by topic id. */
+  readonly #until = new Map<string, number>();
+
+  constructor(clock: Clock, appending: Iterable<AppendingLog>) {
+    this.#clock = clock;
+    this.#appending = appending;
+  }
+
+  /** @returns whether the appends that were already admitted have settled in time */
+  async fence(topicId: string, leaseMs: number): Promise<boolean> {
+    const clock = this.#clock;
+    const now = clock.monotonic();
+    for (const [id, until] of this.#until) if (until <= now) this.#until.delete(id);
+    this.#until.set(topicId, now + leaseMs);
+    while ([...this.#appending].some(({ topic, heldBytes }) => topic.id === topicId && heldBytes > 0)) {
+      if (clock.monotonic() - now >= DRAIN_TIMEOUT_MS) return false;
+      await sleep({ clock }, POLL_INTERVAL_MS);
+    }
+    return true;
+  }
+
+  /** The error is retryable, since the deletion may still fail. */
+  refusal(topicId: string): StorageError | undefined {
+    const until = this.#until.get(topicId);
+    if (until === undefined || until <= this.#clock.monotonic()) return undefined;
+    return new StorageError('NODE_DOWN', 'the topic is being deleted, and accepts no more records');
+  }
+}
