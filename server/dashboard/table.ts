@@ -45,12 +45,14 @@ export function TableDetails({ name }: { readonly name: string }): View {
   ]);
 }
 
-function notices({ state, problem, skipped = [], undecoded }: TableDescriptionJson): View {
+function notices({ state, problem, skipped = [], undecoded, ambiguous = 0 }: TableDescriptionJson): View {
   return [
     STATE_NOTES[state] && note(STATE_NOTES[state]),
     problem !== undefined && note(`The table cannot be updated: ${problem}`, 'bad'),
     skipped.map((each) => each.warning && note(`${each.description}: ${count(each.count)}. ${each.warning}.`, 'warn')),
     undecoded > 0 && note(`Rows that could not be decoded: ${count(undecoded)}. Their error column says why.`, 'warn'),
+    ambiguous > 0 &&
+      note(`Rows that may fit another schema version: ${count(ambiguous)}. Their value column has the bytes.`, 'warn'),
   ];
 }
 

@@ -128,6 +128,8 @@ test('describing a table warns of records that were older than its retention', (
       (out) => out.includes('OFFSETS'),
     );
     expect(text).toMatch(/^tooOld +1 .*^total +1 .*^Warning.*milliseconds/ms);
+    const metrics = await (await fetch(`${urlOf(node)}/metrics`)).text();
+    expect(metrics).toContain('robust_table_skipped_offsets_total{reason="tooOld"} 1');
   }));
 
 test('a dropped table is rebuilt unless its topic has stopped writing to it', () =>

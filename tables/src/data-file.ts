@@ -73,6 +73,8 @@ export interface EncodeResult {
   readonly isScattered?: boolean;
   /** The number of rows whose `error` column is set. */
   readonly undecoded: number;
+  /** The number of rows for which the version in force decided. */
+  readonly ambiguous?: number;
 }
 
 /** Some records of one chunk. A day is always in the same partition. */

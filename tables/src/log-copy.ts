@@ -67,6 +67,7 @@ export class LogCopy {
   readonly #sort: DaySort;
   #chunkBytes: number;
   #undecoded = 0;
+  #ambiguous = 0;
   #missed = 0;
   #freeBytes = 0;
   #inForce: VersionInForce | undefined;
@@ -115,6 +116,7 @@ export class LogCopy {
       next: this.#next,
       oldGapsEnd: this.#oldGapsEnd,
       undecoded: base.undecoded + this.#undecoded,
+      ambiguous: (base.ambiguous ?? 0) + this.#ambiguous,
       missed: base.missed + this.#missed,
       skipped: this.#skipped,
     };
@@ -169,15 +171,17 @@ export class LogCopy {
   }
 
   #encode(input: EncodeInput): Promise<EncodeResult> {
-    const { topic } = this.#plan;
+    // the topic's subject may have changed before the last records were read
+    const topic = this.#context.storage.topicById(this.#plan.topic.id) ?? this.#plan.topic;
     return this.#context.encoder.encode({ ...input, topic, columns: this.#draft.columns, inForce: this.#inForce });
   }
 
   /** @returns the number of rows, including those that are too old */
-  async #store({ files, columns, inForce, undecoded }: EncodeResult): Promise<number> {
+  async #store({ files, columns, inForce, undecoded, ambiguous = 0 }: EncodeResult): Promise<number> {
     this.#inForce = inForce;
     this.#draft.columns = columns;
     this.#undecoded += undecoded;
+    this.#ambiguous += ambiguous;
     await mapRequests(files, async (file) => {
       if (file.stats.day >= this.#plan.firstKeptDay) this.#files.push(await this.#draft.putData(file));
       else addSkipped(this.#skipped, 'tooOld', file.stats.rows);

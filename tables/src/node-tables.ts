@@ -106,6 +106,7 @@ export class NodeTables implements Tables {
       })),
       snapshots: countSnapshots(row),
       undecoded: row.undecoded,
+      ambiguous: row.ambiguous ?? 0,
       missed: row.missed,
       ...accountOf(row),
       rowsNotInLog: rowsNotInLog(row, topic, logEnds),

@@ -130,6 +130,9 @@ export class OpenTable {
     counters.commits.value += after.version - before.version;
     counters.rows.value += Math.max(0, after.totals.rows - before.totals.rows);
     counters.undecoded.value += after.undecoded - before.undecoded;
+    counters.ambiguous.value += (after.ambiguous ?? 0) - (before.ambiguous ?? 0);
+    for (const [reason, counter] of counters.skipped)
+      counter.value += (after.skipped?.[reason] ?? 0) - (before.skipped?.[reason] ?? 0);
     counters.missed.value += missed;
     if (missed > 0) logger.warn({ topic: after.topic, missed }, 'offsets left the log before the table had them');
     if (before.skipped?.tooOld === undefined && after.skipped?.tooOld !== undefined)

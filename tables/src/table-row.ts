@@ -20,6 +20,7 @@ export interface TableHead {
   readonly next: Readonly<Record<number, number>>;
   readonly totals: Totals;
   readonly undecoded: number;
+  readonly ambiguous?: number;
   readonly missed: number;
   /** Earlier releases keep these counts, but do not add to them. */
   readonly skipped?: Readonly<SkipCounts>;

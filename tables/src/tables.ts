@@ -53,6 +53,8 @@ export interface TableDescription extends TableSummary {
   readonly metadataFile?: string;
   /** Rows whose `error` column is set. */
   readonly undecoded: number;
+  /** Rows with `data` from the version in force, whose `value` another version may read differently. */
+  readonly ambiguous?: number;
   /** Offsets that left the log before they were copied. */
   readonly missed: number;
   /** The sum of the shards' `next`, which equals `rows` plus all counts in `skipped`. Earlier releases omit both. */

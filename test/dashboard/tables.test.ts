@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, expect, test } from 'vitest';
 import { tablesAt } from '../../server/test/table-fixture.ts';
 import { ServerProcess } from '../support/server-process.ts';
@@ -82,6 +83,19 @@ test('deleting a topic keeps its table unless the box is checked, and a kept tab
   await expectText(/gets no more rows.*iceberg_scan/s);
   await confirm('Drop', kept);
   await expect.poll(topicsWithTables, POLL_OPTIONS).not.toContain('invoices');
+});
+
+test('offsets that are not rows are listed by reason, with a warning', async () => {
+  await run('topic create seconds --table-every 1s --table-retention 7d');
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${server.ports.kafka}`], logLevel: logLevel.NOTHING });
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  await producer.send({ topic: 'seconds', messages: [{ value: 'old', timestamp: '1700000000' }] });
+  await producer.disconnect();
+  await expect.poll(() => run('table describe seconds'), POLL_OPTIONS).toContain('tooOld');
+  await open('tables/seconds');
+  await expectText(/older than table.retention when they were copied\s+1/, card('Offsets that are not rows'));
+  await expectText('timestamps are in milliseconds');
 });
 
 test("a topic's size and cost include its table", async () => {

@@ -45,6 +45,7 @@ export { frameOf } from './schemas/framing.ts';
 export type { DecodedPayload, EncodedPayload } from './schemas/record-decoder.ts';
 export { SCHEMA_MODES } from './schemas/schema.ts';
 export { subjectOf, tableSubjectOf } from './schemas/topic-subjects.ts';
+export { countLostSchemas } from './schemas/used-schemas.ts';
 export { CoordinatorHost } from './state/coordinator-host.ts';
 export { openWhenUsed } from './state/open-when-used.ts';
 export { checkedCodec, keyOf, SEPARATOR, unknownRecord } from './state/record-format.ts';

@@ -2,7 +2,7 @@ import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
 import type { Clock } from '../world.ts';
 
-interface AppendingLog {
+export interface AppendingLog {
   readonly topic: { readonly id: string };
   readonly heldBytes: number;
 }

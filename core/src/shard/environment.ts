@@ -7,6 +7,7 @@ import type { SnapshotPause } from '../snapshot/pause.ts';
 import type { EngineInstance, StorageOptions, StorageTuning } from '../storage-options.ts';
 import type { Deadlines } from '../wait/deadlines.ts';
 import type { Counter } from '../world.ts';
+import type { AppendingLog } from './append-fences.ts';
 import type { AppendGuards } from './append-guards.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ColdReads } from './cold-reads.ts';
@@ -28,7 +29,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   /** By instance: the ids of segments that share an object with deleted data, as of the last check. */
   readonly neighbors: Map<string, ReadonlySet<string>>;
   /** The shards that may have unsettled appends. */
-  readonly appending: Set<{ timeOutOverdue(): void }>;
+  readonly appending: Set<AppendingLog & { timeOutOverdue(): void }>;
   /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
   /** False for a segment that its archive's newest manifest still references. */

@@ -19,11 +19,14 @@ export function tableListText(tables: readonly TableJson[]): string {
 }
 
 export function tableText(described: TableDescriptionJson): string {
-  const { topic, location, snapshots, undecoded, missed, query, skipped } = described;
+  const { topic, location, snapshots, undecoded, ambiguous, missed, query, skipped } = described;
   const facts = [
     ['Location', location ?? 'none yet'],
     ['Snapshots', snapshots],
     ...(undecoded > 0 ? [['Undecoded rows', `${undecoded} (see their error column)`]] : []),
+    ...(ambiguous
+      ? [['Ambiguous rows', `${ambiguous} (decoded with the version in force; value has their bytes)`]]
+      : []),
     ...(missed > 0 && skipped === undefined
       ? [['Missed offsets', `${missed} (removed from the log before they were copied)`]]
       : []),

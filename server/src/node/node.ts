@@ -107,6 +107,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   });
   const { storage } = startedStorage;
   added.follow(storage);
+  schemas.recordUsesIn(storage);
   parts.shutdown.addStorageClient('added engine instances', () => added.close());
   parts.engineChanges = new EngineChanges({
     added,

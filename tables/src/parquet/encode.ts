@@ -19,7 +19,8 @@ export async function encode(
   const files = new DayFiles(job.columns, limits);
   const isFromLog = 'shards' in job;
   let undecoded = 0;
-  const finish = (): EncodeResult => ({ files: files.finish(), columns: files.columns, undecoded });
+  let ambiguous = 0;
+  const finish = (): EncodeResult => ({ files: files.finish(), columns: files.columns, undecoded, ambiguous });
   const stopAt = ({ shard, offset }: LogRecord): EncodeResult => ({ ...finish(), stoppedAt: { shard, offset } });
   for (const record of isFromLog ? recordsOf(job) : recordsByDay(partsOf(job), job.skip)) {
     const { shard, offset, key, value, headers } = record;
@@ -34,6 +35,7 @@ export async function encode(
     if (timestamp !== record.timestamp)
       error = `the timestamp ${record.timestamp} is outside the years 1 to 9999${error ? `; ${error}` : ''}`;
     if (error !== undefined) undecoded++;
+    if (typed.isAmbiguous) ambiguous++;
     const micros = Number.isSafeInteger(timestamp * 1000) ? timestamp * 1000 : BigInt(timestamp) * 1000n;
     const bytes = typed.keepsBytes ? value : null;
     files.add(day, [shard, offset, micros, key, bytes, headers.map(headerCell), error, typed.data]);

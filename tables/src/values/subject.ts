@@ -1,6 +1,6 @@
 /** What the main thread looks up in the registry for the encoder's thread. */
 import type { Schemas } from '@robustmq/broker-common';
-import { subjectOf, tableSubjectOf } from '@robustmq/broker-common/internal';
+import { countLostSchemas, subjectOf, tableSubjectOf } from '@robustmq/broker-common/internal';
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
@@ -15,6 +15,8 @@ export interface ValueSubject {
   readonly versions: readonly ValueVersion[];
   /** How many versions were permanently deleted. */
   readonly erased: number;
+  /** How many schemas have accepted plain values of the topic, but are not in this subject. */
+  readonly lostSchemas: number;
 }
 
 export interface FoundSubject {
@@ -47,6 +49,10 @@ export async function lookUpSubject(
       framing: topic.settings.schemaFraming,
       versions,
       erased: catalog.erasedVersions(name),
+      lostSchemas: countLostSchemas(
+        topic,
+        versions.map(({ guid }) => guid),
+      ),
     },
     sourceOf(id) {
       try {

@@ -18,6 +18,8 @@ export interface TypedValue {
   readonly data?: Cell;
   /** False if `data` holds the whole value. */
   readonly keepsBytes: boolean;
+  /** `data` is from the version in force, but another version may read the bytes differently. */
+  readonly isAmbiguous?: boolean;
   readonly error?: string;
 }
 
@@ -64,7 +66,8 @@ export class ValueDecoder {
     for (const version of subject.versions) this.#versions.set(version.id, version).set(version.guid, version);
     const { versions, doubt } = plainVersionsOf(subject);
     this.#plainVersions = versions.flatMap(({ id }) => this.#versions.get(id) ?? []);
-    this.#doubt = inForce?.followsLostSchema ? `the topic had a schema that ${subject.name} does not have` : doubt;
+    const followsLostSchema = inForce?.followsLostSchema ?? subject.lostSchemas > 0;
+    this.#doubt = followsLostSchema ? `the topic had a schema that ${subject.name} does not have` : doubt;
   }
 
   /** Returns a promise only if a schema has to be loaded. */
@@ -116,7 +119,7 @@ export class ValueDecoder {
     if (doubt !== undefined && !this.#wasInForce(reading.version, origin))
       return undecoded(`the value has no schema id, and ${doubt}`);
     // the bytes may fit by chance: those of an outdated producer, or any payload if the topic does not check them
-    return { ...this.#accept(reading), keepsBytes: true };
+    return { ...this.#accept(reading), keepsBytes: true, isAmbiguous: doubt !== undefined };
   }
 
   #doubtAbout({ version, value }: Reading, bytes: Uint8Array): string | undefined {

@@ -18,6 +18,8 @@ export interface VersionInForce {
   readonly from: readonly number[];
   /** Earlier offsets may have been checked against a schema that the topic's subject does not have. */
   readonly followsLostSchema: boolean;
+  /** The subject's `lostSchemas` when it was seen. */
+  readonly lostSchemas?: number;
 }
 
 /** The time for every node to learn of a version, and to append the records that it had already checked. */
@@ -25,13 +27,15 @@ export const SETTLE_MS = 10_000;
 
 /** Returns `known` if the subject has not changed. */
 export function observe(known: VersionInForce | undefined, subject: ValueSubject, now: number): VersionInForce {
-  const { name, versions, erased } = subject;
+  const { name, versions, erased, lostSchemas } = subject;
   const state = [name, erased, versions.map(({ version, id, deleted }) => [version, id, deleted])];
   const digest = createHash('sha256').update(JSON.stringify(state)).digest('base64');
-  if (known?.digest === digest) return known;
+  const hasNewLoss = lostSchemas > (known?.lostSchemas ?? 0);
+  if (known?.digest === digest && !hasNewLoss) return known;
   const isLost = known?.guid !== undefined && !versions.some(({ guid }) => guid === known.guid);
   const guid = versions.findLast(({ deleted }) => deleted !== true)?.guid;
-  return { digest, guid, seenAt: now, from: [], followsLostSchema: isLost || known?.followsLostSchema === true };
+  const followsLostSchema = isLost || hasNewLoss || known?.followsLostSchema === true;
+  return { digest, guid, seenAt: now, from: [], followsLostSchema, lostSchemas };
 }
 
 /** Notes the ends of the shards that have no first offset yet. `next`: the table's positions. */

@@ -29,6 +29,8 @@ const SIDES: readonly Side[] = ['key', 'value'];
 
 /** Validates records against the subjects configured for their topic. */
 export class RecordCheck {
+  /** Awaited when the schema with this guid has accepted a value without a schema id. */
+  onPlainValue: ((topic: Topic, guid: string) => Promise<unknown> | undefined) | undefined;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
   readonly #thread: SchemaThread;
@@ -81,6 +83,7 @@ export class RecordCheck {
   ): Promise<SchemaViolation[]> {
     const reasons = new Map<number, string>();
     let parts: Part[] = [];
+    let plainGuid: string | undefined;
     for (const side of SIDES) {
       const subject = subjectOf(topic, side);
       if (subject === undefined) continue;
@@ -96,11 +99,15 @@ export class RecordCheck {
       const found: (string | undefined)[] = [];
       for (const job of jobsOf(readings)) found.push(...(await this.#run(job, client)));
       parts = tried.filter((part, at) => {
-        if (found[at] === undefined) return false;
+        if (found[at] === undefined) {
+          if (part.side === 'value' && readings[at]?.isFramed === false) plainGuid = readings[at].schema.guid;
+          return false;
+        }
         part.reason ??= `does not fit version ${readings[at]?.version} of ${readings[at]?.subject}: ${found[at]}`;
         return true;
       });
     }
+    if (plainGuid !== undefined) await this.onPlainValue?.(topic, plainGuid);
     return [...reasons].map(([index, reason]) => ({ index, reason })).toSorted((a, b) => a.index - b.index);
   }
 

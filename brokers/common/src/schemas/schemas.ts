@@ -6,12 +6,14 @@ import {
   type SchemaCheck,
   type SchemaClient,
   SchemaMismatch,
+  type StorageAdapter,
   StorageError,
   type Topic,
 } from '@robustmq/core';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';
 import { hasSchema } from './topic-subjects.ts';
+import { UsedSchemas } from './used-schemas.ts';
 
 /** A node's entry point to schemas. Nothing is loaded, read or watched before the first use. */
 export class Schemas implements SchemaCheck {
@@ -19,7 +21,8 @@ export class Schemas implements SchemaCheck {
   readonly #refused: Counter;
   readonly #timeouts: Counter;
   #registry: Promise<SchemaRegistry> | undefined;
-  #isClosed = false;
+  #used: UsedSchemas | undefined;
+  readonly #closing = new AbortController();
 
   constructor(options: StoreOptions & { readonly metrics: Metrics }) {
     this.#options = options;
@@ -32,9 +35,13 @@ export class Schemas implements SchemaCheck {
 
   /** @throws CLOSED, META_UNAVAILABLE */
   registry(): Promise<SchemaRegistry> {
-    if (this.#isClosed) return Promise.reject(new StorageError('CLOSED', 'the node is stopping'));
+    if (this.#closing.signal.aborted) return Promise.reject(new StorageError('CLOSED', 'the node is stopping'));
     this.#registry ??= import('./registry.ts')
       .then(({ SchemaRegistry }) => SchemaRegistry.open(this.#options))
+      .then((registry) => {
+        registry.records.onPlainValue = (topic, guid) => this.#used?.add(topic, guid);
+        return registry;
+      })
       .catch((error: unknown) => {
         this.#registry = undefined;
         throw error;
@@ -42,12 +49,17 @@ export class Schemas implements SchemaCheck {
     return this.#registry;
   }
 
+  /** From now on, each topic records which schemas have accepted its values without a schema id. */
+  recordUsesIn(storage: StorageAdapter): void {
+    this.#used = new UsedSchemas({ ...this.#options, storage, signal: this.#closing.signal });
+  }
+
   check(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<void> | undefined {
     return hasSchema(topic) ? this.#check(topic, records, client) : undefined;
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#closing.abort();
     await (await this.#registry?.catch(() => undefined))?.close();
   }
 
