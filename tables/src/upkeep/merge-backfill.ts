@@ -12,8 +12,8 @@ import type { Manifest } from '../iceberg/manifest-list.ts';
 import type { Backfill, TableHead, TableRow } from '../table-row.ts';
 import { MAX_MERGE_MS, merge, planMerges } from './compact.ts';
 
-/** Ordinary traffic is less than this many days from today. */
-const RECENT_DAYS = 2;
+/** Ordinary traffic, even after an outage over a weekend, is less than this many days from today. */
+const RECENT_DAYS = 4;
 /** A backfill has ended after this long without a file, in addition to the commit interval. */
 const QUIET_MS = 30_000;
 const FILES_PER_DAY = 2;
