@@ -19,7 +19,7 @@ export class NameReuse {
 
   /** Never rejects. After a failure, the table's writer retries and raises a warning. */
   async prepare(name: string): Promise<void> {
-    const heads = [...this.#context.rows.headsByTopic(name)].filter(({ folder }) => folder === name);
+    const heads = [...this.#context.rows.headsByTopic(name)];
     await Promise.all(heads.map((head) => this.#closing.get(head.id) ?? this.#start(head)));
   }
 

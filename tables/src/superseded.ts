@@ -1,6 +1,6 @@
 /**
- * A kept table cannot leave the folder with its topic's name, because its files contain absolute paths. Once a new
- * topic has that name, queries of the folder must fail, and the table is read through {@link KEPT_METADATA}.
+ * A kept table cannot leave its folder, because its files contain absolute paths. Once a new topic has its topic's
+ * name, queries of the folder must fail, and the table is read through {@link KEPT_METADATA}.
  */
 import type { StorageAdapter } from '@robustmq/core';
 import type { TableContext } from './context.ts';
@@ -14,7 +14,7 @@ const TOMBSTONE = metadataPath(999_999_999);
 
 /** What the row's `isSuperseded` should be. It stays set when the new topic is deleted too. */
 export function supersededFlag(storage: StorageAdapter, head: TableHead): true | undefined {
-  if (head.folder !== head.topic || storage.topicById(head.topicId) !== undefined) return undefined;
+  if (storage.topicById(head.topicId) !== undefined) return undefined;
   return storage.topic(head.topic) === undefined ? head.isSuperseded : true;
 }
 

@@ -42,6 +42,18 @@ test("a kept table's folder stops answering once a new topic has its name, and s
   expect([store.metadata('t'), store.values('t', store.keptSnapshot('t'))]).toEqual([undefined, ['a']]);
 });
 
+test("the second table's folder stops answering when the topic is created a third time", async () => {
+  const { storage, clock, store, tables, create, append } = await withOneRow();
+  await storage.deleteTopic('t');
+  await create('t');
+  await append('t', ['second']);
+  await clock.advance(2000);
+  const { folder } = tables.list().find(({ state }) => state === 'active');
+  await storage.deleteTopic('t');
+  await create('t');
+  expect([store.metadata(folder), store.values(folder, store.keptSnapshot(folder))]).toEqual([undefined, ['second']]);
+});
+
 test.each(['kept', 'dropped'])('the folder of a %s table stops answering before the new topic exists', async (fate) => {
   const { storage, clock, store, tables } = await withOneRow();
   await storage.deleteTopic('t');

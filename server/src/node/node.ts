@@ -6,7 +6,7 @@ import { EngineChanges } from '../engines/engine-changes.ts';
 import { followAddedEngines } from '../engines/rows.ts';
 import { startRollback } from '../features/start-rollback.ts';
 import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
-import { startTables } from '../tables/start-tables.ts';
+import { holdTopicChanges, startTables } from '../tables/start-tables.ts';
 import { fatalIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
 import { journalOf, withJournal } from './journal.ts';
@@ -118,12 +118,14 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     nodes: parts.links?.nodes,
   });
   const rollback = await startRollback(parts, fence, { ...common, storage, access: local.access, addedEngines: rows });
+  const releaseTopicChanges = holdTopicChanges(common, storage);
   await serveStorage(parts, storage, admin);
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   if (!isStandalone) await steps.run(CLOCKS_STEP, () => waitForClusterTime(local.clock, expedite.signal));
   // before the brokers, because tables take part in creating and deleting topics
   await steps.run('tables', () => startTables(parts, { common, storage, schemas, engines }));
+  releaseTopicChanges();
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   const reloadRules = (now: Config): readonly string[] => {

@@ -1,7 +1,7 @@
 /** Loads the tables package once the cluster has a table. Until then, the node only watches for one. */
 import type { Schemas } from '@robustmq/broker-common';
 import { followTopics } from '@robustmq/broker-common/internal';
-import { type Storage, sleep } from '@robustmq/core';
+import { type Storage, StorageError, sleep } from '@robustmq/core';
 import {
   Backoff,
   errorMessage,
@@ -28,9 +28,37 @@ const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 15_000;
 const DELETION_WAIT_MS = 20_000;
 
+/**
+ * The Admin API serves before the tables start, so topic changes that may concern a table must wait.
+ * @returns the function to call after {@link startTables}
+ */
+export function holdTopicChanges(common: CommonContext, storage: Storage): () => void {
+  const positions = tablePositionsOf(storage);
+  let release = (): void => {};
+  if (positions === undefined) return release;
+  const started = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const waitForStart = async (): Promise<void> => {
+    if (!(await settlesWithin(common.clock, DELETION_WAIT_MS, started)))
+      throw new StorageError('NODE_DOWN', 'the node is still starting; try again later');
+  };
+  const beforeCreate = async (name: string): Promise<void> => {
+    if (!(await hasTables(common))) return;
+    await waitForStart();
+    await positions.beforeCreate?.(name);
+  };
+  positions.beforeCreate = beforeCreate;
+  positions.deleteWhenCopied = (topic, remove) => waitForStart().then(() => positions.deleteWhenCopied(topic, remove));
+  return () => {
+    if (positions.beforeCreate === beforeCreate) positions.beforeCreate = undefined;
+    release();
+  };
+}
+
 /** If tables exist, waits for the first attempt to open them, so that a node that has started lists them. */
 export async function startTables(parts: NodeParts, given: TableParts): Promise<void> {
-  const { meta, clock, logger } = given.common;
+  const { clock, logger } = given.common;
   const stopping = new AbortController();
   const { signal } = stopping;
   let failure: readonly Problem[] = [];
@@ -51,6 +79,14 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
     }
   };
   let opening = Promise.resolve();
+  parts.readiness.warningSources.push(() => parts.tables?.warnings() ?? failure);
+  parts.shutdown.addStorageClient('tables', async () => {
+    stopping.abort();
+    await opening;
+    await parts.tables?.close();
+  });
+
+  const hasRows = await hasTables(given.common);
   const positions = tablePositionsOf(given.storage);
   // the tables replace this when they open, but the first topic with a table may be deleted before that
   if (positions !== undefined)
@@ -59,14 +95,6 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
       signal.throwIfAborted();
       await (parts.tables === undefined ? remove() : positions.deleteWhenCopied(topic, remove));
     };
-  parts.readiness.warningSources.push(() => parts.tables?.warnings() ?? failure);
-  parts.shutdown.addStorageClient('tables', async () => {
-    stopping.abort();
-    await opening;
-    await parts.tables?.close();
-  });
-
-  const hasRows = (await meta.list({ prefix: TABLE_ROWS, limit: 1 })).entries.length > 0;
   if (signal.aborted) return;
   const first = hasRows ? attempt() : waitForTable(given, signal).then((exists) => (exists ? attempt() : undefined));
   opening = first.then(retry);
@@ -87,6 +115,10 @@ async function waitForTable({ common, storage }: TableParts, stopping: AbortSign
     watchRows(common, signal, () => found.abort()),
   ]);
   return found.signal.aborted && !stopping.aborted;
+}
+
+async function hasTables({ meta }: CommonContext): Promise<boolean> {
+  return (await meta.list({ prefix: TABLE_ROWS, limit: 1 })).entries.length > 0;
 }
 
 async function watchRows({ meta, clock }: CommonContext, signal: AbortSignal, onRow: () => void): Promise<void> {
