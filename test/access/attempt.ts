@@ -49,8 +49,10 @@ export class Attempt {
     return messages[0].receipt;
   }
 
-  async hasRecordIn(topic) {
-    return (await this.site.api('GET', `topics/${topic}/search?contains=${this.id}`)).records.length > 0;
+  async hasRecordIn(topic, cursor = '') {
+    const { records, next } = await this.site.api('GET', `topics/${topic}/search?contains=${this.id}${cursor}`);
+    // a search stops after a second
+    return records.length > 0 || (next !== undefined && (await this.hasRecordIn(topic, `&next=${next}`)));
   }
 
   async shows(path, text) {
