@@ -62,7 +62,6 @@ async function withClients(broker, run) {
     protocolVersion: 5,
     clientId: 'device',
     clean: false,
-    reconnectOnConnackError: true,
     properties: { sessionExpiryInterval: DAY_SECONDS },
   });
   // the broker refuses the client until the session's shard has moved to it

@@ -137,7 +137,6 @@ export class DelayedLoad {
       clean: false,
       properties: { sessionExpiryInterval: 3600 },
       reconnectPeriod: 50,
-      reconnectOnConnackError: true,
     });
     client.on('error', () => {}); // it reconnects
     while (!this.#isStopping && !this.#isOver) {

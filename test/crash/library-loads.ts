@@ -122,9 +122,6 @@ export function mqttjsLoad(history: History, name: string, target: { topic: stri
       clientId: name,
       protocolVersion: 5,
       reconnectPeriod: 50,
-      // a node that is slow to load its sessions answers "server unavailable", and by default MQTT.js then stops for
-      // good
-      reconnectOnConnackError: true,
     });
     client.on('error', () => {}); // it reconnects automatically
     return {

@@ -25,7 +25,7 @@ test.each([
   async (_, leftBytes) => {
     const { nodes, disks } = await startCluster();
     const connect = async (id: number, clientId: string, clean: boolean): Promise<MqttClient> => {
-      const options = { clientId, clean, reconnectPeriod: 200, reconnectOnConnackError: true };
+      const options = { clientId, clean, reconnectPeriod: 200 };
       const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${nodes.portsOf(id).mqtt}`, options);
       onTestFinished(() => client.endAsync(true));
       return client.on('error', () => {}); // it reconnects

@@ -23,7 +23,7 @@ import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { isDelayedName } from './delayed.ts';
-import { ConnectRefused } from './errors.ts';
+import { ConnectRefused, MqttError } from './errors.ts';
 import { disconnectReason, type EventSource } from './events/event.ts';
 import { onOpened } from './handlers/connect.ts';
 import { onStored } from './handlers/publish.ts';
@@ -393,12 +393,11 @@ export class Connection implements SessionPort, TransportOwner {
         (hasWill, cause) => this.takenOver(hasWill, cause),
       )
       .catch((error: unknown) => {
-        // Drop the connection instead of refusing it: the other connection may be an earlier, dead one of the same
-        // client, and MQTT.js never reconnects after a refusal.
-        if (isStorageError(error, 'FENCED')) this.session.lost('another connection has taken over the client id');
         this.#log.warn({ peer: this.#address, err: error }, 'a session cannot be opened now');
-        const { version = 4 } = this.session;
-        throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'the session cannot be opened now');
+        // This closes the connection without a CONNACK. The cause will pass, but MQTT.js never retries after a refusal.
+        const isTaken = isStorageError(error, 'FENCED');
+        const why = isTaken ? 'another connection has taken over the client id' : 'the session cannot be opened now';
+        throw new MqttError('MQTT_REFUSED', REASON.serverUnavailable, why);
       });
     // Recheck the stored subscriptions: the access rules may have changed, and any user can resume a session that has
     // no owner.

@@ -71,7 +71,7 @@ export class OtherReaders {
     const port = this.#ports.mqtt;
     const secure = trusted(port) && { protocol: 'mqtts' as const, ...trusted(port) };
     const clean = clientId === '';
-    const session = { clientId, clean, resubscribe: clean, reconnectPeriod: 100, reconnectOnConnackError: true };
+    const session = { clientId, clean, resubscribe: clean, reconnectPeriod: 100 };
     const client = await mqtt.connectAsync({ host: '127.0.0.1', port, ...secure, ...session });
     client.on('error', () => {}); // it reconnects automatically
     client.on('message', (name, payload) => {
