@@ -59,11 +59,19 @@ describe('ConsumerGroupHeartbeat', () => {
   });
 
   it('matches only topics that the user may describe, and revokes one when the user loses that right', async () => {
-    const denied = new Set(['secret']);
+    const denied = new Set(['secret', '__consumer_offsets']);
     const client = await clientWith(['t', 'u', 'secret'], { authorize: (_, __, { name }) => !denied.has(name) });
     expect(assignedNames(client, await client.call(HEARTBEAT, 1, byRegex('.*')))).toEqual(['t', 'u']);
     denied.add('u');
     expect(assignedNames(client, await client.call(HEARTBEAT, 1, { ...MEMBER, memberEpoch: 1 }))).toEqual(['t']);
+  });
+
+  it('matches __consumer_offsets, and no other internal topic', async () => {
+    const client = await clientWith(['t']);
+    const { assignment } = await client.call(HEARTBEAT, 1, byRegex('__.*'));
+    const request = { topics: [{ name: '__consumer_offsets' }], allowAutoTopicCreation: false };
+    const [{ topicId }] = (await client.call(METADATA, 12, request)).topics;
+    expect(assignment.topicPartitions).toMatchObject([{ topicId }]);
   });
 
   it('assigns a filtered topic under the id that Metadata gives it', async () => {

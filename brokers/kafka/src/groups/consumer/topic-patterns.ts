@@ -2,6 +2,7 @@
 import { Worker } from 'node:worker_threads';
 import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, type Logger, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
+import { listedTopics, OFFSETS_TOPIC } from '../../offsets-topic/offsets-topic.ts';
 import type { Job, JobResult } from './pattern-worker.ts';
 
 const MAX_PATTERN_LENGTH = 2000;
@@ -50,7 +51,8 @@ export class TopicPatterns {
   }
 
   /**
-   * Returns the names of all matching topics except internal ones, or the reason why the pattern is invalid.
+   * Returns the names of all matching topics, or the reason why the pattern is invalid. Of the internal topics, only
+   * `__consumer_offsets` can match, as on Kafka.
    * While the thread is busy, a known pattern gets its previous result at once.
    * @throws COORDINATOR_LOADING if the pattern is new and too many scans are in progress
    * @throws IO_ERROR if the thread stops. The next call starts a new one.
@@ -99,7 +101,9 @@ export class TopicPatterns {
 
   async #scan(pattern: string, entry: Entry): Promise<Matches> {
     const known = entry.results;
-    const names = [...this.#storage.topics()].filter(({ internal }) => !internal).map(({ name }) => name);
+    const names = [...listedTopics(this.#storage)]
+      .filter(({ internal, name }) => !internal || name === OFFSETS_TOPIC)
+      .map(({ name }) => name);
     const unknown = names.filter((name) => known?.has(name) !== true);
     const results = new Map(names.map((name) => [name, known?.get(name) ?? false]));
     const longest = unknown.reduce((max, { length }) => Math.max(max, length), 1);
