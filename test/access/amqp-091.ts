@@ -102,7 +102,7 @@ const rows = [
   method('queue.delete', ['delete topic'], (c, a) => c.deleteQueue(a.topic), objects.DELETE_QUEUE),
   method('queue.bind', BIND_QUEUE, (c, a) => c.bindQueue('t-queue', 'e-shared', a.id), objects.QUEUE_BINDING),
   method('queue.unbind', BIND_QUEUE, (c, a) => c.unbindQueue('t-queue', 'e-shared', a.id), objects.QUEUE_UNBINDING),
-  method('queue.purge', ['read topic'], (c) => c.purgeQueue('t-empty')),
+  method('queue.purge', ['read topic'], (c) => c.purgeQueue('t-empty'), { audit: 'purged of 0 messages' }),
   method('basic.get', ['read topic'], (c) => c.get('t-empty')),
   method('basic.publish', ['write topic'], (c, a) => publish(c, '', 't-queue', a), { effect: isEnqueued }),
   method(

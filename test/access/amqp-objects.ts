@@ -36,12 +36,21 @@ export const DELETE_EXCHANGE = {
   audit: 'e-i',
 };
 const isUnbound = async (a) => !(await isBound(a));
-export const QUEUE_BINDING = { effect: isBound };
-export const QUEUE_UNBINDING = { prepare: (a) => bind(a.site, 'e-shared', 'q', 't-queue', a.id), effect: isUnbound };
-export const EXCHANGE_BINDING = { prepare: (a) => createExchange(a), effect: isBound };
+export const QUEUE_BINDING = { effect: isBound, audit: "bound to exchange 'e-shared'" };
+export const QUEUE_UNBINDING = {
+  prepare: (a) => bind(a.site, 'e-shared', 'q', 't-queue', a.id),
+  effect: isUnbound,
+  audit: "unbound from exchange 'e-shared'",
+};
+export const EXCHANGE_BINDING = {
+  prepare: (a) => createExchange(a),
+  effect: isBound,
+  audit: "bound to exchange 'e-shared'",
+};
 export const EXCHANGE_UNBINDING = {
   prepare: (a) => createExchange(a).then(() => bind(a.site, 'e-shared', 'e', exchangeOf(a), a.id)),
   effect: isUnbound,
+  audit: "unbound from exchange 'e-shared'",
 };
 
 export async function prepareAmqp(site) {

@@ -154,7 +154,7 @@ export const managementRows = [
     given: ['describe topic'],
     names: (a) => a.topic,
   }),
-  managementRoute('DELETE queues/{vhost}/{name}/contents', ['read topic'], { names: 't-empty' }),
+  managementRoute('DELETE queues/{vhost}/{name}/contents', ['read topic'], { names: 't-empty', audit: 'purged' }),
   managementRoute('POST queues/{vhost}/{name}/get', ['read topic'], {
     names: 't-empty',
     body: { ackmode: 'ack_requeue_true' },

@@ -241,7 +241,10 @@ const groups = [
   }),
   api('Heartbeat', ['read group'], member, { prepare: joinGroup }),
   api('LeaveGroup', ['read group'], (a) => ({ groupId: a.group, members: [a.member] }), { prepare: joinGroup }),
-  api('OffsetCommit', CONSUME, commit, { effect: (a) => a.exists(`groups/${a.group}`) }),
+  api('OffsetCommit', CONSUME, commit, {
+    audit: '"t-shared","partition":0,"offset":0',
+    effect: (a) => a.exists(`groups/${a.group}`),
+  }),
   api(
     'OffsetFetch',
     ['describe group', 'describe topic'],

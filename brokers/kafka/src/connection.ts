@@ -7,6 +7,7 @@ import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
 import { RecentFetches } from './fetch/recent-fetches.ts';
 import { ADMISSION_BYTES, Frames } from './frames.ts';
+import { OffsetResets } from './groups/offset-resets.ts';
 import { InstanceMix } from './instance-mix.ts';
 import type { CloseReason } from './metrics.ts';
 import type { RequestHost, Slot } from './pending-request.ts';
@@ -119,6 +120,7 @@ export class Connection implements Receiver {
       order: this.#order,
       instances: new InstanceMix(services.clock),
       fetches: new RecentFetches(),
+      resets: new OffsetResets(),
       disconnectIsolated: () => this.close('isolated'),
       holdOutput: (slot, bytes) => {
         slot.heldBytes += bytes;

@@ -28,7 +28,7 @@ export const queueEndpoints: readonly Endpoint[] = [
     return NO_CONTENT;
   }),
   endpoint('DELETE queues/{vhost}/{name}/contents', 'Purges a queue', async (call) => {
-    await (await (await call.session()).queue(call.param('name'), 'read')).purge();
+    await (await call.session()).purgeQueue(call.param('name'));
     return NO_CONTENT;
   }),
 ];

@@ -27,6 +27,8 @@ export interface HostSession {
   declareQueue(queue: QueueDeclaration): Promise<QueueCounts & { readonly name: string }>;
   /** @returns the number of messages that the queue held */
   deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number>;
+  /** @returns the number of messages that were removed */
+  purgeQueue(name: string): Promise<number>;
   bind(binding: Binding): Promise<void>;
   unbind(binding: Binding): Promise<void>;
   /** Looks up a queue and checks this permission on it. @throws NOT_FOUND, RESOURCE_LOCKED, ACCESS_REFUSED */

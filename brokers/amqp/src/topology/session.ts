@@ -162,13 +162,21 @@ export class Session implements HostSession {
     return counts.messages;
   }
 
+  async purgeQueue(given: string): Promise<number> {
+    const purged = await (await this.queue(given, 'read')).purge();
+    this.#client.changed('alter', 'queue', stripLineBreaks(given), ` purged of ${purged} messages`);
+    return purged;
+  }
+
   async bind(binding: Binding): Promise<void> {
     for (;;) {
       const resolved = await this.#resolveBinding(binding);
       if (resolved instanceof AmqpError) throw resolved;
       if (resolved.destination.kind === 'queue') this.#checkOwner(resolved.destination);
       checkBinding(resolved.source.routing, resolved.routingKey, resolved.arguments);
-      if (await this.#client.topology.bind(resolved)) return;
+      const outcome = await this.#client.topology.bind(resolved);
+      if (outcome === 'added') this.#auditBinding('bound to', resolved);
+      if (outcome !== 'gone') return;
     }
   }
 
@@ -182,7 +190,7 @@ export class Session implements HostSession {
       if (topology.catalog.binding(key) === undefined) return;
       this.#checkOwner(destination);
     }
-    await topology.unbind(resolved);
+    if (await topology.unbind(resolved)) this.#auditBinding('unbound from', resolved);
   }
 
   async queue(given: string, operation: 'describe' | 'read'): Promise<Queue> {
@@ -237,6 +245,11 @@ export class Session implements HostSession {
     const pace = new Pace(this.#client.ctx.clock);
     await pace.map([...this.#exclusiveQueues.values()], (queue) => this.#deleteQueue(queue), DELETE_CONCURRENCY);
     await this.#publishing.settled;
+  }
+
+  #auditBinding(change: string, { source, destination, routingKey }: ResolvedBinding): void {
+    const details = ` ${change} exchange '${source.name}' with key '${routingKey}'`;
+    this.#client.changed('alter', destination.kind, destination.name, details);
   }
 
   async #addQueue(declared: NewQueue, isUnique: boolean): Promise<KnownQueue> {

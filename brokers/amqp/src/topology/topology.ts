@@ -300,8 +300,8 @@ export class Topology {
     });
   }
 
-  /** @returns false if the source or destination was deleted meanwhile */
-  async bind(resolved: ResolvedBinding): Promise<boolean> {
+  /** @returns 'gone' if the source or destination was deleted meanwhile */
+  async bind(resolved: ResolvedBinding): Promise<'added' | 'exists' | 'gone'> {
     const { source, destination, routingKey } = resolved;
     const { vhost, routing } = source;
     const key = bindingKeyOf(source.id, destination.id, routingKey, resolved.arguments);
@@ -316,27 +316,29 @@ export class Topology {
     };
     const node = nodeOf(destination);
     while (this.#hasBothEnds(entry)) {
-      if (this.catalog.binding(key) !== undefined) return true;
+      if (this.catalog.binding(key) !== undefined) return 'exists';
       checkLimits(this.catalog, entry.arguments);
       if (node !== undefined) {
         await this.#changeAt(node, key, entry);
-        return this.#hasBothEnds(entry);
+        return this.#hasBothEnds(entry) ? 'added' : 'gone';
       }
       const unchanged = [
         keyOf('exchange', vhost, source.name),
         keyOf(destination.kind, vhost, destination.name),
       ] as const;
-      if (await this.#binds.put(key, entry, unchanged)) return true;
+      if (await this.#binds.put(key, entry, unchanged)) return 'added';
     }
-    return false;
+    return 'gone';
   }
 
-  async unbind({ source, destination, routingKey, arguments: table }: ResolvedBinding): Promise<void> {
+  /** @returns false if the binding is known not to have existed */
+  async unbind({ source, destination, routingKey, arguments: table }: ResolvedBinding): Promise<boolean> {
     const key = bindingKeyOf(source.id, destination.id, routingKey, table);
     const node = nodeOf(destination);
-    if (node !== undefined) return await this.#changeAt(node, key, undefined);
+    if (node !== undefined) return await this.#changeAt(node, key, undefined).then(() => true);
     const binding = await this.find(() => this.catalog.binding(key));
     if (binding !== undefined) await this.#dropBindings([binding]);
+    return binding !== undefined;
   }
 
   /** Finishes operations that a crash interrupted, or that an earlier release left incomplete. */

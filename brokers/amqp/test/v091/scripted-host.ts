@@ -49,6 +49,10 @@ export class ScriptedHost implements HostSession {
     if (!this.mayRead) throw new AmqpError('ACCESS_REFUSED', 'not for you');
   }
 
+  async purgeQueue(name: string): Promise<number> {
+    return (await this.queue(name)).purge();
+  }
+
   checkHost(): void {}
   renew(): void {}
 

@@ -1,6 +1,7 @@
 import type { Logger, Pace, Principal } from '@robustmq/core';
 import type { Identity } from '../access/identity.ts';
 import type { RecentFetches } from '../fetch/recent-fetches.ts';
+import type { OffsetResets } from '../groups/offset-resets.ts';
 import type { InstanceMix } from '../instance-mix.ts';
 import type { Decoded, Encodable, MessageTable } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
@@ -28,6 +29,7 @@ export interface RequestContext {
   readonly pace: Pace;
   readonly instances: InstanceMix;
   readonly fetches: RecentFetches;
+  readonly resets: OffsetResets;
   /**
    * Pauses further requests on this connection until the returned function is called. Use it to wait *before* an action
    * that must happen in request order, such as an append.

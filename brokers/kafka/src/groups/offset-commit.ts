@@ -1,4 +1,5 @@
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
@@ -70,6 +71,12 @@ export async function commitOffsets(
     for (const [at, offset] of offsets.entries())
       if (errors[at] === 'NONE' && isReleasedOrRejected(offset))
         errors[at] = await releaseOrReject(committer, offset, context);
+  if (typeof committer !== 'string' && committer.generation < 0 && committer.transaction === undefined)
+    auditResets(
+      committer.group,
+      offsets.filter((_, at) => errors[at] === 'NONE'),
+      context,
+    );
   let next = 0;
   const topics = named.map(({ name, partitions }, t) => ({
     name,
@@ -81,6 +88,12 @@ export async function commitOffsets(
     }),
   }));
   return { topics };
+}
+
+function auditResets(group: string, committed: readonly Offset[], context: RequestContext): void {
+  const resets = context.resets.among(group, committed, context.services.clock.monotonic());
+  const details = resets.map(({ topic, partition, offset }) => ({ topic, partition, offset }));
+  if (details.length > 0) reportChange(context, 'alter', { type: 'group', name: group }, 'OffsetCommit', details);
 }
 
 /**

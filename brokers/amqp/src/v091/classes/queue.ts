@@ -20,10 +20,8 @@ async function replyTo(channel: Channel, method: MethodOf<'queue'>): Promise<Met
     case 'queue.unbind':
       await host.unbind(bindingOf(channel, method));
       return { name: 'queue.unbind-ok' };
-    case 'queue.purge': {
-      const queue = await host.queue(queueName(channel, method.queue), 'read');
-      return { name: 'queue.purge-ok', messageCount: await queue.purge() };
-    }
+    case 'queue.purge':
+      return { name: 'queue.purge-ok', messageCount: await host.purgeQueue(queueName(channel, method.queue)) };
     case 'queue.delete': {
       const { ifUnused, ifEmpty } = method;
       const messageCount = await host.deleteQueue(queueName(channel, method.queue), { ifUnused, ifEmpty });

@@ -1,0 +1,31 @@
+import { lruSet } from '@robustmq/broker-common/internal';
+
+interface Position {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+const PROGRESS_INTERVAL_MS = 60_000;
+const MAX_PARTITIONS = 4096;
+
+/**
+ * Finds the resets among one connection's commits without a member. A consumer that assigns its own partitions sends
+ * the same request as a tool that resets offsets, but it repeats it and moves forward.
+ */
+export class OffsetResets {
+  #group: string | undefined;
+  #last: Map<string, { readonly offset: number; readonly at: number }> | undefined;
+
+  among<P extends Position>(group: string, committed: readonly P[], now: number): P[] {
+    if (this.#last === undefined || group !== this.#group) this.#last = new Map();
+    this.#group = group;
+    const last = this.#last;
+    return committed.filter(({ topicId, partition, offset }) => {
+      const key = `${topicId} ${partition}`;
+      const before = last.get(key);
+      lruSet(last, key, { offset, at: now }, MAX_PARTITIONS);
+      return before === undefined || offset < before.offset || now - before.at > PROGRESS_INTERVAL_MS;
+    });
+  }
+}
