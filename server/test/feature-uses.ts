@@ -41,6 +41,7 @@ export const USES = {
     type: 'x-consistent-hash',
     durable: true,
   }),
+  'amqp-default-queue-type': { listed: 'virtual host typed', begin: importDefaultQueueType },
   'amqp-policies': byManagementApi('policy short in virtual host /', 'policies/%2F/short', {
     pattern: '.*',
     definition: { 'max-length': 5 },
@@ -68,6 +69,15 @@ export const USES = {
   ),
   tables: byCommands('topic rows', 'topic create rows --table-every 1m', 'topic alter rows --table-to none'),
 };
+
+async function importDefaultQueueType({ url }) {
+  const headers = { 'content-type': 'application/json' };
+  const request = async (method, path, json) =>
+    (await fetch(`${url}/api/${path}`, { method, headers, body: JSON.stringify(json) })).text();
+  const report = await request('POST', 'definitions', { vhosts: [{ name: 'typed', default_queue_type: 'quorum' }] });
+  if (JSON.parse(report).skipped.length > 0) throw new Error(report);
+  return () => request('PUT', 'vhosts/typed', { default_queue_type: 'classic' });
+}
 
 async function joinGroup({ kafka }) {
   const [FIND_COORDINATOR, HEARTBEAT, LOADING] = [10, 68, [14, 15, 16]];

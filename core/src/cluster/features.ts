@@ -24,6 +24,7 @@ export interface FeatureDefinition {
 export type Feature =
   | 'added-engines'
   | 'amqp-consistent-hash'
+  | 'amqp-default-queue-type'
   | 'amqp-policies'
   | 'archive-tiers'
   | 'consumer-protocol'
@@ -48,6 +49,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'x-consistent-hash exchanges',
     risk: 'It does not see the exchange, and refuses its publishers',
     toClear: 'Delete those exchanges',
+  },
+  'amqp-default-queue-type': {
+    since: '0.1.1',
+    what: "a virtual host's default queue type",
+    risk: 'It creates classic queues, and refuses clients that declare a quorum queue or stream without its type',
+    toClear: 'Make clients declare `x-queue-type`, and set `default_queue_type` to `classic` in each virtual host',
   },
   'amqp-policies': {
     since: 'a633bc55',

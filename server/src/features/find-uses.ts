@@ -36,6 +36,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
     return defaultEngine === undefined ? names : [...names, `the default engine ${defaultEngine}`];
   },
   'amqp-consistent-hash': ({ meta }) => newerAmqpEntries(meta, ['exchange/']),
+  'amqp-default-queue-type': ({ meta }) => hostsWithDefaultQueueType(meta),
   'amqp-policies': ({ meta }) => newerAmqpEntries(meta, ['0-operator-policy/', '0-policy/']),
   'archive-tiers': ({ storage }) => settingsWith('archive-tiers', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
@@ -99,6 +100,18 @@ async function newerAmqpEntries(meta: Meta, prefixes: readonly string[]): Promis
 }
 
 const WRAPPED = Buffer.from('RM\x01a{"kind":"head","entry":');
+
+async function hostsWithDefaultQueueType(meta: Meta): Promise<string[]> {
+  const uses: string[] = [];
+  for await (const broker of brokerPrefixes(meta))
+    for await (const { value } of rowsOf(meta, `${broker}vhost/`)) {
+      const row = Buffer.from(value).toString();
+      if (!row.startsWith('RM\x01a{"kind":"vhost"')) continue;
+      const { vhost, defaultQueueType = 'classic' } = JSON.parse(row.slice(4));
+      if (defaultQueueType !== 'classic') uses.push(`virtual host ${vhost}`);
+    }
+  return uses;
+}
 
 /** `brokers/NAME/` for each broker that has rows. */
 async function* brokerPrefixes(meta: Meta): AsyncGenerator<string> {

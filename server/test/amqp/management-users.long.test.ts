@@ -44,7 +44,7 @@ test('users, permissions and vhosts read back as written, also after a restart a
         ['users/app/permissions', [{ ...owner, ...patterns }]],
         ['vhosts/%2F/permissions', []],
         ['topic-permissions/shop/app', [{ ...owner, ...topic }]],
-        ['vhosts/new', { name: 'new', description: 'd', tags: ['a', 'b'] }],
+        ['vhosts/new', expect.objectContaining({ name: 'new', description: 'd', tags: ['a', 'b'] })],
       ])
         expect((await http(node, `GET ${path}`)).json, path).toEqual(json);
 

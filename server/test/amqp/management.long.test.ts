@@ -35,7 +35,8 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
       node = await start();
       expect((await http(node, 'POST definitions', DEFINITIONS)).json).toEqual(json);
       const exported = (await http(node, 'GET definitions')).json;
-      for (const section of ['vhosts', 'exchanges', 'queues', 'bindings'])
+      expect(sorted(exported.vhosts)).toMatchObject(sorted(DEFINITIONS.vhosts));
+      for (const section of ['exchanges', 'queues', 'bindings'])
         expect(sorted(exported[section])).toEqual(sorted(DEFINITIONS[section]));
       expect(exported.policies).toEqual(DEFINITIONS.policies);
 

@@ -1,12 +1,13 @@
-import { isPredeclared } from '../topology/catalog.ts';
+import { isPredeclared, type KnownQueue } from '../topology/catalog.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
 import { bindingToJson, visibleBindings } from './bindings.ts';
-import { type Endpoint, endpoint, ok } from './call.ts';
+import { type Call, type Endpoint, endpoint, ok } from './call.ts';
 import { exchangeToJson, visibleExchanges } from './exchanges.ts';
 import { Import } from './import.ts';
-import { parseObject } from './json.ts';
+import { type Json, parseObject, tableToJson } from './json.ts';
 import { exportPolicies } from './policies.ts';
 import { queueDeclarationToJson, visibleQueues } from './queues.ts';
+import { hostDefinitionToJson } from './vhosts.ts';
 
 const exportAll: Endpoint['handle'] = async (call) => {
   call.allow('describe-configs', 'export definitions');
@@ -18,9 +19,9 @@ const exportAll: Endpoint['handle'] = async (call) => {
     product_name: 'RobustMQ',
     rabbit_version: RABBITMQ_VERSION,
     rabbitmq_version: RABBITMQ_VERSION,
-    vhosts: call.hosts.map(({ name }) => ({ name })),
+    vhosts: call.hosts.map(({ name }) => hostDefinitionToJson(call, name)),
     ...exportPolicies(call.hosts, [...queues, ...exchanges]),
-    queues: await call.pace.map(queues, queueDeclarationToJson),
+    queues: await call.pace.map(queues, (queue) => queueDefinitionToJson(call, queue)),
     exchanges: await call.pace.map(exchanges, exchangeToJson),
     bindings: await call.pace.map(await visibleBindings(call, bindings), bindingToJson),
   });
@@ -37,3 +38,11 @@ export const definitionEndpoints: readonly Endpoint[] = [
   endpoint('POST definitions', 'Imports definitions; the response lists what was skipped', importAll),
   endpoint('POST definitions/{vhost}', 'Imports definitions into one virtual host', importAll),
 ];
+
+/** Names the type of a classic queue if an import would otherwise give it the default type of its virtual host. */
+function queueDefinitionToJson({ topology }: Call, queue: KnownQueue): Json {
+  const json = queueDeclarationToJson(queue);
+  const { defaultQueueType = 'classic' } = topology.hostMetadata(queue.identity.vhost);
+  if (defaultQueueType === 'classic') return json;
+  return { ...json, arguments: { 'x-queue-type': 'classic', ...tableToJson(queue.arguments) } };
+}

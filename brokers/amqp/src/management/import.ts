@@ -2,6 +2,7 @@ import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
+import { importHostMetadata } from './host-metadata.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue } from './json.ts';
 import { mapInBatches } from './listing.ts';
@@ -85,10 +86,9 @@ export class Import {
   }
 
   async #addHost(item: Json): Promise<void> {
-    await this.#call.addHost(parseHostName(item['name']));
-    const type = item['default_queue_type'] ?? parseObject(item['metadata'], 'metadata')['default_queue_type'];
-    if (type === 'quorum' || type === 'stream')
-      this.#skip('vhosts', item, 'created, but without its default_queue_type');
+    const name = parseHostName(item['name']);
+    await this.#call.addHost(name);
+    await importHostMetadata(this.#call, name, item, (reason) => this.#skip('vhosts', item, reason));
   }
 
   async #addPolicies(): Promise<void> {

@@ -1,26 +1,25 @@
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { Accounts } from './accounts.ts';
 import { badRequest, type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
-import { type Json, parseName, parseObject, parseTags } from './json.ts';
+import { changeHostMetadata, hostMetadataToJson, parseHostMetadata } from './host-metadata.ts';
+import { type Json, parseName, parseObject } from './json.ts';
 import { listing } from './listing.ts';
-
-const MAX_DESCRIPTION_LENGTH = 2000;
 
 export const vhostEndpoints: readonly Endpoint[] = [
   endpoint('GET vhosts', 'Virtual hosts', async (call) => {
     const visible = await call.pace.map(call.hosts, async (host) => ((await call.maySee(host)) ? [host] : []));
-    return listing(call, visible.flat(), ({ name }) => hostToJson(call, name));
+    return listing(call, visible.flat(), ({ name }) => hostDefinitionToJson(call, name));
   }),
-  endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) => ok(hostToJson(call, await call.visibleHost()))),
-  endpoint('PUT vhosts/{vhost}', 'Creates a virtual host, or sets its description and tags', async (call) => {
+  endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) =>
+    ok(hostDefinitionToJson(call, await call.visibleHost())),
+  ),
+  endpoint('PUT vhosts/{vhost}', 'Creates a virtual host, or sets its metadata', async (call) => {
     const name = parseHostName(call.param('vhost'));
     call.allow('alter', `make the vhost ${name}`);
-    const metadata = parseHostMetadata(parseObject(call.request.body));
+    const warn = (reason: string): void => call.managed.ctx.logger.warn({ vhost: name }, reason);
+    const metadata = parseHostMetadata(parseObject(call.request.body), warn);
     const isNew = await call.addHost(name);
-    if (metadata !== undefined && JSON.stringify({ name, ...metadata }) !== JSON.stringify(hostToJson(call, name))) {
-      await call.topology.setHostMetadata(name, metadata);
-      call.changed(`describe the vhost ${name} ${JSON.stringify(metadata)}`);
-    }
+    await changeHostMetadata(call, name, metadata, warn);
     return createdOrNoContent(isNew);
   }),
   endpoint(
@@ -52,15 +51,7 @@ export function parseHostName(value: unknown): string {
   return parseName(value, 'the name of a vhost');
 }
 
-function parseHostMetadata({ description, tags }: Json): { description: string; tags: string[] } | undefined {
-  if (description === undefined && tags === undefined) return undefined;
-  const text = description ?? '';
-  if (typeof text !== 'string' || text.length > MAX_DESCRIPTION_LENGTH)
-    throw badRequest(`description must be a string of up to ${MAX_DESCRIPTION_LENGTH} characters`);
-  return { description: text, tags: parseTags(tags ?? []) };
-}
-
-function hostToJson({ topology }: Call, name: string): Json {
-  const { description = '', tags = [] } = topology.hostMetadata(name);
-  return { name, description, tags };
+export function hostDefinitionToJson({ topology }: Call, name: string): Json {
+  const metadata = hostMetadataToJson(topology.hostMetadata(name));
+  return { name, ...metadata, metadata };
 }

@@ -23,6 +23,7 @@ export interface QueueRules {
   readonly segmentBytes: number;
 }
 
+export const QUEUE_TYPES = ['classic', 'quorum', 'stream'] as const;
 export const NEVER: number = Number.POSITIVE_INFINITY;
 /** Ten years, as in RabbitMQ. */
 const MAX_TTL_MS = 315_360_000_000;
@@ -47,7 +48,7 @@ const UNSUPPORTED_ARGUMENTS = {
 export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): QueueRules {
   const where = `queue '${queue.name}'${queue.vhost === undefined ? '' : ` in vhost '${queue.vhost}'`}`;
   const read = new Arguments(queue.arguments, where);
-  const type = read.oneOf('x-queue-type', ['classic', 'quorum', 'stream']);
+  const type = read.oneOf('x-queue-type', QUEUE_TYPES);
   for (const name of UNSUPPORTED_ARGUMENTS[type])
     if (queue.arguments.has(name)) throw read.invalid(name, `a ${type} queue does not support it`);
   const property = queue.autoDelete ? 'auto-delete' : queue.exclusive ? 'exclusive-owner' : 'non-durable';

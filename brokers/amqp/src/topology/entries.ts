@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
+import type { QueueRules } from '../queue/rules.ts';
 import { comparableTable, type SavedTable } from './fields.ts';
 
 export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry;
@@ -9,6 +10,7 @@ export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | Poli
 export interface HostMetadata {
   readonly description?: string;
   readonly tags?: readonly string[];
+  readonly defaultQueueType?: QueueRules['type'];
 }
 
 export interface HostEntry extends HostMetadata {

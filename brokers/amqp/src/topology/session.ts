@@ -22,10 +22,11 @@ import {
   checkSameQueue,
   routingOf,
 } from './declarations.ts';
+import { withDefaultType } from './default-queue-type.ts';
 import { DirectReplies } from './direct-replies.ts';
 import { bindingKeyOf, digestOf, isInMemory } from './entries.ts';
 import { textOf } from './fields.ts';
-import { applyPolicies } from './policies/applied.ts';
+import { applyPolicies, typeOf } from './policies/applied.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
@@ -114,7 +115,8 @@ export class Session implements HostSession {
   async ensureQueue(given: QueueDeclaration, mayBeReserved = false): Promise<KnownQueue> {
     const client = this.#client;
     const isUnique = stripLineBreaks(given.name) === '';
-    const declared = { ...given, name: isUnique ? this.#uniqueName('amq.gen-') : stripLineBreaks(given.name) };
+    const typed = withDefaultType(given, client.topology.hostMetadata(client.vhost).defaultQueueType);
+    const declared = { ...typed, name: isUnique ? this.#uniqueName('amq.gen-') : stripLineBreaks(given.name) };
     const { name } = declared;
     if (!isUnique && !mayBeReserved && name.startsWith(RESERVED_PREFIX)) throw reservedName('queue', name);
     await this.#publishing.settled;
@@ -136,7 +138,11 @@ export class Session implements HostSession {
     }
     if (known.identity.exclusive !== declared.exclusive) throw queueLockedError(name, client.vhost);
     this.#checkOwner(known);
-    checkSameQueue(client.vhost, declared, { ...known.identity, arguments: known.arguments });
+    // a new default type must not lock out the clients of existing classic queues
+    checkSameQueue(client.vhost, typeOf(known) === 'classic' ? given : declared, {
+      ...known.identity,
+      arguments: known.arguments,
+    });
     await this.#takeOverDeadLetters(known);
     this.#publishing.use(known);
     return known;

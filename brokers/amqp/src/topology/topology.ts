@@ -158,11 +158,13 @@ export class Topology {
     return row?.kind === 'vhost' ? row : {};
   }
 
-  /** Does nothing if the virtual host does not exist. */
-  async setHostMetadata(vhost: string, metadata: HostMetadata): Promise<void> {
+  /** Keeps the fields that `changes` omits. Does nothing if the virtual host does not exist. */
+  async setHostMetadata(vhost: string, changes: HostMetadata): Promise<void> {
     const key = keyOf('vhost', vhost);
-    while (this.catalog.host(vhost) !== undefined)
-      if (await this.#commit({ unchanged: [key], puts: [[key, { kind: 'vhost', vhost, ...metadata }]] })) return;
+    while (this.catalog.host(vhost) !== undefined) {
+      const entry: Entry = { kind: 'vhost', vhost, ...this.hostMetadata(vhost), ...changes };
+      if (await this.#commit({ unchanged: [key], puts: [[key, entry]] })) return;
+    }
   }
 
   async deleteHost(vhost: string): Promise<void> {

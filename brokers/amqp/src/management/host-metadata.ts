@@ -1,0 +1,64 @@
+/** The description, tags and default queue type of a virtual host, in requests and in definitions. */
+import { isDeepStrictEqual } from 'node:util';
+import { AmqpError } from '../errors.ts';
+import { QUEUE_TYPES } from '../queue/rules.ts';
+import type { HostMetadata } from '../topology/entries.ts';
+import { badRequest, type Call } from './call.ts';
+import { type Json, parseObject, parseTags } from './json.ts';
+
+/** Receives the reason why a field is not applied. */
+type Skip = (reason: string) => void;
+
+const MAX_DESCRIPTION_LENGTH = 2000;
+const DEFAULTS = hostMetadataToJson({});
+
+export function hostMetadataToJson({ description = '', tags = [], defaultQueueType = 'classic' }: HostMetadata): Json {
+  return { description, tags, default_queue_type: defaultQueueType };
+}
+
+/** Reads the fields that a request changes. The description and the tags are replaced together. */
+export function parseHostMetadata(json: Json, skip: Skip): HostMetadata {
+  const { description, tags } = json;
+  // RabbitMQ writes "undefined" for a virtual host without a default, and its web UI omits the underscores
+  const type = json['default_queue_type'] || json['defaultqueuetype'] || 'undefined';
+  const defaultQueueType = QUEUE_TYPES.find((each) => type === each || type === `rabbit_${each}_queue`);
+  if (defaultQueueType === undefined && type !== 'undefined')
+    skip(`default_queue_type is not set: it must be ${QUEUE_TYPES.join(' or ')}`);
+  const metadata = defaultQueueType === undefined ? {} : { defaultQueueType };
+  if (description === undefined && tags === undefined) return metadata;
+  const text = description ?? '';
+  if (typeof text !== 'string' || text.length > MAX_DESCRIPTION_LENGTH)
+    throw badRequest(`description must be a string of up to ${MAX_DESCRIPTION_LENGTH} characters`);
+  return { ...metadata, description: text, tags: parseTags(tags ?? []) };
+}
+
+export async function changeHostMetadata(call: Call, name: string, changes: HostMetadata, skip: Skip): Promise<void> {
+  const { topology } = call;
+  const { defaultQueueType = 'classic', ...others } = changes;
+  try {
+    if (defaultQueueType !== 'classic') await topology.requireFeature('amqp-default-queue-type');
+  } catch (error) {
+    if (!(error instanceof AmqpError)) throw error;
+    // the older node accepts this request, so it must not fail here
+    skip(`default_queue_type is not set: ${error.message}`);
+    return await changeHostMetadata(call, name, others, skip);
+  }
+  const current = topology.hostMetadata(name);
+  const json = hostMetadataToJson({ ...current, ...changes });
+  if (isDeepStrictEqual(json, hostMetadataToJson(current))) return;
+  await topology.setHostMetadata(name, changes);
+  call.changed(`describe the vhost ${name} ${JSON.stringify(json)}`);
+}
+
+/** Sets the fields that the virtual host does not have yet, since an import only adds. */
+export async function importHostMetadata(call: Call, name: string, item: Json, skip: Skip): Promise<void> {
+  const nested = parseObject(item['metadata'], 'metadata');
+  const type = nested['default_queue_type'] ?? item['default_queue_type'];
+  const wanted = hostMetadataToJson(parseHostMetadata({ ...nested, ...item, default_queue_type: type }, skip));
+  const merged = { ...hostMetadataToJson(call.topology.hostMetadata(name)) };
+  for (const [field, value] of Object.entries(wanted))
+    if (isDeepStrictEqual(merged[field], DEFAULTS[field])) merged[field] = value;
+    else if ((field in nested || field in item) && !isDeepStrictEqual(merged[field], value))
+      skip(`the vhost already has another value for ${field}; change it with PUT`);
+  await changeHostMetadata(call, name, parseHostMetadata(merged, skip), skip);
+}
