@@ -132,6 +132,13 @@ test('describing a table warns of records that were older than its retention', (
     expect(metrics).toContain('robust_table_skipped_offsets_total{reason="tooOld"} 1');
   }));
 
+test('describing a table warns of a subject that fits no row', () =>
+  withTables(async ({ run }) => {
+    await run('topic create t --table-every 1s --table-schema typo');
+    await run('pub t {}');
+    await expect.poll(() => run('table describe t'), { timeout: 30_000 }).toMatch(/^Subject +typo \(warning/m);
+  }));
+
 test('a dropped table is rebuilt unless its topic has stopped writing to it', () =>
   withTables(async ({ run, list, createTable, waitForTable }) => {
     const first = await createTable('orders');

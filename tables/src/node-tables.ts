@@ -1,3 +1,4 @@
+import { tableSubjectOf } from '@robustmq/broker-common/internal';
 import { isStorageError, type Meta, type Metrics, type Nodes } from '@robustmq/core';
 import {
   NO_TABLE,
@@ -105,6 +106,7 @@ export class NodeTables implements Tables {
         ...(lags[shard] !== undefined && { lag: lags[shard] }),
       })),
       snapshots: countSnapshots(row),
+      subject: topic && tableSubjectOf(topic),
       undecoded: row.undecoded,
       ambiguous: row.ambiguous ?? 0,
       missed: row.missed,

@@ -51,6 +51,8 @@ export interface TableDescription extends TableSummary {
   readonly rowsNotInLog?: number;
   /** The file in `location` that readers must open, if a newer topic has had the folder's name. */
   readonly metadataFile?: string;
+  /** The subject whose schemas give the column `data`. */
+  readonly subject?: string | undefined;
   /** Rows whose `error` column is set. */
   readonly undecoded: number;
   /** Rows with `data` from the version in force, whose `value` another version may read differently. */

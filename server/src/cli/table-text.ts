@@ -23,6 +23,7 @@ export function tableText(described: TableDescriptionJson): string {
   const facts = [
     ['Location', location ?? 'none yet'],
     ['Snapshots', snapshots],
+    ...(described.subject === undefined ? [] : [['Subject', subjectText(described)]]),
     ...(undecoded > 0 ? [['Undecoded rows', `${undecoded} (see their error column)`]] : []),
     ...(ambiguous
       ? [['Ambiguous rows', `${ambiguous} (decoded with the version in force; value has their bytes)`]]
@@ -53,6 +54,11 @@ export function deletedTopicNote({ name, state, missed }: NamedTable): string {
   if (state === 'dropping') return `Its table ${name} is dropped.\n`;
   const loss = missed ? ` Offsets that it could not copy: ${missed}.` : '';
   return `Its table is kept as ${name}.${loss}\nDelete it with: robust-server table drop ${name}\n`;
+}
+
+function subjectText({ subject = '', rows, columns }: TableDescriptionJson): string {
+  if (rows === 0 || columns.some(({ name }) => name === 'data')) return subject;
+  return `${subject} (warning: no row has fit it yet; check that the subject exists)`;
 }
 
 function offsetsText({ rows, offsets = 0, skipped = [] }: TableDescriptionJson): string {
