@@ -109,7 +109,13 @@ export type Resource =
    * A topic name or filter. `topics` returns the storage topics that it is written to or read from, since rules may
    * also name those.
    */
-  | { readonly type: 'mqtt-topic'; readonly name: string; readonly topics?: () => readonly string[] }
+  | {
+      readonly type: 'mqtt-topic';
+      readonly name: string;
+      readonly topics?: () => readonly string[];
+      /** Whether it reaches only MQTT's own topics. If absent, a possible topic name is assumed not to. */
+      readonly isMqttOnly?: () => boolean;
+    }
   | { readonly type: 'group'; readonly name: string }
   | { readonly type: 'transactional-id'; readonly name: string }
   /** `about` describes the action for the audit log. */
@@ -130,6 +136,11 @@ export interface AccessRule {
    * `*!test-*`.
    */
   readonly name: string;
+  /**
+   * Limits an allow rule for an `mqtt-topic` to MQTT's own topics: the catch-all topic and the targets of mappings.
+   * Otherwise it also allows each topic or queue whose name matches its filter.
+   */
+  readonly mqttOnly?: boolean;
 }
 
 /** What clients may use, per second on each node. */

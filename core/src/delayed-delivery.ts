@@ -26,6 +26,8 @@ export interface DelayedMessage {
   readonly author?: Principal;
   /** The name that an MQTT client published to: rules for that name apply, too. */
   readonly mqttName?: string;
+  /** Set if `topic` is one of MQTT's own topics, although `mqttName` is also its name. */
+  readonly isMapped?: true;
 }
 
 /** The record that schedules a message, and the shard to append it to. */

@@ -45,6 +45,7 @@ function Verdict({ asked }: { readonly asked: Values }): View {
       h('p', null, mark, ' ', h('code', null, user), ` may ${allowed ? '' : 'not '}${operation} `, what, '.'),
       h('p', null, rule === null ? byRole : 'This rule decides:'),
       rule && table([rule], RULE_COLUMNS),
+      verdict.mqttOnlyRule && note('An MQTT-only rule does not cover a Kafka topic or AMQP queue with such a name.'),
       !isStoredUser &&
         user !== 'anonymous' &&
         note('No user has this name. A certificate, a token or the login hook may give such a client a role.', 'warn'),

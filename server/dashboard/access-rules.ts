@@ -30,7 +30,7 @@ export const RULE_COLUMNS: Readonly<Record<string, (rule: AccessRule) => View>> 
   User: ({ user }) => h('code', null, user),
   Effect: ({ effect }) => badge(effect, effect === 'allow' ? 'good' : 'bad'),
   Operation: ({ operation }) => operation,
-  Resource: ({ resource }) => resource,
+  Resource: ({ resource, mqttOnly }) => (mqttOnly === true ? `${resource} (MQTT only)` : resource),
   Name: ({ name }) => name && h('code', null, name),
   Host: ({ host }) => (host === '*' ? 'any' : host),
 };

@@ -313,6 +313,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
       'An access rule is not valid. The message says why. As a warning: an earlier release has stored a rule that can never match.',
     todo: 'Correct the rule; `robust-server acl add --help` shows examples. `acl ls` points out invalid stored rules, and `acl delete` removes them.',
   },
+  RULE_TOO_WIDE: {
+    means:
+      'A warning: a rule for a user from mosquitto, such as one for `#`, also allows the Kafka topics and AMQP queues whose names it matches. The log lists the first 20 at startup.',
+    todo: 'Run `robust-server import mosquitto --acl FILE --narrow`, or add each rule again with `acl add --mqtt-only`. If a user needs such a topic, give it a rule for the resource `topic`.',
+  },
   FILTER_INVALID: {
     means: 'A header or key filter has a syntax error; the message says where.',
     todo: 'Write it like `region=eu,us&tier!=free&key=order-*`; docs/filters.md describes the syntax.',

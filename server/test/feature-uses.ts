@@ -52,6 +52,11 @@ export const USES = {
     'topic alter tiered --archive-tiers none',
   ),
   'consumer-protocol': { listed: 'group g', begin: joinGroup },
+  'mqtt-only-rules': byCommands(
+    'rule # of panel',
+    'acl add allow panel read mqtt-topic # --mqtt-only',
+    'acl add allow panel read mqtt-topic #',
+  ),
   'password-hashes': byManagementApi('user app', 'users/app', {
     tags: '',
     password_hash: Buffer.alloc(36, 1).toString('base64'),

@@ -1,10 +1,13 @@
 import { filterMatches, RuleBook } from '@robustmq/broker-common';
+import { rowCodec } from '@robustmq/core';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { ruleCodec } from '../../brokers/common/src/access/rows.ts';
 import { cases, seed } from '../../test/support/seeds.ts';
 import { ruleProblem } from '../src/access/rule-problem.ts';
 import { parseAclFile } from '../src/mosquitto/acl-file.ts';
 import { rulesOfAcl } from '../src/mosquitto/acl-rules.ts';
+import { importMosquittoFiles } from '../src/mosquitto/import.ts';
 import { parsePasswordFile } from '../src/mosquitto/password-file.ts';
 
 const PASSWORDS = `# devices
@@ -115,6 +118,38 @@ describe('an ACL file', () => {
     ]);
   });
 
+  test('has a note for each line about a name that is reserved here', () => {
+    expect(summary(translate('topic $delayed/#\ntopic $other/#\npattern $queue/%u'))).toEqual(['1 note', '3 note']);
+  });
+
+  test.each(['#', '+', '+/#', 'orders', 'orders/#', '%u', '%c/#'])(
+    'opens no other topic with %s, in any release',
+    (filter) => {
+      const rule = translate(`pattern read ${filter}`).rules.at(-1);
+      const principal = { name: 'orders', clientId: 'orders', tenant: 'default', host: '127.0.0.1' };
+      const allows = (codec, isMqttOnly) =>
+        new RuleBook([codec.decode(ruleCodec.encode(rule), '')]).decide(principal, 'none', 'read', {
+          type: 'mqtt-topic',
+          name: 'orders',
+          isMqttOnly,
+        }).allowed;
+      expect([() => true, () => false, undefined].map((each) => allows(ruleCodec, each))).toEqual([true, false, false]);
+      const earlierCodec = rowCodec('A', 1, ({ mqttOnly: _, ...known }) => known);
+      expect(allows(earlierCodec, undefined)).toBe(false);
+    },
+  );
+
+  test('is imported with a warning while a node lacks MQTT-only rules', async () => {
+    const sent = [];
+    const job = { acl: parseAclFile(Buffer.from('topic read #')), role: 'none', narrow: true };
+    const report = await importMosquittoFiles(job, async (body) => {
+      sent.push(body);
+      return { users: [], rulesAdded: body.rules?.length ?? 0, anonymousRole: 'none' };
+    });
+    expect(report).toMatchObject({ rules: { added: 1 }, warnings: [expect.stringMatching(/older release.*--narrow/)] });
+    expect(JSON.stringify(sent)).not.toMatch(/mqttOnly|narrow/);
+  });
+
   const pathOf = (...levels) => fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 2 });
   const USERS = ['a', 'b', 'a/b', 'a+'];
   const LEVELS = ['a', 'b', 'anonymous', '$x', '%u'];
@@ -159,7 +194,11 @@ describe('an ACL file', () => {
             for (const topic of TOPICS) {
               const question = { user, clientId, operation, topic };
               const principal = { name: user ?? 'anonymous', tenant: 'default', clientId };
-              const { allowed } = book.decide(principal, 'none', operation, { type: 'mqtt-topic', name: topic });
+              const { allowed } = book.decide(principal, 'none', operation, {
+                type: 'mqtt-topic',
+                name: topic,
+                isMqttOnly: () => true,
+              });
               // the manual describes client ids with a slash
               const mayAllowLess = findings.length > 0 || clientId.includes('/');
               if (allowed !== mosquittoAllows(entries, question) && (allowed || !mayAllowLess))

@@ -109,7 +109,27 @@ const rows = [
       a.client.publish(a.topic, a.id, { properties: { userProperties: { 'robust.delay': `${seconds}s` } } }),
     ),
   },
+  {
+    way: 'PUBLISH, with an MQTT-only rule',
+    needs: ['write mqtt-topic # mqttOnly'],
+    effect: isPublished,
+    use: (a) => a.client.publish(nameOf(a), a.id),
+  },
+  {
+    way: 'PUBLISH, to a topic that an MQTT-only rule matches',
+    given: ['write mqtt-topic # mqttOnly'],
+    needs: ['write topic'],
+    effect: isWritten,
+    use: (a) => a.client.publish(a.sink, a.id),
+  },
   subscription('SUBSCRIBE', READ, nameOf),
+  subscription('SUBSCRIBE, with an MQTT-only rule', ['read mqtt-topic # mqttOnly'], nameOf),
+  {
+    way: 'SUBSCRIBE, to a topic that an MQTT-only rule matches',
+    given: ['read mqtt-topic # mqttOnly'],
+    needs: ['read topic'],
+    use: (a) => a.client.subscribe(a.sink),
+  },
   {
     way: 'SUBSCRIBE, with a wildcard',
     needs: READ,

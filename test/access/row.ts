@@ -4,8 +4,8 @@
  *
  * - `way`: the route, API or method as `registered` lists it, optionally followed by a comma and what distinguishes
  *   this row.
- * - `needs`: the required permissions, as `OPERATION RESOURCE [PATTERN]`. Each is withheld and revoked in turn.
- *   Permissions in `given` are always granted.
+ * - `needs`: the required permissions, as `OPERATION RESOURCE [PATTERN [mqttOnly]]`. Each is withheld and revoked in
+ *   turn. Permissions in `given` are always granted.
  * - `prepare(attempt)`: creates the resources that the row works on, as an admin.
  * - `use(attempt)`: performs the operation as the user, and throws `Refused` if the node refuses.
  * - `start(attempt)`, in place of `use`: begins an operation that waits, streams or acts later. It returns a function

@@ -79,8 +79,13 @@ export class Site {
 
   /** @param method POST grants the permission, DELETE revokes it */
   rule(method, user, permission, node) {
-    const [operation, resource, name = PATTERNS[resource]] = permission.split(' ');
-    return this.api(method, 'rules', { effect: 'allow', user, operations: [operation], resource, name }, node);
+    const [operation, resource, name = PATTERNS[resource], flag] = permission.split(' ');
+    return this.api(
+      method,
+      'rules',
+      { effect: 'allow', user, operations: [operation], resource, name, ...(flag && { [flag]: true }) },
+      node,
+    );
   }
 
   /**

@@ -23,6 +23,7 @@ export {
   type OnSkipped,
 } from './mqtt/bridge.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
+export { mayNameTopic } from './mqtt/mapping/names.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';

@@ -3,7 +3,6 @@ import {
   ANONYMOUS,
   ClusterGroups,
   DeadlineSweep,
-  hasWildcard,
   LiveFeed,
   type OpenListener,
   openListeners,
@@ -32,7 +31,6 @@ import {
   type Principal,
   type Resource,
   type RetainedStore,
-  type StorageAdapter,
 } from '@robustmq/core';
 import { registerPools, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
@@ -47,6 +45,7 @@ import { Retained } from './retained.ts';
 import { RetainedAdmin } from './retained-admin.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
+import { isMqttOnly, storageTopicsFor } from './storage-topics.ts';
 import { sysTopics } from './sys-names.ts';
 import { countTraffic } from './traffic.ts';
 import { Wills } from './wills.ts';
@@ -179,6 +178,7 @@ export class MqttBroker implements Broker {
       type: 'mqtt-topic',
       name: topicInTenant(principal, name),
       topics: () => storageTopicsFor(name, mapping, storage),
+      isMqttOnly: () => isMqttOnly(name, mapping, storage),
     });
     this.retained = new RetainedAdmin({ retained, publishing: direct, clock, resourceOf });
     // client events show the same addresses and user names as the list of clients, and need the same permission
@@ -233,6 +233,7 @@ export class MqttBroker implements Broker {
       mayRead: (principal, name) =>
         !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
       mayReadEvents,
+      mqttOnly: { publishing: direct, includes: (name) => isMqttOnly(name, mapping, storage) },
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),
@@ -346,11 +347,4 @@ export class MqttBroker implements Broker {
       ?.takenOver(true, connection.session.client.connect.cleanStart ? 'discarded' : 'takenover');
     this.#clients.set(clientId, connection);
   }
-}
-
-/** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
-function storageTopicsFor(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
-  if (!hasWildcard(name)) return [mapping.destination(name, (topic) => storage.topic(topic)?.internal === false).topic];
-  const existing = [...storage.topics()].filter((topic) => mapping.mayHold(topic, name)).map((topic) => topic.name);
-  return [...new Set([...mapping.configured(name), ...existing])];
 }

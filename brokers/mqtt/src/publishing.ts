@@ -121,12 +121,14 @@ export class Publishing {
   async #prepareDelayed(later: DelayedDelivery, delayed: Message, sender: Sender): Promise<Publish> {
     const { message, when } = parseDelayed(delayed);
     const { shard, record } = await this.prepare(message, sender);
+    const { isMapped } = (await this.#router.route(message.topic, sender.principal)).destination;
     return later.prepare({
       topic: shard.topic,
       record,
       when,
       ...(record.key === null && { shard: shard.index }),
       ...(sender.principal && { author: sender.principal, mqttName: message.topic }),
+      ...(isMapped && { isMapped }),
     });
   }
 

@@ -43,5 +43,9 @@ export interface MqttServices {
   /** Like `authorize`, but without an audit log entry. */
   mayRead(principal: Principal, name: string): boolean;
   mayReadEvents(principal: Principal): boolean;
+  /** Whether {@link mayRead} decides for each message, even if its subscription is allowed. */
+  readonly checksEachName?: boolean;
+  /** For a client that is limited to MQTT's own topics: their names, and a way to publish that bypasses AMQP. */
+  readonly mqttOnly: { readonly publishing: PublishPath; includes(name: string): boolean };
   newClientId(): string;
 }

@@ -89,7 +89,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#session = session;
     this.#services = services;
     this.inbox = new Inbox(this, services.feed);
-    this.#readCheck = new ReadCheck(session);
+    this.#readCheck = new ReadCheck(session, services.checksEachName);
   }
 
   get clientId(): string {

@@ -30,6 +30,7 @@ export type Feature =
   | 'consumer-protocol'
   | 'disposable'
   | 'machines'
+  | 'mqtt-only-rules'
   | 'mqtt-presence'
   | 'password-hashes'
   | 'rule-exclusions'
@@ -87,6 +88,13 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'node.machine',
     risk: "It places a segment's replicas on one machine",
     toClear: 'Restart each node without `node.machine`',
+  },
+  'mqtt-only-rules': {
+    since: '0.1.1',
+    what: 'MQTT-only rules',
+    risk: 'Such a rule matches nothing, so its user loses access',
+    toClear:
+      'Delete each rule that `acl ls` marks as MQTT only, or widen it by running `acl add` without `--mqtt-only`',
   },
   'mqtt-presence': {
     since: 'a633bc55',

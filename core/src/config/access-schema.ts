@@ -28,6 +28,11 @@ export const RULE_SCHEMA: JsonSchema = {
       description:
         'A name, a prefix (orders-*), or * for all. For an mqtt-topic it is a filter, with %u for the user and %c for the client id',
     },
+    mqttOnly: {
+      type: 'boolean',
+      description:
+        'For an allow rule on an mqtt-topic: exclude the Kafka topics and AMQP queues whose names match the filter',
+    },
   },
 };
 
@@ -158,4 +163,5 @@ export interface RuleValues {
   readonly operations: readonly RuleOperation[];
   readonly resource: Resource['type'];
   readonly name: string;
+  readonly mqttOnly?: boolean;
 }

@@ -57,6 +57,7 @@ async function importAccess(
     users: results.map((result, at) => ({ ...result, ...before[at] })),
     rulesAdded: added.length,
     anonymousRole: roleOf('anonymous'),
+    supportsMqttOnly: await access.supportsMqttOnly(),
   };
 }
 
@@ -92,8 +93,10 @@ const IMPORT_SCHEMA: JsonSchema = {
       operation: { type: 'string', enum: RULE_OPERATIONS },
       resource: { type: 'string', enum: RULE_RESOURCES },
       name: text,
+      mqttOnly: { type: 'boolean' },
     }),
     overwrite: { type: 'boolean', description: 'Replace users that differ, except admins, and restore deleted ones' },
+    narrow: { type: 'boolean', description: 'Let MQTT-only rules replace the same rules without that limit' },
     validateOnly: { type: 'boolean' },
   },
 };

@@ -66,10 +66,12 @@ export interface AccessImportJson extends ImportOptions {
 export interface AccessImportResultJson {
   /** In the order of the request. `role` is the role that the user had before, if it existed. */
   readonly users: readonly (UserImportResult & { readonly role?: Role })[];
-  /** The number of rules that did not exist. */
+  /** The number of rules that did not exist, or were narrowed. */
   readonly rulesAdded: number;
   /** The role of clients that do not log in. */
   readonly anonymousRole: Role;
+  /** Whether all nodes support MQTT-only rules. An earlier release omits this. */
+  readonly supportsMqttOnly?: boolean;
 }
 
 export interface RuleJson extends Rule {
@@ -81,6 +83,8 @@ export interface VerdictJson {
   readonly allowed: boolean;
   readonly role: Role;
   readonly rule: Rule | null;
+  /** A rule that matches, but does not apply because the name reaches beyond MQTT's own topics. */
+  readonly mqttOnlyRule?: Rule;
   /** If false, a certificate, a token or the login hook may give the client another role than `role`. */
   readonly isStoredUser: boolean;
 }

@@ -18,6 +18,7 @@ import {
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { mqttResource } from './mqtt-resource.ts';
 import { documented } from './openapi.ts';
 import { compareText, type ListOrder, PAGE_QUERY, type PageQuery, pageRequest, sortedPage } from './sorted-page.ts';
 import { checkBody } from './topic-routes.ts';
@@ -49,7 +50,8 @@ const QUOTA_ORDER: ListOrder<Quota> = {
 };
 
 /** Routes for users, access rules and quotas. */
-export function accessRoutes(app: FastifyInstance, { access, clock }: AdminContext): void {
+export function accessRoutes(app: FastifyInstance, context: AdminContext): void {
+  const { access, clock } = context;
   app.get<Paged>(
     USERS,
     documented({ summary: 'Users and their roles', query: PAGE_QUERY, responses: { 200: 'the users', 400: 'error' } }),
@@ -177,7 +179,7 @@ export function accessRoutes(app: FastifyInstance, { access, clock }: AdminConte
     }),
     async (request) => {
       allow(request, 'alter');
-      return explain(access, request.query);
+      return explain(context, request.query);
     },
   );
 }
@@ -196,7 +198,8 @@ function rulesIn(body: unknown): Rule[] {
   return rulesOf({ ...rule, host, name });
 }
 
-function explain(access: Access, query: Readonly<Record<string, string>>): VerdictJson {
+function explain(context: AdminContext, query: Readonly<Record<string, string>>): VerdictJson {
+  const { access } = context;
   const { user = 'anonymous', host, operation = 'read', resource = 'topic', name = '', clientId } = query;
   const problems = validateData({ effect: 'allow', user, operations: [operation], resource, name }, RULE_SCHEMA);
   if (problems.length > 0 || operation === 'all')
@@ -206,7 +209,19 @@ function explain(access: Access, query: Readonly<Record<string, string>>): Verdi
     );
   const principal = { name: user, tenant: 'default', ...(host && { host }), ...(clientId && { clientId }) };
   // validated by the rule schema above
-  const about = { type: resource, name } as Resource;
+  const about =
+    resource === 'mqtt-topic' ? mqttResource(context, principal, name) : ({ type: resource, name } as Resource);
   const { allowed, rule } = access.explain(principal, operation as Operation, about);
-  return { allowed, role: access.roleOf(principal), rule: rule ?? null, isStoredUser: access.hasUser(user) };
+  const mqttOnlyRule =
+    !allowed &&
+    rule === undefined &&
+    about.type === 'mqtt-topic' &&
+    access.explain(principal, operation as Operation, { ...about, isMqttOnly: () => true }).rule;
+  return {
+    allowed,
+    role: access.roleOf(principal),
+    rule: rule ?? null,
+    isStoredUser: access.hasUser(user),
+    ...(mqttOnlyRule && { mqttOnlyRule }),
+  };
 }

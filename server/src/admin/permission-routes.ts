@@ -1,7 +1,9 @@
 import type { Operation, Resource, Role } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { mqttResource } from './mqtt-resource.ts';
 import { documented } from './openapi.ts';
 
 export interface PermissionsJson {
@@ -22,7 +24,7 @@ const OPERATIONS: readonly Operation[] = [
 ];
 const RESOURCE_TYPES: readonly Resource['type'][] = ['cluster', 'topic', 'group', 'mqtt-topic', 'transactional-id'];
 
-export function permissionRoutes(app: FastifyInstance): void {
+export function permissionRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { readonly resource?: string; readonly name?: string } }>(
     '/api/v1/permissions',
     documented({
@@ -36,8 +38,9 @@ export function permissionRoutes(app: FastifyInstance): void {
       const type = RESOURCE_TYPES.find((known) => known === resource);
       if (type === undefined || typeof name !== 'string')
         throw invalidRequest('specify one resource', `The types are ${RESOURCE_TYPES.join(', ')}`);
-      const about: Resource = type === 'cluster' ? { type } : { type, name };
       const { client } = request;
+      const named: Resource = type === 'cluster' ? { type } : { type, name };
+      const about = type === 'mqtt-topic' ? mqttResource(context, client, name) : named;
       return {
         user: client?.name ?? '',
         role: client === undefined ? 'none' : app.access.roleOf(client),

@@ -160,7 +160,7 @@ export class AdminServer {
     icebergRoutes(this.#app, context);
     brokerRoutes(this.#app, routes);
     dashboardRoutes(this.#app);
-    permissionRoutes(this.#app);
+    permissionRoutes(this.#app, context);
     this.#app.get('/openapi.json', { config: { isPublic: true } }, async () =>
       openApi(parts.status().version, withBrokerPaths(paths, routes)),
     );

@@ -42,6 +42,8 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
   disposable: ({ nodes }) => nodes().flatMap(([id, row]) => (row.isDisposable === true ? `node ${id}` : [])),
   machines: ({ nodes }) => nodes().flatMap(([id, row]) => (row.machine === undefined ? [] : `node ${id}`)),
+  'mqtt-only-rules': ({ access }) =>
+    [...access.rules()].flatMap((rule) => (rule.mqttOnly === true ? `rule ${rule.name} of ${rule.user}` : [])),
   'mqtt-presence': ({ config, storage, access }) => {
     if (config.brokers.some((broker) => broker.config.presence === true) && storage.topic(PRESENCE_TOPIC) !== undefined)
       return ['the setting presence'];

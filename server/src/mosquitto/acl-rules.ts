@@ -4,6 +4,7 @@
  * two cannot agree, the rules grant less and a finding says so.
  */
 import { filterCovers, filtersMeet, type Rule, topicFilterProblem } from '@robustmq/broker-common';
+import { mayNameTopic } from '@robustmq/broker-common/internal';
 import { IMPORT_LIMITS } from '../admin/access-json.ts';
 import type { AclEntry, AclFile } from './acl-file.ts';
 import { type Finding, quoted } from './lines.ts';
@@ -13,6 +14,12 @@ const EVERYONE = '*';
 const PLACEHOLDER = /%[uc]/;
 
 const OPERATIONS = { read: ['read'], write: ['write'], readwrite: ['read', 'write'], deny: ['all'] } as const;
+
+/** First levels that are ordinary names in mosquitto. */
+const RESERVED: ReadonlyMap<string | undefined, string> = new Map([
+  ['$delayed', '$delayed/SECONDS/NAME delays a message here, and the rules for NAME apply'],
+  ['$queue', 'names under $queue are reserved here'],
+]);
 
 export interface AclRules {
   /** Without duplicates. Denials come first, so that an interrupted import has granted nothing extra. */
@@ -40,6 +47,11 @@ export function rulesOfAcl(acl: AclFile, { names, withheld }: AclUsers): AclRule
           `mosquitto takes the user ${name} literally, and that name is reserved here`,
         );
     else translation.addClient(name, entries, withheld.has(name));
+  }
+  const all = [acl.anonymous, acl.patterns, ...[...acl.users.values()].map(({ entries }) => entries)].flat();
+  for (const { line, filter } of all) {
+    const meaning = RESERVED.get(filter.split('/', 1)[0]);
+    if (meaning !== undefined) translation.report(line, 'note', `this line has no effect: ${meaning}`);
   }
   return translation.result();
 }
@@ -145,8 +157,10 @@ class Translation {
 
   #add(user: string, entry: AclEntry): void {
     const effect = isDenial(entry) ? 'deny' : 'allow';
+    // other filters cannot reach beyond MQTT's own topics, and stay readable for earlier releases
+    const limit = effect === 'allow' && mayNameTopic(entry.filter) && { mqttOnly: true };
     for (const operation of OPERATIONS[entry.access])
-      this.#put({ effect, user, host: '*', operation, resource: 'mqtt-topic', name: entry.filter });
+      this.#put({ effect, user, host: '*', operation, resource: 'mqtt-topic', name: entry.filter, ...limit });
   }
 
   #put(rule: Rule): void {

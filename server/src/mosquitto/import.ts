@@ -1,5 +1,5 @@
 /** Imports mosquitto's files through the Admin API. */
-import type { ImportOptions } from '@robustmq/broker-common';
+import type { ImportOptions, Rule } from '@robustmq/broker-common';
 import type { Role } from '@robustmq/core';
 import { type AccessImportJson, type AccessImportResultJson, IMPORT_LIMITS } from '../admin/access-json.ts';
 import type { AclFile } from './acl-file.ts';
@@ -44,15 +44,14 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
   for (const { entry, result } of planned) if (result.outcome !== 'skipped') withheld.delete(entry.name);
   const { rules = [], findings = [] } = acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld });
 
-  let added = 0;
-  for (const batch of batchesOf(rules)) added += (await send({ rules: batch, validateOnly })).rulesAdded;
+  const { anonymousRole, supportsMqttOnly = false } = await send({ validateOnly: true });
+  const { added, warnings } = await (supportsMqttOnly ? importRules : importWideRules)(rules, job, send);
   const pending = planned.filter(isChange).map(({ entry }) => entry);
   const outcomes = validateOnly
     ? planned
     : [...planned.filter((each) => !isChange(each)), ...(await importUsers(pending, { overwrite }))];
 
   const count = (wanted: string): number => outcomes.filter(({ result }) => result.outcome === wanted).length;
-  const { anonymousRole } = await send({ validateOnly: true });
   return {
     users: { created: count('created'), replaced: count('replaced'), unchanged: count('unchanged') },
     rules: { added, unchanged: rules.length - added },
@@ -60,8 +59,44 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
       ...byLine([...(passwords?.findings ?? []), ...outcomes.flatMap(userFinding)]),
       ...byLine([...findings, ...others.flatMap(unlistedFinding)]),
     ],
-    warnings: warningsOf(acl, anonymousRole),
+    warnings: [...warnings, ...warningsOf(job, anonymousRole)],
   };
+}
+
+interface RulesOutcome {
+  readonly added: number;
+  readonly warnings: readonly string[];
+}
+
+async function importRules(
+  rules: readonly Rule[],
+  { validateOnly = false, narrow = false }: ImportOptions,
+  send: SendImport,
+): Promise<RulesOutcome> {
+  const limited = narrow ? [] : rules.filter(({ mqttOnly }) => mqttOnly);
+  const wouldAdd = (options: ImportOptions): Promise<number> =>
+    sendRules(limited, { ...options, validateOnly: true }, send);
+  const wide = (await wouldAdd({ narrow: true })) - (await wouldAdd({}));
+  const warning = `rules from an earlier import that also reach Kafka topics and AMQP queues: ${wide}. To limit them to MQTT, add --narrow`;
+  return { added: await sendRules(rules, { validateOnly, narrow }, send), warnings: wide > 0 ? [warning] : [] };
+}
+
+/** While a node of an earlier release runs, the import adds the rules without their limit, as that release does. */
+async function importWideRules(
+  rules: readonly Rule[],
+  { validateOnly = false }: ImportOptions,
+  send: SendImport,
+): Promise<RulesOutcome> {
+  const wide = rules.filter(({ mqttOnly }) => mqttOnly).length;
+  const warning = `rules that also reach Kafka topics and AMQP queues, because a node runs an older release: ${wide}. Upgrade it, and repeat the import with --narrow`;
+  const plain = rules.map(({ mqttOnly: _, ...rule }) => rule);
+  return { added: await sendRules(plain, { validateOnly }, send), warnings: wide > 0 ? [warning] : [] };
+}
+
+async function sendRules(rules: readonly Rule[], options: ImportOptions, send: SendImport): Promise<number> {
+  let added = 0;
+  for (const batch of batchesOf(rules)) added += (await send({ rules: batch, ...options })).rulesAdded;
+  return added;
 }
 
 interface Outcome {
@@ -138,8 +173,10 @@ function byLine(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => a.line - b.line);
 }
 
-function warningsOf(acl: AclFile | undefined, anonymousRole: Role): string[] {
+function warningsOf({ acl, role }: MosquittoImport, anonymousRole: Role): string[] {
   return [
+    role !== 'none' &&
+      `the role ${role} also covers all Kafka topics and AMQP queues. To limit users to MQTT, give an ACL file with "topic #" for each`,
     anonymousRole !== 'none' &&
       `clients that do not log in have the role ${anonymousRole}. Set access.anonymous to refused, or to none if mosquitto had allow_anonymous true`,
     (acl?.patterns.length ?? 0) > 0 && 'pattern lines apply to all users of the cluster, not only to the imported ones',

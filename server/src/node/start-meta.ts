@@ -5,6 +5,7 @@ import { type Meta, refuseHalfRestored } from '@robustmq/core';
 import { initCluster, refuseUnknownFeatures, skipLostCommits } from '@robustmq/core/internal';
 import { makeFirstAdmin, watchAdmins } from '../access/first-admin.ts';
 import { watchStoredRules } from '../access/stored-rule-watch.ts';
+import { watchWideRules } from '../access/wide-rule-watch.ts';
 import { FeatureFence } from '../features/feature-fence.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { refuseOtherCluster } from './data-directory.ts';
@@ -88,7 +89,7 @@ export async function startUsers(parts: NodeParts, { access }: LocalParts, meta:
   const { config, logger, readiness, steps, shutdown } = parts;
   await steps.run('users', () => access.open(meta));
   shutdown.add('users', () => access.close());
-  readiness.warningSources.push(watchStoredRules(access, logger));
+  readiness.warningSources.push(watchStoredRules(access, logger), watchWideRules(access, logger));
   const firstPassword = await makeFirstAdmin(access, config);
   readiness.warningSources.push(watchAdmins(access, config));
   return firstPassword;

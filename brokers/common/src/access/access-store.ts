@@ -1,6 +1,7 @@
 import {
   type FollowedRow,
   FollowedRows,
+  isStorageError,
   type Meta,
   type Principal,
   type Quota,
@@ -268,18 +269,35 @@ export class AccessStore {
 
   async addRule(rule: Rule): Promise<void> {
     checkRule(rule);
+    if (rule.mqttOnly === true) await this.#require('mqtt-only-rules');
     if (hasExclusion(rule)) await this.#require('rule-exclusions');
     await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
-  async importRules(rules: readonly Rule[], { validateOnly }: ImportOptions): Promise<Rule[]> {
+  async importRules(rules: readonly Rule[], { validateOnly, narrow }: ImportOptions): Promise<Rule[]> {
     for (const rule of rules) checkRule(rule);
     if (rules.some(hasExclusion)) await this.#require('rule-exclusions', { validateOnly });
     const rows = this.#requireOpen(this.#rules);
-    const keyed = rules.map((row) => [ruleKey(row), { row, revision: 0 }] as const);
-    const puts = new Map(keyed.filter(([key]) => rows.get(key) === undefined));
+    const puts = new Map<string, FollowedRow<Rule>>();
+    for (const row of rules) {
+      const key = ruleKey(row);
+      const stored = rows.get(key);
+      if (stored === undefined || (narrow === true && row.mqttOnly === true && stored.mqttOnly !== true))
+        puts.set(key, { row, revision: rows.revisionOf(key) });
+    }
+    if ([...puts.values()].some(({ row }) => row.mqttOnly)) await this.#require('mqtt-only-rules', { validateOnly });
     if (validateOnly !== true) for (const key of await rows.putMany(puts)) puts.delete(key);
     return [...puts.values()].map(({ row }) => row);
+  }
+
+  async supportsMqttOnly(): Promise<boolean> {
+    try {
+      await this.#require('mqtt-only-rules', { validateOnly: true });
+      return true;
+    } catch (error) {
+      if (isStorageError(error, 'NOT_SUPPORTED')) return false;
+      throw error;
+    }
   }
 
   async deleteRule(rule: Rule): Promise<boolean> {

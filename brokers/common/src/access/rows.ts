@@ -91,7 +91,7 @@ export function deletedUserKey(name: string): string {
 /** The row has no fields. */
 export const deletedUserCodec: RowCodec<object> = rowCodec('G', 1, (json) => json);
 
-export const ruleCodec: RowCodec<Rule> = rowCodec('A', 1, (json) => {
+const storedRule: RowCodec<Rule> = rowCodec('A', 1, (json) => {
   const { effect, user, host, operation, resource, name } = json;
   if (
     (effect !== 'allow' && effect !== 'deny') ||
@@ -105,10 +105,24 @@ export const ruleCodec: RowCodec<Rule> = rowCodec('A', 1, (json) => {
   return { effect, user, host, operation, resource, name };
 });
 
+/** An earlier release would ignore a new field and allow too much. With this before its host, a rule matches nobody. */
+const MQTT_ONLY = 'mqtt-only ';
+
+export const ruleCodec: RowCodec<Rule> = {
+  encode: ({ mqttOnly, ...rule }) =>
+    storedRule.encode(mqttOnly === true ? { ...rule, host: MQTT_ONLY + rule.host } : rule),
+  decode: (value, key) => {
+    const rule = storedRule.decode(value, key);
+    return rule.host.startsWith(MQTT_ONLY)
+      ? { ...rule, host: rule.host.slice(MQTT_ONLY.length), mqttOnly: true }
+      : rule;
+  },
+};
+
 // the quota was validated before it was written
 export const quotaCodec: RowCodec<Quota> = rowCodec('Q', 1, (json) => json as Quota);
 
-/** Equal rules have equal keys, so a rule is stored only once. */
+/** Equal rules have equal keys, so a rule is stored only once. An MQTT-only rule replaces its wider form. */
 export function ruleKey({ effect, user, host, operation, resource, name }: Rule): string {
   return digestOf(JSON.stringify([effect, user, host, operation, resource, name]));
 }

@@ -8,7 +8,7 @@ import {
   type RuleOperation,
 } from '@robustmq/core';
 import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
-import { filterCovers, filtersMeet, topicFilterProblem } from '../mqtt/mapping/names.ts';
+import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../mqtt/mapping/names.ts';
 import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
 
 export type Rule = AccessRule;
@@ -22,13 +22,15 @@ export function rulesOf({
 }
 
 /** Refuses a rule that can never match. @throws RULE_INVALID */
-export function checkRule({ effect, host, operation, resource, name }: Rule): void {
+export function checkRule({ effect, host, operation, resource, name, mqttOnly }: Rule): void {
   const fail = (what: string, hint: string): RobustError => new RobustError('RULE_INVALID', what, { hint });
   if (!isHostPattern(host))
     throw fail(
       `the host ${JSON.stringify(host)} matches no client`,
       'Use an IP address, a network such as 10.0.0.0/8 or fd00::/8, or *; host names are not resolved',
     );
+  if (mqttOnly === true && (effect !== 'allow' || resource !== 'mqtt-topic'))
+    throw fail('only an allow rule for an mqtt-topic can be MQTT-only', 'Leave that option out');
   if (operation === 'connect' && resource !== 'cluster')
     throw fail(`connect is not an operation on a ${resource}`, 'Use the resource cluster');
   if (resource === 'cluster') {
@@ -158,7 +160,8 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
   if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && allowsName(rule, resource.name);
   if (rule.resource === 'mqtt-topic') {
     const filter = expandFilter(rule.name, principal, undefined);
-    return filter !== undefined && filterCovers(filter, resource.name);
+    if (filter === undefined || !filterCovers(filter, resource.name)) return false;
+    return rule.mqttOnly !== true || (resource.isMqttOnly?.() ?? !mayNameTopic(resource.name));
   }
   const topics = rule.resource === 'topic' ? (resource.topics?.() ?? []) : [];
   return topics.length > 0 && topics.every((topic) => allowsName(rule, topic));

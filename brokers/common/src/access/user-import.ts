@@ -17,6 +17,8 @@ export interface ImportedUser {
 export interface ImportOptions {
   /** Also replaces users that differ, except admins, and creates users that were deleted. */
   readonly overwrite?: boolean;
+  /** Lets an MQTT-only rule replace a stored rule that is the same without that limit. */
+  readonly narrow?: boolean;
   /** Reports the outcomes and changes nothing. */
   readonly validateOnly?: boolean;
 }

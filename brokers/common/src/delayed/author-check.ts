@@ -61,8 +61,8 @@ export class AuthorCheck {
   }
 }
 
-function resourceOf({ topic, mqttName }: Address): Resource {
+function resourceOf({ topic, mqttName, isMapped }: Address): Resource {
   return mqttName === undefined
     ? { type: 'topic', name: topic }
-    : { type: 'mqtt-topic', name: mqttName, topics: () => [topic] };
+    : { type: 'mqtt-topic', name: mqttName, topics: () => [topic], isMqttOnly: () => isMapped ?? mqttName !== topic };
 }

@@ -206,7 +206,7 @@ export class DelayedMessages implements DelayedDelivery {
   /** Messages with the same key wait in the same shard, so those with the same due time stay in order. */
   #toHeldMessage(host: DelayedHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
     const { storage, clock, random } = this.#options;
-    const { topic, record, when, by, author, mqttName } = message;
+    const { topic, record, when, by, author, mqttName, isMapped } = message;
     const shard = message.shard ?? (record.key === null ? turn % topic.shards : undefined);
     const address = {
       topic: topic.name,
@@ -216,6 +216,7 @@ export class DelayedMessages implements DelayedDelivery {
       ...(by !== undefined && { by }),
       ...(author !== undefined && { author: storedPrincipal(author) }),
       ...(mqttName !== undefined && { mqttName }),
+      ...(isMapped && { isMapped }),
     };
     const laterShard = shardOf(record.key ?? Buffer.from(`${topic.id}/${shard}`), host.topic.shards);
     const value = encodeMessage({ dueAt, address, record });

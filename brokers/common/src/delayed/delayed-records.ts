@@ -35,6 +35,7 @@ export interface Address {
    */
   readonly author?: StoredPrincipal;
   readonly mqttName?: string;
+  readonly isMapped?: true;
 }
 
 export interface StoredMessage {

@@ -16,7 +16,7 @@ export interface ListQuery {
   readonly onlyRepeating?: boolean;
 }
 
-export interface WaitingMessage extends Omit<Address, 'topicId' | 'author' | 'mqttName'> {
+export interface WaitingMessage extends Omit<Address, 'topicId' | 'author' | 'mqttName' | 'isMapped'> {
   readonly id: string;
   /** The user whose permissions apply at delivery. */
   readonly user?: string;
@@ -100,7 +100,7 @@ export async function findMessage(
 }
 
 function toWaitingMessage(shard: number, { offset, dueAt, address, record, bytes }: ReadMessage): WaitingMessage {
-  const { topicId: _, mqttName: __, author, ...rest } = address;
+  const { topicId: _, mqttName: __, isMapped: ___, author, ...rest } = address;
   const id = idOf(shard, offset);
   return {
     id,

@@ -249,7 +249,7 @@ export class Bridges {
       marks: this.#marks,
       rows,
       localClientId: bridgeSessionId(this.#ctx.instance, bridge.settings.name),
-      newLocalClient: () => this.#newLocalClient(bridge.logger),
+      newLocalClient: () => this.#newLocalClient(bridge.logger, bridge.settings.mqttOnly),
     });
   }
 
@@ -258,9 +258,9 @@ export class Bridges {
     bridge.running = undefined;
   }
 
-  #newLocalClient(logger: Logger): LocalClient {
+  #newLocalClient(logger: Logger, mqttOnly?: boolean): LocalClient {
     if (this.#services === undefined) throw new Error('the bridges have not been started');
-    return new LocalClient(this.#services, new ClientLog(new LogLimit(this.#ctx.clock), logger, 'bridge'));
+    return new LocalClient(this.#services, new ClientLog(new LogLimit(this.#ctx.clock), logger, 'bridge'), mqttOnly);
   }
 }
 

@@ -5,13 +5,14 @@ import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';
-import { onStored } from '../handlers/publish.ts';
+import { isServerOnly, onStored } from '../handlers/publish.ts';
 import type { ResumedSession } from '../session/commands.ts';
 import type { SessionEnd } from '../session/port.ts';
 import type { Positions, StoredShardOffset } from '../session/records.ts';
 import { FAILURE } from '../session/session.ts';
 import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
 import { keptFilters } from './edited-filters.ts';
+import { limitedToMqtt } from './mqtt-only.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
@@ -73,14 +74,15 @@ export class LocalClient extends Connection {
   #isWritable = false;
   #onReply: ((reply: Outgoing) => void) | undefined;
 
-  constructor(services: ConnectionServices, log: ClientLog) {
+  constructor(services: ConnectionServices, log: ClientLog, mqttOnly = false) {
     const stream = new Duplex({
       readableHighWaterMark: MAX_UNREAD_BYTES,
       read: () => queueMicrotask(() => this.#events?.drained()),
       write: (_chunk, _encoding, done) => done(),
     });
     const address = { host: 'bridge', port: 0 };
-    super(stream, servicesOfBridge(services), log, { ...address, endpoint: address, listener: 'bridge' });
+    const own = servicesOfBridge(services);
+    super(stream, mqttOnly ? limitedToMqtt(own) : own, log, { ...address, endpoint: address, listener: 'bridge' });
     this.#stream = stream;
     this.#feed = services.feed;
     this.#retained = services.retained;
@@ -194,7 +196,10 @@ export class LocalClient extends Connection {
   }
 
   override publishDenied(topic: string): void {
-    this.#events?.refused(topic, 'the name is reserved');
+    this.#events?.refused(
+      topic,
+      isServerOnly(topic) ? 'the name is reserved' : 'a topic or queue has this name, and mqttOnly is set',
+    );
   }
 
   override close(end: SessionEnd): void {

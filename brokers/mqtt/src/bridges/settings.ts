@@ -6,6 +6,7 @@ export interface BridgeSettings {
   readonly name: string;
   readonly address: string;
   readonly topics: readonly BridgeTopic[];
+  readonly mqttOnly?: boolean;
   readonly protocolVersion: 'mqttv50' | 'mqttv311';
   readonly remoteClientId?: string;
   readonly remoteUsername?: string;
@@ -107,6 +108,11 @@ export const bridgesSchema: JsonSchema = {
         maxItems: 100,
         description: 'What to exchange; the first rule that matches a message applies.',
         items: TOPIC,
+      },
+      mqttOnly: {
+        type: 'boolean',
+        description:
+          "Use MQTT's own topics only. If unset, a pattern such as # also reads and writes Kafka topics and AMQP queues.",
       },
       protocolVersion: {
         type: 'string',

@@ -12,11 +12,12 @@ export class ReadCheck {
   readonly #session: Session;
   /** Wildcard filters that match forbidden names. */
   #restricted: LazySet<string> = EMPTY_SET;
-  #checksEachName = false;
+  #checksEachName: boolean;
   /** The id of the topic whose message was allowed last. */
   #allowedTopic: string | undefined;
 
-  constructor(session: Session) {
+  constructor(session: Session, checksEachName = false) {
+    this.#checksEachName = checksEachName;
     this.#session = session;
   }
 

@@ -17,6 +17,15 @@ const HOST_FLAG: Readonly<Record<string, Flag>> = {
   host: { value: 'ADDRESS', help: 'IP address of the client; a rule may also give a network such as 10.0.0.0/8' },
 };
 
+const MQTT_ONLY = ' (MQTT only)';
+
+const RULE_FLAGS: Readonly<Record<string, Flag>> = {
+  ...ADMIN_FLAG,
+  ...HOST_FLAG,
+  'mqtt-only': { help: 'For allow on an mqtt-topic: exclude Kafka topics and AMQP queues with matching names' },
+  json: JSON_FLAG,
+};
+
 const NOTES = [
   `OPERATIONS: a comma-separated list of ${RULE_OPERATIONS.join(', ')}. RESOURCE: ${RULE_RESOURCES.join(', ')}.`,
   "NAME is an exact name, a prefix ('orders-*'), or '*' for all. For an mqtt-topic it is a filter, in which %u stands for the user and %c for the client id.",
@@ -41,8 +50,8 @@ export const aclLs: Command = {
       rules.length > 0
         ? table(
             ['RULE', 'USER', 'HOST', 'OPERATION', 'RESOURCE', 'NAME', 'FROM'],
-            rules.map(({ effect, user, host, operation, resource, name, from }) => [
-              ...[effect, printable(user), host, operation, resource],
+            rules.map(({ effect, user, host, operation, resource, name, from, mqttOnly }) => [
+              ...[effect, printable(user), host, operation, mqttOnly === true ? resource + MQTT_ONLY : resource],
               ...[printable(name) || '-', from],
             ]),
           )
@@ -55,7 +64,7 @@ export const aclAdd: Command = {
   ...RULE_OPERANDS,
   name: 'acl add',
   summary: 'Add a rule that allows or denies something',
-  flags: { ...ADMIN_FLAG, ...HOST_FLAG, json: JSON_FLAG },
+  flags: RULE_FLAGS,
   notes: NOTES,
   async run(call) {
     await new AdminClient(call).json('POST', RULES, ruleIn(call, aclAdd));
@@ -68,7 +77,7 @@ export const aclDelete: Command = {
   ...RULE_OPERANDS,
   name: 'acl delete',
   summary: 'Delete a rule; specify it as it was added',
-  flags: { ...ADMIN_FLAG, ...HOST_FLAG, json: JSON_FLAG },
+  flags: RULE_FLAGS,
   async run(call) {
     const { deleted } = await new AdminClient(call).json<{ deleted: number }>('DELETE', RULES, ruleIn(call, aclDelete));
     return printResult(call, { deleted }, () =>
@@ -101,14 +110,17 @@ export const aclExplain: Command = {
       ...(clientId && { clientId }),
     });
     const verdict = await new AdminClient(call).json<VerdictJson>('GET', `${RULES}/explain?${query}`);
-    const { allowed, role, rule } = verdict;
+    const { allowed, role, rule, mqttOnlyRule } = verdict;
     const why = rule === null ? `no rule matches, and the role is ${role}` : ruleText(rule);
-    return printResult(call, verdict, () => `${allowed ? 'Allowed' : 'Denied'}: ${why}\n`);
+    const limit = mqttOnlyRule
+      ? `"${ruleText(mqttOnlyRule)}" does not cover a Kafka topic or AMQP queue with such a name.\n`
+      : '';
+    return printResult(call, verdict, () => `${allowed ? 'Allowed' : 'Denied'}: ${why}\n${limit}`);
   },
 };
 
-function ruleText({ effect, user, operation, resource, name }: AccessRule): string {
-  return `${effect} ${printable(user)} ${operation} ${resource} ${printable(name)}`.trimEnd();
+function ruleText({ effect, user, operation, resource, name, mqttOnly }: AccessRule): string {
+  return `${effect} ${printable(user)} ${operation} ${resource} ${printable(name)}${mqttOnly === true ? MQTT_ONLY : ''}`.trimEnd();
 }
 
 function ruleIn({ operands, flags }: Call, command: Command): object {
@@ -123,6 +135,7 @@ function ruleIn({ operands, flags }: Call, command: Command): object {
     resource,
     ...(name !== undefined && { name }),
     ...(host !== undefined && { host }),
+    ...(flags.has('mqtt-only') && { mqttOnly: true }),
   };
 }
 

@@ -20,6 +20,7 @@ export const importMosquitto: Command = {
     role: { value: 'ROLE', help: 'Role of the users if there is no ACL file: write, read or none' },
     'plain-text': { help: 'Also import passwords that are not hashed, which mosquitto ignores' },
     overwrite: { help: 'Replace users that have another password or role (never admins), and restore deleted ones' },
+    narrow: { help: "Limit the rules that an earlier import made from this ACL file to MQTT's own topics" },
     'dry-run': DRY_RUN_FLAG,
     json: JSON_FLAG,
   },
@@ -43,7 +44,14 @@ export const importMosquitto: Command = {
       return EXIT.failed;
     }
     const passwords = passwordBytes && parsePasswordFile(passwordBytes, flags.has('plain-text'));
-    const job = { passwords, acl, role, overwrite: flags.has('overwrite'), validateOnly: flags.has('dry-run') };
+    const job = {
+      passwords,
+      acl,
+      role,
+      overwrite: flags.has('overwrite'),
+      narrow: flags.has('narrow'),
+      validateOnly: flags.has('dry-run'),
+    };
     const admin = new AdminClient(call);
     const report = await importMosquittoFiles(job, (body) => admin.json('POST', ACCESS_IMPORT, body));
     for (const warning of report.warnings) call.io.error(`warning: ${warning}\n`);

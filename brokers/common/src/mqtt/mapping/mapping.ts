@@ -25,6 +25,8 @@ export interface Destination {
   readonly key: string;
   /** Used if the topic has to be created. */
   readonly shards: number | undefined;
+  /** Set if the MQTT name is also the topic's name, but a rule or the catch-all topic takes it like any other. */
+  readonly isMapped?: true;
 }
 
 /** What the mapping needs to know of a topic. */
@@ -54,11 +56,12 @@ export class TopicMapping {
   destination(name: string, exists: (topic: string) => boolean): Destination {
     for (const [at, rule] of this.rules.entries()) {
       const key = this.#keyIn(at, name);
-      if (key !== undefined) return { topic: rule.topic, key, shards: rule.shards };
+      if (key !== undefined)
+        return { topic: rule.topic, key, shards: rule.shards, ...(name === rule.topic && { isMapped: true }) };
     }
     if (name !== this.catchAll && isTopicName(name) && exists(name))
       return { topic: name, key: name, shards: undefined };
-    return { topic: this.catchAll, key: name, shards: undefined };
+    return { topic: this.catchAll, key: name, shards: undefined, ...(name === this.catchAll && { isMapped: true }) };
   }
 
   /** The MQTT name of a record with this key. If it is `undefined`, MQTT subscribers don't get the record. */

@@ -41,6 +41,11 @@ export function hasWildcard(filter: string): boolean {
   return filter.includes('+') || filter.includes('#');
 }
 
+/** Whether a name or filter, which may have a rule's `%u` and `%c`, can match the name of a storage topic. */
+export function mayNameTopic(filter: string): boolean {
+  return /^(?:[\w.+#-]|%[uc])+(?:\/#)?$/.test(filter);
+}
+
 /** Whether the filter matches the name. This is the simple reference implementation that the trie is tested against. */
 export function filterMatches(filter: string, name: string): boolean {
   if (name.startsWith('$') && (filter.startsWith('+') || filter.startsWith('#'))) return false; // [MQTT-4.7.2-1]

@@ -52,7 +52,9 @@ export class TopicRouter {
   async #authorizeAndCreate(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {
     const authorizer = this.#authorizer;
     if (authorizer === undefined || client === undefined) return this.#createOnce(destination);
-    if (!authorizer.authorize(client, 'create', { type: 'mqtt-topic', name, topics: () => [destination.topic] }))
+    // only MQTT's own topics are created on first use
+    const resource = { type: 'mqtt-topic', name, topics: () => [destination.topic], isMqttOnly: () => true } as const;
+    if (!authorizer.authorize(client, 'create', resource))
       throw new RobustError('NOT_AUTHORIZED', `${client.name} may not create the topic ${destination.topic}`);
     return reportAutoCreated(authorizer, client, await this.#createOnce(destination));
   }

@@ -18,8 +18,8 @@ export const KEY_NULL = 'robust.key.null';
 
 /**
  * Converts a message to a record. `client` is the publisher's id, given when one of its own subscriptions is no-local.
- * `robust.key` is honoured only if the topic has exactly the message's name, because otherwise the key is needed to
- * recover the name.
+ * `robust.key` is honoured only if the message's name selects the topic itself, because otherwise the key is needed
+ * to recover the name.
  */
 export function toRecord(message: Message, destination: Destination, client?: string): RecordToWrite {
   let key: Uint8Array | null = keyOf(destination.key);
@@ -27,7 +27,7 @@ export function toRecord(message: Message, destination: Destination, client?: st
   let { properties } = message;
   const { user } = properties;
   if (user?.some(isPseudo)) {
-    const keyIsFree = destination.topic === message.topic;
+    const keyIsFree = destination.topic === message.topic && destination.isMapped !== true;
     const kept = user.filter(([name, text]) => {
       if (name === TOMBSTONE && text === '' && message.payload.length === 0) value = null;
       else if (keyIsFree && name === KEY) key = Buffer.from(text);
