@@ -159,6 +159,14 @@ export interface Broker {
    * A built-in route that a later release adds does not hide them; see docs/plug-in-names.md.
    */
   readonly routes?: readonly HttpRoute[];
+  /** Shown by `status`, `/readyz` and the dashboard. Called for each such request, so it must be fast and not throw. */
+  statusWarnings?(): readonly BrokerWarning[];
+}
+
+export interface BrokerWarning {
+  readonly code: string;
+  readonly where: string;
+  readonly detail: string;
 }
 
 export interface HttpRoute {

@@ -85,6 +85,10 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Use only one of them, or rename one. To choose between a plug-in and a built-in, set `use` as the hint says.',
   },
   // the node
+  AMQP_ARGUMENT_UNAPPLIED: {
+    means: 'In the last hour, this node accepted an AMQP argument, policy key or message property that has no effect.',
+    todo: 'The log names a queue, exchange or policy that uses it. Check in docs/amqp-arguments.md whether your application depends on it.',
+  },
   ANONYMOUS_ACCESS: {
     means:
       'Clients without a login may read or change data, and other machines or web pages can reach the port that the warning names.',

@@ -11,6 +11,7 @@ import { ConnectionGate, ConnectionSet, TickBudget, watchIsolation } from '@robu
 import {
   type Broker,
   type BrokerContext,
+  type BrokerWarning,
   type ConnectedClients,
   type HttpRoute,
   type Listener,
@@ -50,6 +51,7 @@ export class AmqpBroker implements Broker {
   readonly queues?: QueueSource;
   /** Closed with the broker. */
   management: { readonly routes: readonly HttpRoute[]; close(): Promise<void> } | undefined;
+  statusWarnings?: () => readonly BrokerWarning[];
   readonly #ctx: BrokerContext<AmqpSettings>;
   readonly #hosts: OpenHosts;
   readonly #services: AmqpServices;

@@ -24,6 +24,7 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
     if (bridge !== undefined) (await import('./bridge/join.ts')).joinBridge(ctx, hosts.topology, bridge);
     const broker = await AmqpBroker.open(ctx, hosts);
     broker.management = openManagement(ctx, hosts, broker);
+    broker.statusWarnings = () => hosts.topology.store.unapplied.warnings();
     return broker;
   },
 });

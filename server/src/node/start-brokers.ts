@@ -48,6 +48,7 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
       return openBroker(parts.memoryPlan.sized('brokers', broker), ctx);
     });
     brokers.push(running);
+    readiness.warningSources.push(() => running.statusWarnings?.() ?? []);
     parts.routes.add(broker.name, isBuiltIn(broker), running);
     if (!isBuiltIn(broker)) ofPlugIns.set(broker.name, running.listeners());
     shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());

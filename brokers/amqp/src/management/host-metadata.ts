@@ -4,7 +4,7 @@ import { AmqpError } from '../errors.ts';
 import { QUEUE_TYPES } from '../queue/rules.ts';
 import type { HostMetadata } from '../topology/entries.ts';
 import { badRequest, type Call } from './call.ts';
-import { type Json, parseObject, parseTags } from './json.ts';
+import { type Json, parseObject, parseQueueType, parseTags } from './json.ts';
 
 /** Receives the reason why a field is not applied. */
 type Skip = (reason: string) => void;
@@ -21,7 +21,7 @@ export function parseHostMetadata(json: Json, skip: Skip): HostMetadata {
   const { description, tags } = json;
   // RabbitMQ writes "undefined" for a virtual host without a default, and its web UI omits the underscores
   const type = json['default_queue_type'] || json['defaultqueuetype'] || 'undefined';
-  const defaultQueueType = QUEUE_TYPES.find((each) => type === each || type === `rabbit_${each}_queue`);
+  const defaultQueueType = parseQueueType(type);
   if (defaultQueueType === undefined && type !== 'undefined')
     skip(`default_queue_type is not set: it must be ${QUEUE_TYPES.join(' or ')}`);
   const metadata = defaultQueueType === undefined ? {} : { defaultQueueType };

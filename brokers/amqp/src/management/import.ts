@@ -1,10 +1,14 @@
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
+import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
+import { changedArguments } from '../topology/declarations.ts';
+import { typeOf } from '../topology/policies/applied.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { importHostMetadata } from './host-metadata.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
-import { type Json, parseExchange, parseName, parseObject, parseQueue } from './json.ts';
+import { looseFields, unreadFields } from './import-fields.ts';
+import { type Json, parseExchange, parseName, parseObject, parseQueue, parseQueueType } from './json.ts';
 import { mapInBatches } from './listing.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
@@ -35,11 +39,13 @@ export class Import {
   /** The virtual host that everything is imported into, if the path names one. */
   readonly #targetVhost: string | undefined;
   readonly #sections = new Map<string, readonly Json[]>();
+  readonly #looseFields: Json;
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
   constructor(call: Call, file: Json) {
     this.#call = call;
     this.#targetVhost = call.request.params['vhost'] === undefined ? undefined : call.host.name;
+    this.#looseFields = looseFields(file);
     for (const [section, items] of Object.entries(file))
       if (Array.isArray(items))
         this.#sections.set(
@@ -54,14 +60,14 @@ export class Import {
   async run(): Promise<ImportReport> {
     const call = this.#call;
     await this.#checkAllNodesApplyPolicies();
-    if (this.#targetVhost === undefined) await this.#importSection('vhosts', (item) => this.#addHost(item));
+    await this.#addHosts();
     await this.#addPolicies();
     await this.#importSection('exchanges', async (item) => {
-      await (await call.session(this.#vhostOf(item))).declareExchange(parseExchange(item['name'], item));
+      const declared = parseExchange(item['name'], item);
+      await (await call.session(this.#vhostOf(item))).declareExchange(declared);
+      this.#skipUnapplied('exchanges', item, 'arguments', unappliedExchangeArguments(declared));
     });
-    await this.#importSection('queues', async (item) => {
-      await (await call.session(this.#vhostOf(item))).ensureQueue(parseQueue(item['name'], item), true);
-    });
+    await this.#importSection('queues', (item) => this.#addQueue(item));
     await this.#importSection('bindings', async (item) => {
       const { source, destination, destination_type: destinationType } = item;
       if (destinationType !== 'queue' && destinationType !== 'exchange')
@@ -85,10 +91,44 @@ export class Import {
     return this.#report;
   }
 
+  async #addHosts(): Promise<void> {
+    const name = this.#targetVhost;
+    if (name === undefined) {
+      for (const field of Object.keys(this.#looseFields)) this.#skip(field, {}, 'this field is not supported');
+      return await this.#importSection('vhosts', (item) => this.#addHost(item));
+    }
+    // in the export of one virtual host, RabbitMQ has its metadata at the top level, and we have a list of one
+    const listed = this.#items('vhosts');
+    const source = listed.length === 1 ? listed[0] : listed.find((each) => each['name'] === name);
+    for (const other of listed)
+      if (other !== source) this.#skip('vhosts', other, 'an import into one vhost creates no other');
+    const item = { ...source, ...this.#looseFields, name };
+    await this.#tryImport('vhosts', item, () => this.#addHost(item));
+  }
+
   async #addHost(item: Json): Promise<void> {
     const name = parseHostName(item['name']);
     await this.#call.addHost(name);
     await importHostMetadata(this.#call, name, item, (reason) => this.#skip('vhosts', item, reason));
+  }
+
+  async #addQueue(item: Json): Promise<void> {
+    const vhost = this.#vhostOf(item);
+    const { defaultQueueType = 'classic' } = this.#call.topology.hostMetadata(vhost);
+    // `rabbitmqctl export_definitions` writes each queue's type, even if it is not among the arguments
+    const type = parseQueueType(item['type']) ?? defaultQueueType;
+    const table = {
+      ...(type !== defaultQueueType && { 'x-queue-type': type }),
+      ...parseObject(item['arguments'], 'arguments'),
+    };
+    const declared = parseQueue(item['name'], { ...item, arguments: table });
+    const known = await (await this.#call.session(vhost)).ensureQueue(declared, true);
+    this.#skipUnapplied('queues', item, 'arguments', [
+      ...unappliedQueueArguments(known.identity, known.arguments),
+      ...changedArguments(declared.arguments, known.arguments),
+    ]);
+    if (item['type'] && parseQueueType(item['type']) !== typeOf(known))
+      this.#skipUnapplied('queues', item, 'fields', ['type']);
   }
 
   async #addPolicies(): Promise<void> {
@@ -150,6 +190,7 @@ export class Import {
     if (!this.#call.may('alter')) this.#call.allow('alter', 'import definitions');
     try {
       await importItem();
+      this.#skipUnapplied(section, item, 'fields', unreadFields(section, item));
       return true;
     } catch (error) {
       if (!(error instanceof RobustError) || isStorageError(error)) throw error;
@@ -164,6 +205,10 @@ export class Import {
 
   #vhostOf(item: Json): string {
     return this.#targetVhost ?? parseName(item['vhost'], 'vhost');
+  }
+
+  #skipUnapplied(section: string, item: Json, what: 'arguments' | 'fields', names: readonly string[]): void {
+    if (names.length > 0) this.#skip(section, item, `imported, but these ${what} have no effect: ${names.join(', ')}`);
   }
 
   #skip(section: string, { vhost, name, user, source, destination }: Json, reason: string): void {

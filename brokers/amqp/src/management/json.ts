@@ -2,6 +2,7 @@
 import { MAX_VALUES } from '../limits.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
+import { QUEUE_TYPES, type QueueRules } from '../queue/rules.ts';
 import { badRequest } from './bad-request.ts';
 
 export type Json = Readonly<Record<string, unknown>>;
@@ -42,6 +43,11 @@ export function parseExchange(name: unknown, json: Json): ExchangeDeclaration {
 export function parseQueue(name: unknown, json: Json): QueueDeclaration {
   if (name === '') throw badRequest('a queue needs a name');
   return { ...parseDeclaration(name, json), exclusive: false };
+}
+
+/** RabbitMQ writes a type either by its name or as its Erlang module. Undefined for any other value. */
+export function parseQueueType(value: unknown): QueueRules['type'] | undefined {
+  return QUEUE_TYPES.find((type) => value === type || value === `rabbit_${type}_queue`);
 }
 
 export function parseTable(value: unknown, depth = 0, count: { values: number } = { values: 0 }): FieldTable {

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
+import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import { type KnownExchange, type KnownHost, type KnownQueue, policiesOf } from '../topology/catalog.ts';
 import { ClientContext } from '../topology/client-context.ts';
 import { digestOf, type PolicyEntry } from '../topology/entries.ts';
@@ -28,7 +29,7 @@ const OPERATOR_COMPONENT = 'operator_policy';
 
 export const policyEndpoints: readonly Endpoint[] = [...endpointsFor(false), ...endpointsFor(true)];
 
-/** The members of a queue or exchange that describe its policies. */
+/** The members of a queue or exchange that describe its policies, and what has no effect on it. */
 export function appliedPoliciesToJson(known: KnownQueue | KnownExchange): Json {
   const { applied } = known;
   const skipped = [...applied.regular.skipped, ...applied.operator.skipped].map(({ name, definition }) => ({
@@ -39,11 +40,16 @@ export function appliedPoliciesToJson(known: KnownQueue | KnownExchange): Json {
   const unapplied = [policy, operator]
     .flatMap((each) => [...(each?.definition.keys() ?? [])])
     .filter((key) => !applied.arguments.has(argumentOf(key)));
+  const ofDeclaration =
+    known.kind === 'queue'
+      ? unappliedQueueArguments(known.identity, known.arguments)
+      : unappliedExchangeArguments(known);
   return {
     policy: policy?.name ?? null,
     operator_policy: operator?.name ?? null,
     effective_policy_definition: tableToJson(definitionFrom(applied.arguments)),
     ...(unapplied.length > 0 && { unapplied_policy_keys: [...new Set(unapplied)] }),
+    ...(ofDeclaration.length > 0 && { unapplied_arguments: ofDeclaration }),
     ...(skipped.length > 0 && { skipped_policies: skipped }),
   };
 }
@@ -161,8 +167,7 @@ async function putPolicy(call: Call, entry: PolicyEntry): Promise<void> {
   if (alternate !== undefined) client.allow('write', 'exchange', alternate || 'amq.default');
   await call.topology.putPolicy(entry);
   call.changed(`set the ${isOperator ? 'operator ' : ''}policy ${name} in the vhost ${vhost}: ${describe(entry)}`);
-  const keys = unappliedKeys(definition, isOperator);
-  if (keys.length > 0) ctx.logger.warn({ vhost, policy: name, keys }, 'some keys of a policy have no effect');
+  call.topology.store.unapplied.report('policy', entry, unappliedKeys(definition, isOperator));
 }
 
 function describe({ pattern, applyTo, priority, definition }: PolicyEntry): string {

@@ -16,8 +16,15 @@ export const vhostEndpoints: readonly Endpoint[] = [
   endpoint('PUT vhosts/{vhost}', 'Creates a virtual host, or sets its metadata', async (call) => {
     const name = parseHostName(call.param('vhost'));
     call.allow('alter', `make the vhost ${name}`);
-    const warn = (reason: string): void => call.managed.ctx.logger.warn({ vhost: name }, reason);
-    const metadata = parseHostMetadata(parseObject(call.request.body), warn);
+    const report = (field: string): void =>
+      call.topology.store.unapplied.report('vhost', { vhost: name, name }, [field]);
+    const warn = (reason: string): void => {
+      call.managed.ctx.logger.warn({ vhost: name }, reason);
+      report('default_queue_type');
+    };
+    const body = parseObject(call.request.body);
+    const metadata = parseHostMetadata(body, warn);
+    if (String(body['tracing']) === 'true') report('tracing');
     const isNew = await call.addHost(name);
     await changeHostMetadata(call, name, metadata, warn);
     return createdOrNoContent(isNew);

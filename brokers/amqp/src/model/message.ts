@@ -44,6 +44,8 @@ export interface Properties {
 export interface Message {
   readonly exchange: string;
   readonly routingKey: string;
+  /** The keys of the removed `BCC` header. They route the message again if it is dead-lettered. */
+  readonly bccKeys?: readonly string[] | undefined;
   readonly properties: Properties;
   readonly body: Uint8Array;
   /** Set by AMQP 1.0 publishers: the additional data that 1.0 receivers need. Stored unchanged. */
@@ -54,8 +56,9 @@ export interface Message {
 const VALUE_BYTES = 128;
 
 /** Estimates a message's size in memory, for memory limits. */
-export function sizeInMemory({ properties: { headers }, body, sections }: Message): number {
-  return body.length + (sections?.length ?? 0) + tableSizeInMemory(headers);
+export function sizeInMemory({ properties: { headers }, body, sections, bccKeys }: Message): number {
+  const keyBytes = bccKeys?.reduce((sum, key) => sum + VALUE_BYTES + key.length, 0) ?? 0;
+  return body.length + keyBytes + (sections?.length ?? 0) + tableSizeInMemory(headers);
 }
 
 export function tableSizeInMemory(table: FieldTable | undefined): number {

@@ -6,6 +6,7 @@ import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { QueueSource, RecordToWrite } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
+import type { UnappliedLog } from './unapplied-log.ts';
 
 export interface QueueIdentity extends QueueDeclaration {
   readonly vhost: string;
@@ -26,6 +27,7 @@ export interface QueueIdentity extends QueueDeclaration {
 
 export interface QueueStore {
   readonly source?: QueueSource;
+  readonly unapplied: UnappliedLog;
   /** Validates a declaration before the queue is created. @throws PRECONDITION_FAILED for invalid arguments */
   check(queue: QueueDeclaration): void;
   /** The name of the topic that holds, or would hold, a queue's messages. Access rules refer to this name. */

@@ -5,6 +5,7 @@ import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { TopologyCallbacks } from '../model/stored-queue.ts';
+import type { UnappliedLog } from '../model/unapplied-log.ts';
 import type { DeathReason } from './death.ts';
 import type { InFlight } from './in-flight.ts';
 import type { LateClaims } from './late-claims.ts';
@@ -29,6 +30,7 @@ export interface QueueServices
   /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TimeBudget;
   readonly losses: LostMessageCounters;
+  readonly unapplied: UnappliedLog;
   readonly claims: LateClaims;
   readonly keepAcknowledgedMs: number;
 }

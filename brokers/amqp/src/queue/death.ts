@@ -53,7 +53,8 @@ export function* deadLetterOf(
   }
   if (deadLetterRoutingKey !== undefined) headers.delete('CC');
   const routingKey = deadLetterRoutingKey ?? message.routingKey;
-  const letter = { ...message, exchange, routingKey, properties: { ...properties, headers } };
+  const bccKeys = deadLetterRoutingKey === undefined ? message.bccKeys : undefined;
+  const letter = { ...message, exchange, routingKey, bccKeys, properties: { ...properties, headers } };
   const targets = (yield* topology.route(identity, letter)).filter(({ identity }) => !isCycle(history, identity.name));
   return { message: letter, targets };
 }

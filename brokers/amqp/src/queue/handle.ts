@@ -23,6 +23,7 @@ import { ServedQueue } from './served.ts';
 import type { QueueSpec } from './spec.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
+import { unappliedConsumerArguments } from './unapplied.ts';
 
 /** How long a call waits for a queue that is moving between nodes. */
 const CALL_TIMEOUT_MS = 30_000;
@@ -32,6 +33,8 @@ const RETRY_MS = 20;
 const MAX_RETRY_MS = 500;
 /** How often a relay checks that its target node still owns the queue. */
 const POLL_INTERVAL_MS = 500;
+/** RabbitMQ 4's quorum queues prefer messages above this priority. Those of RabbitMQ 3, like ours, do not. */
+const MAX_NORMAL_PRIORITY = 4;
 
 interface AttachedConsumer {
   readonly consumer: Consumer;
@@ -124,6 +127,8 @@ export class QueueHandle implements StoredQueue {
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
+    if (this.#spec.rules.type === 'quorum' && (message.properties.priority ?? 0) > MAX_NORMAL_PRIORITY)
+      this.#shared.unapplied.report('message', this.identity, ['priority']);
     const target = this.#isClosed
       ? undefined
       : refusesWhenFull(this.#spec.rules)
@@ -166,6 +171,8 @@ export class QueueHandle implements StoredQueue {
       );
     const attached: AttachedConsumer = { consumer, isStarted: false, subscription: undefined };
     await this.#call((server) => this.#attach(attached, server, true));
+    const unapplied = unappliedConsumerArguments(this.#spec.rules, consumer.arguments);
+    this.#shared.unapplied.report('consumer', this.identity, unapplied);
     return {
       pump: () => {
         attached.isStarted = true;

@@ -4,6 +4,7 @@ import type { BrokerContext, QueueSource } from '@robustmq/core';
 import { openShare } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
+import { UnappliedLog } from '../model/unapplied-log.ts';
 import { type AmqpSettings, DEFAULT_UNACKNOWLEDGED_BYTES } from '../settings.ts';
 import { releaseAbandonedClaims } from './abandoned-claims.ts';
 import type { QueueServices } from './backing.ts';
@@ -31,6 +32,7 @@ export function openQueueStore(ctx: BrokerContext<StoreSettings>, topologyCallba
 
 class Store implements QueueStore {
   readonly source: QueueSource;
+  readonly unapplied: UnappliedLog;
   readonly #shared: QueueServices;
   readonly #broker: string;
   /** Handles by queue id, and by topic name. */
@@ -45,6 +47,7 @@ class Store implements QueueStore {
     this.#broker = ctx.instance;
     const { maxUnacknowledgedBytes = DEFAULT_UNACKNOWLEDGED_BYTES } = config;
     const queueMemory = openShare(ctx, 'queues', config.maxQueueMemoryBytes);
+    this.unapplied = new UnappliedLog(ctx);
     this.#shared = {
       ...ctx,
       topology: topologyCallbacks,
@@ -60,6 +63,7 @@ class Store implements QueueStore {
       readAhead: openShare(ctx, 'read-ahead', maxUnacknowledgedBytes / 4),
       budget: new TimeBudget(ctx.clock),
       losses: new LostMessageCounters(ctx),
+      unapplied: this.unapplied,
       claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };

@@ -1,7 +1,7 @@
 /** Converts a message to a record and back. docs/records.md is the specification. */
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
-import { MAX_STORED_VALUES } from '../limits.ts';
+import { MAX_CC_KEYS, MAX_STORED_VALUES } from '../limits.ts';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';
 import { bytesOf, textOf } from '../v091/codec/text.ts';
@@ -51,10 +51,14 @@ const NO_BYTES = Buffer.alloc(0);
 
 /** Converts a message to a record. The routing key header is omitted if it equals `queue`. */
 export function toRecord(message: Message, queue: string, timestamp: number): RecordToWrite {
-  const { exchange, routingKey, properties, sections } = message;
+  const { exchange, routingKey, properties, sections, bccKeys } = message;
   const headers: RecordHeader[] = [];
   if (exchange !== '') headers.push({ key: EXCHANGE, value: bytesOf(exchange) });
-  if (routingKey !== queue) headers.push({ key: ROUTING_KEY, value: bytesOf(routingKey) });
+  // earlier releases use the last of these headers, and so do not show BCC keys to consumers either
+  if (bccKeys !== undefined)
+    for (const value of bccKeys.map((each) => bytesOf(each)))
+      if (value.length <= MAX_NAME_BYTES) headers.push({ key: ROUTING_KEY, value });
+  if (routingKey !== queue || bccKeys !== undefined) headers.push({ key: ROUTING_KEY, value: bytesOf(routingKey) });
   for (const [name, key] of STRING_PROPERTIES) {
     const text = properties[name];
     if (text !== undefined) headers.push({ key, value: bytesOf(text) });
@@ -95,6 +99,8 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
     body,
   };
   let fields: Map<string, FieldValue> | undefined;
+  let hasRoutingKey = false;
+  let bccKeys: string[] | undefined;
   const budget = { valuesLeft: MAX_STORED_VALUES };
   for (const { key, value } of record.headers ?? []) {
     if (budget.valuesLeft <= 0) break;
@@ -110,6 +116,11 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
         for (const [name, field] of table) fields.set(name, field);
         continue;
       }
+      if (key === ROUTING_KEY && value.length <= MAX_NAME_BYTES) {
+        if (hasRoutingKey) bccKeys ??= [];
+        if (bccKeys !== undefined && bccKeys.length < MAX_CC_KEYS) bccKeys.push(message.routingKey);
+        hasRoutingKey = true;
+      }
       if (value.length <= MAX_NAME_BYTES && applyReservedHeader(message, properties, key, textIn(value))) continue;
     }
     budget.valuesLeft--;
@@ -120,6 +131,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
   if (record.key !== null)
     fields = (fields ?? new Map<string, FieldValue>()).set(KEY_HEADER, { type: 'S', value: record.key });
   if (fields !== undefined) properties.headers = fields;
+  if (bccKeys !== undefined) message.bccKeys = bccKeys;
   return message;
 }
 

@@ -2,6 +2,7 @@
 import { AmqpError } from '../errors.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
+import { extensionsIn } from '../queue/unapplied.ts';
 import { CONSISTENT_HASH, ROUTINGS, type Routing } from './entries.ts';
 import { comparable, textOf } from './fields.ts';
 import { describeResource } from './refusals.ts';
@@ -97,6 +98,13 @@ export function checkSameQueue(vhost: string, received: QueueDeclaration, curren
   if (!current.exclusive) checkSame(what, 'durable', received.durable, current.durable);
   checkSame(what, 'auto_delete', received.autoDelete, current.autoDelete);
   checkSameArguments(what, QUEUE_ARGUMENTS, received.arguments, current.arguments);
+}
+
+/** The arguments of an accepted redeclaration that differ from the queue's, and so have no effect. */
+export function changedArguments(received: FieldTable, current: FieldTable): string[] {
+  return extensionsIn(received).filter(
+    (name) => normalizedArgument(name, received.get(name)) !== normalizedArgument(name, current.get(name)),
+  );
 }
 
 function checkWeight(key: string): void {

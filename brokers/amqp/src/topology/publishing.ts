@@ -6,6 +6,7 @@ import { MAX_CC_KEYS, MAX_HEADERS, STEPS_PER_YIELD } from '../limits.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { ttlOf } from '../record/record.ts';
+import { withoutBcc } from './bcc.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
 import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
@@ -193,7 +194,7 @@ export class Publishing {
     if (queues.length === 0 && exchange.name === '' && !isReplyQueue(message.routingKey))
       client.allow('write', 'queue', message.routingKey);
 
-    const stored = withoutBcc(message);
+    const stored = withoutBcc(message, queues);
     let checks: Promise<unknown> | undefined;
     let steps = 0;
     for (const queue of queues) {
@@ -318,13 +319,6 @@ function severityOf(outcome: Outcome): number {
 function outcomeOf(error: unknown): Outcome {
   if (error instanceof SchemaMismatch) return preconditionFailed(error.message);
   return isStorageError(error) && error.retryable ? 'refused' : asAmqpError(error);
-}
-
-function withoutBcc(message: Message): Message {
-  if (message.properties.headers?.has('BCC') !== true) return message;
-  const headers = new Map(message.properties.headers);
-  headers.delete('BCC');
-  return { ...message, properties: { ...message.properties, headers } };
 }
 
 function delayOf({ type }: KnownExchange, { properties }: Message): number {

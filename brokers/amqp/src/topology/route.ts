@@ -36,7 +36,7 @@ export function* route(
   skipped?: Set<KnownQueue>,
 ): Steps<Destinations> {
   const { headers = NO_FIELDS } = message.properties;
-  const keys = keysOf(message.routingKey, headers);
+  const keys = keysOf(message, headers);
   if (first.name === '' && keys.length === 1) {
     const queue = host.queues.get(message.routingKey);
     if (queue === undefined) return { queues: [] };
@@ -81,9 +81,9 @@ function mayEnqueue(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite):
   return isImplicitlyAllowed || mayWrite(queue.resource);
 }
 
-function keysOf(routingKey: string, headers: FieldTable): string[] {
-  if (!headers.has('CC') && !headers.has('BCC')) return [routingKey];
-  const keys = new Set([routingKey]);
+function keysOf({ routingKey, bccKeys }: Message, headers: FieldTable): string[] {
+  if (bccKeys === undefined && !headers.has('CC') && !headers.has('BCC')) return [routingKey];
+  const keys = new Set([routingKey, ...(bccKeys ?? [])]);
   for (const name of KEY_HEADERS) {
     const header = headers.get(name);
     if (header?.type === 'A') for (const field of header.value) keys.add(textOf(field) ?? routingKey);

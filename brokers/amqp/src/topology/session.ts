@@ -11,10 +11,12 @@ import type {
   QueueCounts,
   QueueDeclaration,
 } from '../model/port.ts';
+import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
 import { deadLetterUserOf, maySetUpDeadLetters } from './dead-letter-route.ts';
 import {
+  changedArguments,
   checkAlternate,
   checkBinding,
   checkHashArguments,
@@ -76,6 +78,7 @@ export class Session implements HostSession {
       client.changed('create', 'exchange', name);
     }
     checkSameExchange(client.vhost, declared, known);
+    client.topology.store.unapplied.report('exchange', known, unappliedExchangeArguments(declared));
   }
 
   async checkExchange(given: string): Promise<void> {
@@ -143,6 +146,9 @@ export class Session implements HostSession {
       ...known.identity,
       arguments: known.arguments,
     });
+    const { unapplied } = client.topology.store;
+    unapplied.report('queue', known.identity, unappliedQueueArguments(known.identity, known.arguments));
+    unapplied.report('redeclaration', known.identity, changedArguments(given.arguments, known.arguments));
     await this.#takeOverDeadLetters(known);
     this.#publishing.use(known);
     return known;

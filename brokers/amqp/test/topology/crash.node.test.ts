@@ -12,6 +12,7 @@ const EXCHANGE = { ...QUEUE, name: 'x', type: 'fanout', internal: false };
 async function open(meta, topics, step = (write) => write()) {
   const store = {
     check: () => {},
+    unapplied: { report() {} },
     topicOf: (_, name) => name,
     restrictsTopic: () => false,
     create: ({ id }) => step(async () => topics.add(id)),

@@ -3,7 +3,14 @@ import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
 import { textOf } from '../fields.ts';
 import { isReplyQueue } from '../reply-names.ts';
-import { ALTERNATE_KEY, argumentsFrom, isSupportedKey, mergeArguments, type TargetType } from './definition.ts';
+import {
+  ALTERNATE_KEY,
+  argumentsFrom,
+  effectiveArguments,
+  isSupportedKey,
+  mergeArguments,
+  type TargetType,
+} from './definition.ts';
 import { type Match, NO_MATCH, type PolicySet } from './policy-set.ts';
 
 const EXCHANGE_ARGUMENTS = ['x-dead-letter-exchange', ALTERNATE_KEY];
@@ -46,13 +53,13 @@ export function applyPolicies(host: HostPolicies, target: PolicyTarget, before?:
   const ofPolicy = regular.policy && argumentsFrom(regular.policy.definition, type, declared);
   const own = ofPolicy === undefined ? target.imported : withImportedRoute(ofPolicy, target.imported);
   const limits = operator.policy === undefined ? NO_FIELDS : operatorArguments(operator.policy.definition, type);
-  const table = mergeArguments(own, limits);
+  const table = mergeArguments(limits, own);
   const setsRoute = ofPolicy?.has('x-dead-letter-exchange') && !declared.has('x-dead-letter-exchange');
   return {
     regular,
     operator,
     arguments: table,
-    effective: mergeArguments(declared, table),
+    effective: effectiveArguments(type, declared, table),
     deadLetterUser: setsRoute ? regular.policy?.user : undefined,
   };
 }

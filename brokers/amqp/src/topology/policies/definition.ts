@@ -8,30 +8,26 @@ import { integerOf, textOf } from '../fields.ts';
 export type TargetType = 'exchange' | QueueRules['type'];
 
 export const ALTERNATE_KEY = 'alternate-exchange';
+const OPERATOR_LIMIT_KEYS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'delivery-limit'];
 /** The keys that an operator policy can set. */
-const OPERATOR_KEYS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'delivery-limit'];
+const OPERATOR_KEYS = [...OPERATOR_LIMIT_KEYS, 'overflow'];
 /** If such a key is set twice, the lower value wins. */
-const LIMIT_KEYS = [...OPERATOR_KEYS, 'max-age', 'consumer-timeout'];
+const LIMIT_KEYS = [...OPERATOR_LIMIT_KEYS, 'max-age', 'consumer-timeout'];
 /** Each acts like the queue argument of the same name with the prefix `x-`. */
 const QUEUE_KEYS = [...LIMIT_KEYS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key'];
 
-const MIRRORING_KEYS = [
-  'ha-mode',
-  'ha-params',
-  'ha-sync-mode',
+const MIRRORING_KEYS = ['ha-mode', 'ha-params', 'ha-sync-mode', 'ha-promote-on-shutdown', 'ha-promote-on-failure'];
+const CLASSIC_ONLY_KEYS = [...MIRRORING_KEYS, 'queue-mode', 'queue-master-locator'];
+const QUORUM_ONLY_KEYS = ['delivery-limit', 'dead-letter-strategy', 'target-group-size'];
+const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'initial-cluster-size'];
+const MEMORY_KEYS = ['max-in-memory-length', 'max-in-memory-bytes'];
+const OTHER_STORAGE_KEYS = [
+  ...MEMORY_KEYS,
+  'queue-leader-locator',
+  'queue-version',
   'ha-sync-batch-size',
-  'ha-promote-on-shutdown',
-  'ha-promote-on-failure',
-];
-const CLASSIC_ONLY_KEYS = [...MIRRORING_KEYS, 'queue-mode', 'queue-version', 'queue-master-locator'];
-const QUORUM_ONLY_KEYS = ['delivery-limit', 'dead-letter-strategy'];
-const STREAM_ONLY_KEYS = [
-  'max-age',
-  'stream-max-segment-size-bytes',
   'stream-filter-size-bytes',
-  'initial-cluster-size',
 ];
-const OTHER_STORAGE_KEYS = ['queue-leader-locator', 'target-group-size', 'max-in-memory-length', 'max-in-memory-bytes'];
 /** As in RabbitMQ, a policy with one of these keys does not apply at all to a queue of that type. */
 const CONFLICTING_KEYS: Readonly<Record<TargetType, readonly string[]>> = {
   exchange: [],
@@ -40,6 +36,7 @@ const CONFLICTING_KEYS: Readonly<Record<TargetType, readonly string[]>> = {
   stream: [
     ...CLASSIC_ONLY_KEYS,
     ...QUORUM_ONLY_KEYS,
+    ...MEMORY_KEYS,
     'message-ttl',
     'expires',
     'max-length',
@@ -47,6 +44,12 @@ const CONFLICTING_KEYS: Readonly<Record<TargetType, readonly string[]>> = {
     'dead-letter-exchange',
     'dead-letter-routing-key',
   ],
+};
+
+/** As in RabbitMQ, a policy's value replaces these declared arguments, even if it is a higher limit. */
+const OVERRIDDEN_ARGUMENTS: Readonly<Partial<Record<TargetType, readonly string[]>>> = {
+  quorum: ['x-overflow'],
+  stream: ['x-max-age', 'x-max-length-bytes'],
 };
 
 export function conflictingKeys(definition: FieldTable, type: TargetType): string[] {
@@ -104,6 +107,12 @@ export function argumentOf(key: string): string {
 /** The inverse of {@link argumentsFrom}. */
 export function definitionFrom(table: FieldTable): FieldTable {
   return new Map([...table].map(([name, field]) => [name.replace(/^x-/, ''), field]));
+}
+
+export function effectiveArguments(type: TargetType, declared: FieldTable, ofPolicies: FieldTable): FieldTable {
+  const merged = mergeArguments(declared, ofPolicies);
+  const overriding = [...ofPolicies].filter(([name]) => OVERRIDDEN_ARGUMENTS[type]?.includes(name));
+  return overriding.length === 0 ? merged : new Map([...merged, ...overriding]);
 }
 
 /**
