@@ -182,6 +182,8 @@ export interface HttpRequest {
   readonly principal: Principal;
   readonly params: Readonly<Record<string, string>>;
   readonly query: Readonly<Record<string, string>>;
+  /** By lower-case name, without `authorization`, `proxy-authorization` and `cookie`. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** Parsed JSON; undefined without a body. */
   readonly body: unknown;
 }

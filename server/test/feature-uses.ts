@@ -42,6 +42,7 @@ export const USES = {
     durable: true,
   }),
   'amqp-default-queue-type': { listed: 'virtual host typed', begin: importDefaultQueueType },
+  'amqp-limits': byManagementApi('limit max-queues in virtual host /', 'vhost-limits/%2F/max-queues', { value: 100 }),
   'amqp-policies': byManagementApi('policy short in virtual host /', 'policies/%2F/short', {
     pattern: '.*',
     definition: { 'max-length': 5 },

@@ -85,6 +85,27 @@ function policyRows(kind) {
   ];
 }
 
+/** The rows of `vhost-limits` or `user-limits`. */
+function limitRows(kind, create) {
+  const [all, params] = [`${kind}-limits`, (a) => [a.id, 'max-connections']];
+  const isSet = async (a) => (await a.site.api('GET', `/api/${all}/${a.id}`)).includes('max-connections');
+  const prepare = async (a) => {
+    await create(a);
+    await a.site.api('PUT', `/api/${all}/${a.id}/max-connections`, { value: 5 });
+  };
+  const [one, lists] = [`${all}/{${kind}}/{name}`, kind === 'user' ? [all, `${all}/{user}`] : []];
+  return [
+    ...lists.map((path) => managementRoute(`GET ${path}`, ALTER, { params, prepare, shows: (a) => a.id })),
+    managementRoute(`PUT ${one}`, ALTER, { params, prepare: create, body: { value: 5 }, audit: 'to 5', effect: isSet }),
+    managementRoute(`DELETE ${one}`, ALTER, {
+      params,
+      prepare,
+      audit: 'clear max-connections',
+      effect: async (a) => !(await isSet(a)),
+    }),
+  ];
+}
+
 export const managementRows = [
   managementRoute('GET overview', QUEUE, { shows: /"queues":[1-9]/ }),
   managementRoute('GET vhosts', QUEUE, { shows: '"/"' }),
@@ -97,6 +118,17 @@ export const managementRows = [
     effect: async (a) => !(await hasHost(a)),
   }),
   managementRoute('GET connections', ALTER, { prepare: openConnection, shows: (a) => a.id }),
+  ...limitRows('user', addUser),
+  ...limitRows('vhost', (a) => a.site.api('PUT', `/api/vhosts/${a.id}`)),
+  managementRoute('GET vhost-limits', QUEUE, {
+    prepare: (a) => a.site.api('PUT', '/api/vhost-limits/%2F/max-queues', { value: -1 }),
+    shows: '"/"',
+  }),
+  managementRoute('GET parameters', ['describe-configs cluster']),
+  managementRoute('PUT cluster-name', ALTER, { body: { name: 'east' }, audit: 'cluster name to east' }),
+  managementRoute('PUT feature-flags/{name}/enable', ALTER, { params: 'quorum_queue' }),
+  managementRoute('GET connections/username/{user}', ALTER, { params: 'another' }),
+  managementRoute('DELETE connections/username/{user}', ALTER, { params: 'another', audit: 'connections of another' }),
   managementRoute('GET nodes', ['describe cluster']),
   managementRoute('GET nodes/{name}', ['describe cluster'], { params: 'robustmq@1' }),
   managementRoute('GET users', ALTER),

@@ -391,6 +391,7 @@ export const http = {
         'ready-to-serve-clients',
         'node-is-quorum-critical',
         'port-listener/{port}',
+        'certificate-expiration/{within}/{unit}',
         'protocol-listener/{protocol}',
       ].map((check) => `GET /api/health/checks/${check}`),
     ],

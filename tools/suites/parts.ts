@@ -141,6 +141,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['rabbitmq', 'rabbit-hole'],
     run: 'vitest run --project amqp-management',
   },
+  'rabbit-hole': {
+    what: "the test suite of the Go client for RabbitMQ's management API",
+    needs: ['rabbit-hole-suite'],
+    run: 'node test/rabbit-hole/run.ts',
+  },
   differential: {
     what: 'generated scenarios give the same results as on the original brokers, also under faults',
     needs: ['commands mosquitto', 'rabbitmq', 'kafka'],

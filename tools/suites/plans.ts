@@ -93,6 +93,7 @@ export const ALL: readonly Step[] = [
   { suite: 'migrating', minutes: 15 },
   { suite: 'lag-monitors', minutes: 10 },
   { suite: 'amqp-management', minutes: 8 },
+  { suite: 'rabbit-hole', minutes: 8 },
   { suite: 'mqtt-clients', minutes: 10 },
   { suite: 'quic', minutes: 8 },
   { suite: 'quic-flowsdk', minutes: 4 },

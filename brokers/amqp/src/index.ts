@@ -22,7 +22,8 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
     const hosts = await openVirtualHosts<AmqpSettings>(ctx, openQueueStore);
     const bridge = Bridge.of(ctx.storage);
     if (bridge !== undefined) (await import('./bridge/join.ts')).joinBridge(ctx, hosts.topology, bridge);
-    const broker = await AmqpBroker.open(ctx, hosts);
+    // unlike the sessions of management requests, those of connections count towards limits
+    const broker = await AmqpBroker.open(ctx, { ...hosts, open: async (...who) => (await hosts.open(...who)).admit() });
     broker.management = openManagement(ctx, hosts, broker);
     broker.statusWarnings = () => hosts.topology.store.unapplied.warnings();
     return broker;

@@ -25,6 +25,7 @@ export {
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { mayNameTopic } from './mqtt/mapping/names.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
+export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
 export { ConnectionGate } from './net/connection-gate.ts';

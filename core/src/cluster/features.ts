@@ -25,6 +25,7 @@ export type Feature =
   | 'added-engines'
   | 'amqp-consistent-hash'
   | 'amqp-default-queue-type'
+  | 'amqp-limits'
   | 'amqp-policies'
   | 'archive-tiers'
   | 'consumer-protocol'
@@ -56,6 +57,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: "a virtual host's default queue type",
     risk: 'It creates classic queues, and refuses clients that declare a quorum queue or stream without its type',
     toClear: 'Make clients declare `x-queue-type`, and set `default_queue_type` to `classic` in each virtual host',
+  },
+  'amqp-limits': {
+    since: '0.1.1',
+    what: 'limits of virtual hosts and users',
+    risk: "It does not enforce them, and misreads a virtual host's limits",
+    toClear: 'Delete each limit under `/api/vhost-limits` and `/api/user-limits`',
   },
   'amqp-policies': {
     since: 'a633bc55',

@@ -10,6 +10,7 @@ import { BUILT_IN_ROUTE } from './paths.ts';
 /** Large enough for a broker's definitions with 100,000 bindings. */
 const BODY_LIMIT = 16 * 1024 * 1024;
 const MAX_JSON_VALUES = 1_500_000;
+const CREDENTIAL_HEADERS = ['authorization', 'proxy-authorization', 'cookie'];
 /** No route of the Admin API begins with this. */
 const TO_PLUG_IN = '/api/-';
 
@@ -37,7 +38,13 @@ export function brokerRoutes(parent: FastifyInstance, table: RouteTable): void {
           status,
           headers = {},
           body,
-        } = await route.handle({ principal, params, query, body: parse(request.body) });
+        } = await route.handle({
+          principal,
+          params,
+          query,
+          headers: headersOf(request.raw),
+          body: parse(request.body),
+        });
         return sendJson(reply.code(status).headers(headers), body);
       },
     );
@@ -99,4 +106,9 @@ function parse(body: unknown): unknown {
   } catch {
     throw invalidRequest('the body is not JSON');
   }
+}
+
+function headersOf({ headers }: IncomingMessage): Record<string, string> {
+  const passed = Object.entries(headers).filter(([name]) => !CREDENTIAL_HEADERS.includes(name));
+  return Object.fromEntries(passed.map(([name, value]) => [name, String(value)]));
 }

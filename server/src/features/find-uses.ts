@@ -37,6 +37,12 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   },
   'amqp-consistent-hash': ({ meta }) => newerAmqpEntries(meta, ['exchange/']),
   'amqp-default-queue-type': ({ meta }) => hostsWithDefaultQueueType(meta),
+  'amqp-limits': async ({ meta, access }) => [
+    ...(await newerAmqpEntries(meta, ['limit/'])),
+    ...[...access.users()].flatMap(({ name, attributes }) =>
+      Object.keys(attributes?.['amqpLimits'] ?? {}).map((limit) => `limit ${limit} of user ${name}`),
+    ),
+  ],
   'amqp-policies': ({ meta }) => newerAmqpEntries(meta, ['0-operator-policy/', '0-policy/']),
   'archive-tiers': ({ storage }) => settingsWith('archive-tiers', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),

@@ -20,6 +20,7 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
       expect(json.imported).toEqual({
         vhosts: 2,
         policies: 1,
+        parameters: 1,
         exchanges: 3,
         queues: 4,
         bindings: 5,
@@ -29,7 +30,7 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
       });
       expect(json.skipped.map(({ section, name }) => `${section} ${name}`)).toEqual([
         ...['users guest', 'topic_permissions alice', 'permissions alice'],
-        ...['parameters limits', 'global_parameters internal_cluster_id'],
+        ...['global_parameters internal_cluster_id'],
       ]);
       await node.stop();
       node = await start();

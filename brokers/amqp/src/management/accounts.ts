@@ -1,5 +1,6 @@
 import { Access, type UserChange, type UserRow } from '@robustmq/broker-common';
 import type { AccessRule, Role } from '@robustmq/core';
+import { type LimitValues, userLimitsIn } from '../topology/limits.ts';
 import { badRequest, type Call, requireFound } from './call.ts';
 import { filterInSlices, sortByName } from './listing.ts';
 import {
@@ -39,6 +40,7 @@ export interface Account {
 
 export interface User extends Account, Pick<UserRow, 'role' | 'passwordHash'> {
   readonly name: string;
+  readonly limits: LimitValues;
 }
 
 /** The cluster's users and access rules, as RabbitMQ's users and permissions. Callers check for `alter` first. */
@@ -234,7 +236,7 @@ function userOf(name: string, { role, passwordHash, attributes }: Omit<UserRow, 
   const isCurrent = account.tags.includes(ADMIN_TAG) === (role === 'admin');
   const others = account.tags.filter((tag) => tag !== ADMIN_TAG);
   const tags = isCurrent ? account.tags : role === 'admin' ? [ADMIN_TAG, ...others] : others;
-  return { ...account, name, role, tags, ...(passwordHash && { passwordHash }) };
+  return { ...account, name, role, tags, limits: userLimitsIn(attributes), ...(passwordHash && { passwordHash }) };
 }
 
 function accountIn(attributes: UserRow['attributes']): Account {

@@ -10,6 +10,7 @@ import {
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
+import type { AmqpSettings } from '../settings.ts';
 import type { KnownHost } from '../topology/catalog.ts';
 import type { Session } from '../topology/session.ts';
 import type { Topology } from '../topology/topology.ts';
@@ -19,7 +20,7 @@ import type { NameFilter } from './name-filter.ts';
 import type { NodeReports } from './node-reports.ts';
 
 export interface ManagementContext {
-  readonly ctx: BrokerContext;
+  readonly ctx: BrokerContext<AmqpSettings>;
   readonly hosts: OpenVirtualHosts;
   readonly reports: NodeReports;
   readonly nameFilter: NameFilter;

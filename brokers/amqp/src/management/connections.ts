@@ -1,4 +1,5 @@
 /** Connections, channels and consumers of the whole cluster. */
+import { isUtf8 } from 'node:buffer';
 import type { HttpResponse } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
@@ -7,9 +8,25 @@ import type { Json } from './json.ts';
 import { listing } from './listing.ts';
 import type { Report, ReportRequest } from './node-reports.ts';
 
+const MAX_REASON_LENGTH = 255;
+
 export const connectionEndpoints: readonly Endpoint[] = [
   endpoint('GET connections', 'Connections to all nodes', list('connections')),
   endpoint('GET vhosts/{vhost}/connections', 'Connections to a virtual host', list('connections')),
+  endpoint('GET connections/username/{user}', 'Connections of a user', async (call) => {
+    const user = call.param('user');
+    if ((visibleConnections(call).user ?? user) !== user) call.allow('alter', `list the connections of ${user}`);
+    const report = await call.managed.reports.collect({ kind: 'connections', user }, call.pace);
+    return withIncompleteNodes(await listRows(call, report.rows), report);
+  }),
+  endpoint('DELETE connections/username/{user}', 'Closes the connections of a user', async (call) => {
+    const user = call.param('user');
+    call.allow('alter', `close the connections of ${user}`);
+    const report = await call.managed.reports.collect({ kind: 'close', user, reason: reasonOf(call) }, call.pace);
+    call.changed(`close the connections of ${user}`);
+    completeRows(report);
+    return NO_CONTENT;
+  }),
   endpoint('GET connections/{name}', 'One connection', async (call) =>
     ok(requireFound((await rowsOfConnection(call, 'connections', call.param('name')))[0])),
   ),
@@ -61,7 +78,18 @@ async function listRows(call: Call, rows: readonly Json[]): Promise<HttpResponse
 async function rowsOfConnection(call: Call, kind: ReportRequest['kind'], name: string): Promise<readonly Json[]> {
   const { reports } = call.managed;
   const nodes = reports.nodes().filter((id) => id === nodeIdIn(name));
-  const { rows, incomplete } = await reports.collect({ kind, name, ...visibleConnections(call) }, call.pace, nodes);
+  const request = { kind, name, reason: reasonOf(call), ...visibleConnections(call) };
+  return completeRows(await reports.collect(request, call.pace, nodes));
+}
+
+/** Node.js decodes headers as Latin-1, but most tools send UTF-8. */
+function reasonOf({ request }: Call): string {
+  const bytes = Buffer.from(request.headers?.['x-reason'] ?? '', 'latin1');
+  return bytes.toString(isUtf8(bytes) ? 'utf8' : 'latin1').slice(0, MAX_REASON_LENGTH);
+}
+
+/** @throws INTERNAL_ERROR if a node did not answer */
+function completeRows({ rows, incomplete }: Report): readonly Json[] {
   if (incomplete.length > 0) throw new AmqpError('INTERNAL_ERROR', `node ${incomplete[0]} did not answer`);
   return rows;
 }

@@ -2,9 +2,12 @@ import { isPredeclared, type KnownQueue } from '../topology/catalog.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
 import { bindingToJson, visibleBindings } from './bindings.ts';
 import { type Call, type Endpoint, endpoint, ok } from './call.ts';
+import { globalParameters } from './cluster-name.ts';
 import { exchangeToJson, visibleExchanges } from './exchanges.ts';
 import { Import } from './import.ts';
 import { type Json, parseObject, tableToJson } from './json.ts';
+import { listUserLimits } from './limits.ts';
+import { parametersOf } from './parameters.ts';
 import { exportPolicies } from './policies.ts';
 import { queueDeclarationToJson, visibleQueues } from './queues.ts';
 import { hostDefinitionToJson } from './vhosts.ts';
@@ -15,12 +18,17 @@ const exportAll: Endpoint['handle'] = async (call) => {
   const exchanges = (await visibleExchanges(call)).filter(({ name }) => !isPredeclared(name));
   const { catalog } = call.topology;
   const bindings = [...queues, ...(await visibleExchanges(call))].flatMap(({ id }) => [...catalog.bindingsTo(id)]);
+  const isWhole = call.request.params['vhost'] === undefined;
   return ok({
     product_name: 'RobustMQ',
     rabbit_version: RABBITMQ_VERSION,
     rabbitmq_version: RABBITMQ_VERSION,
     vhosts: call.hosts.map(({ name }) => hostDefinitionToJson(call, name)),
-    ...exportPolicies(call.hosts, [...queues, ...exchanges]),
+    policies: exportPolicies(call.hosts, [...queues, ...exchanges]),
+    parameters: parametersOf(call.hosts),
+    ...(isWhole && { global_parameters: globalParameters(call) }),
+    // RabbitMQ has these in `users`, which are not exported because their password hashes are never returned
+    ...(isWhole && call.may('alter') && { user_limits: await listUserLimits(call) }),
     queues: await call.pace.map(queues, (queue) => queueDefinitionToJson(call, queue)),
     exchanges: await call.pace.map(exchanges, exchangeToJson),
     bindings: await call.pace.map(await visibleBindings(call, bindings), bindingToJson),

@@ -1,4 +1,5 @@
 /** Health checks for probes. Each returns 200, or 503 with a reason. */
+import { certificatesExpireAt } from '@robustmq/broker-common/internal';
 import type { HttpResponse, Topic } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { badRequest, type Call, type Endpoint, endpoint, ok } from './call.ts';
@@ -9,6 +10,8 @@ import { visibleQueues } from './queues.ts';
 
 const PASSED = ok({ status: 'ok' });
 const MAX_LISTED_QUEUES = 100;
+const DAY_MS = 86_400_000;
+const DAYS_IN = new Map(Object.entries({ days: 1, weeks: 7, months: 365.25 / 12, years: 365.25 }));
 
 export const healthEndpoints: readonly Endpoint[] = [
   ...['alarms', 'local-alarms'].map((name) =>
@@ -49,6 +52,11 @@ export const healthEndpoints: readonly Endpoint[] = [
     'Fails if Meta or a replicated queue would lose its majority without another node',
     checkQuorums,
   ),
+  endpoint(
+    'GET health/checks/certificate-expiration/{within}/{unit}',
+    'Fails if a certificate of an AMQP listener expires within this time',
+    checkCertificates,
+  ),
 ];
 
 async function checkAlarms(call: Call): Promise<HttpResponse> {
@@ -81,6 +89,23 @@ async function checkQuorums(call: Call): Promise<HttpResponse> {
     .slice(0, MAX_LISTED_QUEUES)
     .map(({ name, identity }) => ({ name, virtual_host: identity.vhost }));
   return failed('some queues would lose the majority of their copies without another node', { queues });
+}
+
+async function checkCertificates(call: Call): Promise<HttpResponse> {
+  const { config, clock, node } = call.managed.ctx;
+  const days = DAYS_IN.get(call.param('unit'));
+  if (days === undefined || !/^\d{1,6}$/.test(call.param('within')))
+    throw badRequest(`the time must be a number and one of ${[...DAYS_IN.keys()].join(', ')}`);
+  const until = clock.wall() + Number(call.param('within')) * days * DAY_MS;
+  const expired: Json[] = [];
+  for (const { tls, port } of config.listeners ?? []) {
+    if (tls === undefined) continue;
+    const at = certificatesExpireAt(tls);
+    if (at === undefined) return failed(`the certificate of port ${port} cannot be read`);
+    if (at <= until)
+      expired.push({ node: nodeNameOf(node.id), protocol: 'amqp/ssl', port, expires_on: new Date(at).toISOString() });
+  }
+  return expired.length === 0 ? PASSED : failed('Certificates expiring', { expired });
 }
 
 /** Considers only the queues that the user may see. */

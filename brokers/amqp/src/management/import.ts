@@ -5,10 +5,12 @@ import { changedArguments } from '../topology/declarations.ts';
 import { typeOf } from '../topology/policies/applied.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
+import { importClusterName, isClusterName } from './cluster-name.ts';
 import { importHostMetadata } from './host-metadata.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
 import { looseFields, unreadFields } from './import-fields.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue, parseQueueType } from './json.ts';
+import { importHostLimits, importUserLimits, isHostLimits, limitsOfUsers } from './limits.ts';
 import { mapInBatches } from './listing.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
@@ -25,6 +27,7 @@ export interface ImportReport {
 }
 
 const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions', 'topic_permissions'];
+const PARAMETER_SECTIONS = ['parameters', 'global_parameters', 'user_limits'];
 /** Bindings are imported concurrently so that they share metadata commits. */
 const BINDING_CONCURRENCY = 400;
 /** Policies are imported one at a time, in order of priority, so that no queue gets the wrong one meanwhile. */
@@ -53,7 +56,7 @@ export class Import {
           items.map((item) => parseObject(item, `each entry of ${section}`)),
         );
       else if (SECTIONS.includes(section)) throw badRequest(`${section} must be a list`);
-    if (!SECTIONS.some((section) => this.#sections.has(section)))
+    if (![...SECTIONS, ...PARAMETER_SECTIONS].some((section) => this.#sections.has(section)))
       throw badRequest(`the body has none of ${SECTIONS.join(', ')}: send a definitions file`);
   }
 
@@ -85,6 +88,15 @@ export class Import {
     await this.#importSection('permissions', (item) =>
       importPermission(call, item, (reason) => this.#skip('permissions', item, reason)),
     );
+    // limits come last, because a virtual host may have more queues than its limit allows
+    await this.#importSome('parameters', isHostLimits, (item) => importHostLimits(call, this.#vhostOf(item), item));
+    this.#sections.set('user_limits', [...this.#items('user_limits'), ...limitsOfUsers(this.#items('users'))]);
+    await this.#importSome(
+      'user_limits',
+      () => true,
+      (item) => importUserLimits(call, item),
+    );
+    await this.#importSome('global_parameters', isClusterName, (item) => importClusterName(call, item));
     for (const [section, items] of this.#sections)
       if (!SECTIONS.includes(section))
         for (const item of items) this.#skip(section, item, 'this section is not supported');
@@ -170,6 +182,22 @@ export class Import {
     );
     throw badRequest(
       `the import stopped before exchanges and queues, because the policy '${name}' sets a dead-letter exchange and was refused. Correct or remove it, and import again: ${refusal?.reason}`,
+    );
+  }
+
+  /** Imports the supported items of a section, and leaves the others to be reported. */
+  async #importSome(
+    section: string,
+    isSupported: (item: Json) => boolean,
+    importItem: (item: Json) => Promise<void>,
+  ): Promise<void> {
+    const items = this.#items(section);
+    if (!items.some(isSupported)) return;
+    this.#sections.set(section, items.filter(isSupported));
+    await this.#importSection(section, importItem);
+    this.#sections.set(
+      section,
+      items.filter((item) => !isSupported(item)),
     );
   }
 

@@ -1,4 +1,4 @@
-/** A queue's `message_stats`: RabbitMQ's names for its totals, and their rates. */
+/** A queue's totals and lengths under RabbitMQ's names, and their rates. */
 import type { BrokerContext, QueueTotals, Shard } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
@@ -21,13 +21,25 @@ interface Sample {
   readonly totals: QueueTotals;
 }
 
+interface LengthSample {
+  readonly at: number;
+  readonly timestamp: number;
+  readonly lengths: Readonly<Record<string, number>>;
+}
+
+interface Window<T> {
+  readonly older: T;
+  readonly newer: T;
+}
+
 /**
  * Computes rates from the totals that earlier requests to this node saw, so that queues that nobody asks about cost
  * nothing. A rate covers at least the window, or the time since the previous request if that is longer.
  */
 export class MessageStats {
   readonly #ctx: Pick<BrokerContext, 'storage' | 'clock'>;
-  readonly #samples = new WeakMap<KnownQueue, { older: Sample; newer: Sample }>();
+  readonly #samples = new WeakMap<KnownQueue, Window<Sample>>();
+  readonly #lengths = new WeakMap<KnownQueue, Window<LengthSample>>();
 
   constructor(ctx: Pick<BrokerContext, 'storage' | 'clock'>) {
     this.#ctx = ctx;
@@ -41,16 +53,31 @@ export class MessageStats {
     return rate === undefined ? stats : { ...stats, publish: { total: totals?.published ?? 0, rate } };
   }
 
+  /**
+   * `NAME_details` for each length: its change per second and, if `maxAgeMs` is positive, the up to three samples that
+   * requests have taken in that time, newest first.
+   */
+  lengthDetails(known: KnownQueue, lengths: LengthSample['lengths'], maxAgeMs: number): Json {
+    const { clock } = this.#ctx;
+    const now = { at: clock.monotonic(), timestamp: Math.round(clock.wall()), lengths };
+    const { older, newer } = advance(this.#lengths.get(known), now);
+    this.#lengths.set(known, { older, newer });
+    const seconds = Math.max(now.at - older.at, RATE_WINDOW_MS) / 1000;
+    const recent = [...new Set([now, newer, older])].filter(({ at }) => now.at - at < maxAgeMs);
+    const details = Object.entries(lengths).map(([name, length]) => {
+      const rate = rounded((length - (older.lengths[name] ?? 0)) / seconds);
+      const samples = recent.map((each) => ({ sample: each.lengths[name], timestamp: each.timestamp }));
+      return [`${name}_details`, { rate, ...(samples.length > 0 && { samples }) }];
+    });
+    return Object.fromEntries(details);
+  }
+
   #sample(known: KnownQueue, totals: QueueTotals): Stats {
     const now = { at: this.#ctx.clock.monotonic(), totals };
     const kept = this.#samples.get(known);
     // totals restart when the queue moves to another node
     const isReset = kept === undefined || NAMES.some((name) => count(now, name) < count(kept.newer, name));
-    const samples = isReset
-      ? { older: now, newer: now }
-      : now.at - kept.newer.at >= RATE_WINDOW_MS
-        ? { older: kept.newer, newer: now }
-        : kept;
+    const samples = advance(isReset ? undefined : kept, now);
     this.#samples.set(known, samples);
     const seconds = Math.max(now.at - samples.older.at, RATE_WINDOW_MS) / 1000;
     return Object.fromEntries(
@@ -81,9 +108,18 @@ export function statsToJson(stats: Stats): Json {
   return Object.fromEntries(
     Object.entries(stats).flatMap(([name, { total, rate }]) => [
       [name, total],
-      [`${name}_details`, { rate: Math.round(rate * 1000) / 1000 }],
+      [`${name}_details`, { rate: rounded(rate) }],
     ]),
   );
+}
+
+function advance<T extends { readonly at: number }>(kept: Window<T> | undefined, now: T): Window<T> {
+  if (kept === undefined) return { older: now, newer: now };
+  return now.at - kept.newer.at >= RATE_WINDOW_MS ? { older: kept.newer, newer: now } : kept;
+}
+
+function rounded(rate: number): number {
+  return Math.round(rate * 1000) / 1000;
 }
 
 function count({ totals }: Sample, name: keyof Stats): number {

@@ -1,13 +1,20 @@
 import { reachableNodes } from '@robustmq/broker-common/internal';
-import { type BrokerContext, Pace } from '@robustmq/core';
+import { type BrokerContext, type Listener, Pace } from '@robustmq/core';
 import { BYTES_CODEC, JSON_CODEC, Service } from '@robustmq/core/internal';
 import type { ClientConnection } from '../services.ts';
-import { type ConnectionFilter, type RowKind, rowsOf, selectConnection } from './connection-rows.ts';
+import { type ConnectionFilter, nodeNameOf, type RowKind, rowsOf, selectConnection } from './connection-rows.ts';
 import type { Json } from './json.ts';
 
 /** `status` has one row per node. `close` closes the selected connections, and has an empty row for each. */
 export interface ReportRequest extends ConnectionFilter {
   readonly kind: RowKind | 'status' | 'close';
+  /** What the clients of closed connections are told. */
+  readonly reason?: string | undefined;
+}
+
+export interface ReportedBroker {
+  readonly connections: Iterable<ClientConnection>;
+  listeners(): readonly Listener[];
 }
 
 export interface Report {
@@ -26,14 +33,14 @@ const NEWLINE = 0x0a;
  */
 export class NodeReports {
   readonly #ctx: BrokerContext;
-  readonly #connections: () => Iterable<ClientConnection>;
+  readonly #broker: ReportedBroker;
   readonly #service: Service<ReportRequest, Uint8Array>;
   readonly #startedAt: number;
   readonly close: () => void;
 
-  constructor(ctx: BrokerContext, connections: () => Iterable<ClientConnection>) {
+  constructor(ctx: BrokerContext, broker: ReportedBroker) {
     this.#ctx = ctx;
-    this.#connections = connections;
+    this.#broker = broker;
     this.#startedAt = ctx.clock.monotonic();
     this.#service = new Service(ctx.nodes, `${ctx.instance}.management`, {
       request: JSON_CODEC,
@@ -86,9 +93,9 @@ export class NodeReports {
   }
 
   /** Also yields undefined once per connection, so that the caller can pause while few connections match. */
-  *#rows({ kind, ...filter }: ReportRequest): Generator<Json | undefined> {
+  *#rows({ kind, reason, ...filter }: ReportRequest): Generator<Json | undefined> {
     const totals = { connections: 0, channels: 0 };
-    for (const connection of [...this.#connections()]) {
+    for (const connection of [...this.#broker.connections]) {
       yield undefined;
       const open = selectConnection(this.#ctx, connection, filter);
       if (open === undefined) continue;
@@ -96,13 +103,19 @@ export class NodeReports {
         totals.connections++;
         totals.channels += open.details.channels.length;
       } else if (kind === 'close') {
-        connection.kick('Closed via management plugin');
+        connection.kick(reason || 'Closed via management plugin');
         yield {};
       } else yield* rowsOf(this.#ctx, kind, open);
     }
     if (kind !== 'status') return;
     const uptime = Math.round(this.#ctx.clock.monotonic() - this.#startedAt);
-    yield { node: this.#ctx.node.id, ...totals, uptime, memory: process.memoryUsage.rss() };
+    const listeners = this.#broker.listeners().map(({ protocol, host, port }) => ({
+      node: nodeNameOf(this.#ctx.node.id),
+      protocol: protocol === 'amqp-tls' ? 'amqp/ssl' : protocol,
+      ip_address: host,
+      port,
+    }));
+    yield { node: this.#ctx.node.id, ...totals, listeners, uptime, memory: process.memoryUsage.rss() };
   }
 }
 

@@ -1,7 +1,11 @@
 /** Cluster-wide endpoints: totals, nodes, feature flags. */
+
 import { settlesWithin } from '@robustmq/core/internal';
+import { DELAYED_EXCHANGE } from '../topology/declarations.ts';
+import { ROUTINGS } from '../topology/entries.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
-import { type Call, type Endpoint, endpoint, ok, requireFound } from './call.ts';
+import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
+import { clusterNameOf } from './cluster-name.ts';
 import { nodeNameOf } from './connection-rows.ts';
 import { visibleConnections, withIncompleteNodes } from './connections.ts';
 import { visibleExchanges } from './exchanges.ts';
@@ -32,8 +36,10 @@ export const nodeEndpoints: readonly Endpoint[] = [
       product_name: 'RobustMQ',
       rabbitmq_version: RABBITMQ_VERSION,
       management_version: RABBITMQ_VERSION,
-      cluster_name: ctx.node.clusterId,
+      cluster_name: clusterNameOf(call),
       node: nodeNameOf(ctx.node.id),
+      exchange_types: [...ROUTINGS, DELAYED_EXCHANGE].map((name) => ({ name, enabled: true })),
+      ...(call.may('describe') && { listeners: report.rows.flatMap(({ listeners = [] }) => listeners) }),
       message_stats: statsToJson(allStats),
       rates_mode: 'basic',
       disable_stats: false,
@@ -52,11 +58,17 @@ export const nodeEndpoints: readonly Endpoint[] = [
     };
     return withIncompleteNodes(ok(columnSelector(call)(overview)), report);
   }),
-  endpoint('GET cluster-name', 'The id of the cluster', async ({ managed }) =>
-    ok({ name: managed.ctx.node.clusterId }),
-  ),
   endpoint('GET feature-flags', 'RabbitMQ feature flags that the node supports', async () =>
     ok(FEATURE_FLAGS.map((name) => ({ name, state: 'enabled', stability: 'stable', provided_by: 'rabbit' }))),
+  ),
+  endpoint(
+    'PUT feature-flags/{name}/enable',
+    'Succeeds for the listed flags, which are always enabled',
+    async (call) => {
+      call.allow('alter', 'enable feature flags');
+      if (!FEATURE_FLAGS.includes(call.param('name'))) throw badRequest('unsupported');
+      return NO_CONTENT;
+    },
   ),
   endpoint('GET nodes', 'The nodes that serve AMQP', async (call) =>
     listing(call, await listNodes(call), (node) => node),
@@ -74,6 +86,7 @@ async function listNodes(call: Call): Promise<(Json & { readonly name: string })
   call.allow('describe', 'list the nodes');
   const { reports } = call.managed;
   const live = reports.nodes();
+  const cutOff = call.managed.ctx.storage.nodes?.().filter(({ isCutOff }) => isCutOff) ?? [];
   const [{ rows }, down] = await Promise.all([reports.collect({ kind: 'status' }, call.pace, live), downMembers(call)]);
   return [...new Set([...live, ...down])].map((id) => {
     const status = rows.find(({ node }) => node === id);
@@ -81,6 +94,7 @@ async function listNodes(call: Call): Promise<(Json & { readonly name: string })
       name: nodeNameOf(id),
       type: 'disc',
       running: status !== undefined,
+      partitions: cutOff.flatMap((other) => (other.id === id ? [] : nodeNameOf(other.id))),
       ...(status && { uptime: status['uptime'], mem_used: status['memory'], sockets_used: status['connections'] }),
     };
   });

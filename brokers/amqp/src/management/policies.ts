@@ -55,16 +55,14 @@ export function appliedPoliciesToJson(known: KnownQueue | KnownExchange): Json {
 }
 
 /** The policies in a definitions file. `targets` are the exported queues and exchanges. */
-export function exportPolicies(
-  hosts: readonly KnownHost[],
-  targets: readonly (KnownQueue | KnownExchange)[],
-): { readonly policies: Json[]; readonly parameters: Json[] } {
-  return {
-    policies: [...hosts.flatMap(({ policies }) => policies.all.map(policyToJson)), ...importedAsPolicies(targets)],
-    parameters: hosts
-      .flatMap(({ operatorPolicies }) => operatorPolicies.all.map(policyToJson))
-      .map(({ vhost, name, ...value }) => ({ vhost, component: OPERATOR_COMPONENT, name, value })),
-  };
+export function exportPolicies(hosts: readonly KnownHost[], targets: readonly (KnownQueue | KnownExchange)[]): Json[] {
+  return [...hosts.flatMap(({ policies }) => policies.all.map(policyToJson)), ...importedAsPolicies(targets)];
+}
+
+export function operatorPolicyParameters(hosts: readonly KnownHost[]): Json[] {
+  return hosts
+    .flatMap(({ operatorPolicies }) => operatorPolicies.all.map(policyToJson))
+    .map(({ vhost, name, ...value }) => ({ vhost, component: OPERATOR_COMPONENT, name, value }));
 }
 
 export function isOperatorPolicy(parameter: Json): boolean {

@@ -67,13 +67,21 @@ async function queueToJson(call: Call, known: KnownQueue): Promise<Json> {
     state: counts === undefined ? 'down' : 'running',
     ...(identity.node === undefined && { topic: resource.name }),
     ...(counts && {
-      messages: counts.messages + counts.unacknowledged,
-      messages_ready: counts.messages,
-      messages_unacknowledged: counts.unacknowledged,
+      ...lengthsToJson(call, known, counts),
       consumers: counts.consumers,
     }),
     ...(stats && { message_stats: statsToJson(stats) }),
   };
+}
+
+function lengthsToJson({ request: { query }, managed }: Call, known: KnownQueue, counts: QueueCounts): Json {
+  const lengths = {
+    messages: counts.messages + counts.unacknowledged,
+    messages_ready: counts.messages,
+    messages_unacknowledged: counts.unacknowledged,
+  };
+  if (query['disable_stats'] === 'true') return lengths;
+  return { ...lengths, ...managed.stats.lengthDetails(known, lengths, 1000 * Number(query['lengths_age'] ?? 0)) };
 }
 
 async function listQueues(call: Call): Promise<HttpResponse> {

@@ -1,21 +1,25 @@
 /**
  * The subset of RabbitMQ's management HTTP API that tools need most, with the same response shapes and status codes.
  */
-import { type BrokerContext, type HttpResponse, type HttpRoute, type Listener, RobustError } from '@robustmq/core';
+
+import { type BrokerContext, type HttpResponse, type HttpRoute, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import type { ClientConnection } from '../services.ts';
+import type { AmqpSettings } from '../settings.ts';
 import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
 import { bindingEndpoints } from './bindings.ts';
 import { badRequest, Call, type ManagementContext } from './call.ts';
+import { clusterNameEndpoints } from './cluster-name.ts';
 import { connectionEndpoints } from './connections.ts';
 import { definitionEndpoints } from './definitions.ts';
 import { exchangeEndpoints } from './exchanges.ts';
 import { healthEndpoints } from './health.ts';
+import { limitEndpoints } from './limits.ts';
 import { MessageStats } from './message-stats.ts';
 import { messageEndpoints } from './messages.ts';
 import { NameFilter } from './name-filter.ts';
 import { nodeEndpoints } from './node.ts';
-import { NodeReports } from './node-reports.ts';
+import { NodeReports, type ReportedBroker } from './node-reports.ts';
+import { parameterEndpoints } from './parameters.ts';
 import { permissionEndpoints } from './permissions.ts';
 import { policyEndpoints } from './policies.ts';
 import { queueEndpoints } from './queues.ts';
@@ -28,11 +32,11 @@ export interface Management {
 }
 
 export function openManagement(
-  ctx: BrokerContext,
+  ctx: BrokerContext<AmqpSettings>,
   hosts: OpenVirtualHosts,
-  broker: { readonly connections: Iterable<ClientConnection>; listeners(): readonly Listener[] },
+  broker: ReportedBroker,
 ): Management {
-  const reports = new NodeReports(ctx, () => broker.connections);
+  const reports = new NodeReports(ctx, broker);
   const nameFilter = new NameFilter();
   return {
     routes: managementRoutes({
@@ -53,6 +57,7 @@ export function openManagement(
 function managementRoutes(managed: ManagementContext): HttpRoute[] {
   const endpoints = [
     nodeEndpoints,
+    clusterNameEndpoints,
     healthEndpoints,
     vhostEndpoints,
     connectionEndpoints,
@@ -63,6 +68,8 @@ function managementRoutes(managed: ManagementContext): HttpRoute[] {
     bindingEndpoints,
     messageEndpoints,
     policyEndpoints,
+    limitEndpoints,
+    parameterEndpoints,
     definitionEndpoints,
   ];
   return endpoints.flat().map(({ handle, ...described }) => ({

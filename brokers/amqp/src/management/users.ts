@@ -107,7 +107,7 @@ function parseHash(text: unknown, algorithmName: unknown): PasswordHash {
 }
 
 /** The hash is left out, because the Admin API does not reveal it either. */
-function userToJson({ name, tags, passwordHash }: User): Json {
+function userToJson({ name, tags, limits, passwordHash }: User): Json {
   const algorithm = ALGORITHMS.find(([, ours]) => ours === passwordHash?.algorithm)?.[0];
-  return { name, tags, limits: {}, ...(algorithm && { hashing_algorithm: algorithm }) };
+  return { name, tags, limits, ...(algorithm && { hashing_algorithm: algorithm }) };
 }

@@ -1,6 +1,7 @@
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { Accounts } from './accounts.ts';
 import { badRequest, type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
+import { nodeNameOf } from './connection-rows.ts';
 import { changeHostMetadata, hostMetadataToJson, parseHostMetadata } from './host-metadata.ts';
 import { type Json, parseName, parseObject } from './json.ts';
 import { listing } from './listing.ts';
@@ -42,16 +43,13 @@ export const vhostEndpoints: readonly Endpoint[] = [
       return NO_CONTENT;
     },
   ),
-  // Terraform's provider reads the limits with each virtual host
-  endpoint(
-    'GET vhost-limits/{vhost}',
-    'An empty list, since virtual hosts have no limits of their own',
-    async (call) => {
-      await call.visibleHost();
-      return ok([]);
-    },
-  ),
 ];
+
+/** Every live node with an AMQP broker serves every virtual host. */
+function hostWithState(call: Call, name: string): Json {
+  const states = call.managed.reports.nodes().map((id) => [nodeNameOf(id), 'running']);
+  return { ...hostToJson(call, name), cluster_state: Object.fromEntries(states) };
+}
 
 export function parseHostName(value: unknown): string {
   if (value === '') throw badRequest('a vhost needs a name');

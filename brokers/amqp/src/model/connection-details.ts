@@ -4,6 +4,8 @@ import type { FieldTable } from './message.ts';
 export interface ConnectionDetails {
   readonly protocol: 'AMQP 0-9-1' | 'AMQP 1.0';
   readonly vhost: string;
+  /** The address of the listener, as advertised to this client. */
+  readonly endpoint: { readonly host: string; readonly port: number };
   readonly properties?: FieldTable;
   readonly heartbeatSeconds?: number;
   /** Whether its publishers are waiting for storage. */

@@ -13,12 +13,25 @@ export interface VirtualHosts {
    * @throws NOT_ALLOWED
    */
   open(name: string, principal: Principal, user?: string): Promise<HostSession>;
+  /** The name that an operator has given the cluster. */
+  clusterName?(): string | undefined;
+}
+
+/** Counts one connection and its channels towards the limits of its virtual host and user. */
+export interface Admission {
+  /** @returns a promise only if a limit must be checked. It rejects with NOT_ALLOWED. */
+  openChannel(): Promise<void> | undefined;
+  closeChannel(): void;
+  /** Stops counting the connection and its channels. */
+  release(): void;
 }
 
 /** One connection's session in a virtual host. It owns the exclusive queues that it declares. */
 export interface HostSession {
   /** Whether it has used queues on several engine instances. */
   readonly usesSeveralInstances?: boolean;
+  /** Released when the session closes. */
+  readonly admission?: Admission | undefined;
   declareExchange(exchange: ExchangeDeclaration): Promise<void>;
   /** A passive declaration. @throws NOT_FOUND */
   checkExchange(name: string): Promise<void>;

@@ -53,6 +53,7 @@ export interface KnownBinding extends Route, Omit<BindingEntry, 'arguments'> {
 export interface KnownHost extends HostPolicies {
   readonly name: string;
   readonly exchanges: Map<string, KnownExchange>;
+  readonly limits: Map<string, number>;
   readonly queues: Map<string, KnownQueue>;
 }
 
@@ -194,6 +195,7 @@ export class Catalog {
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.add(entry.vhost);
     else if (entry.kind === 'policy') policiesOf(host, entry).add(entry);
+    else if (entry.kind === 'limit') host.limits.set(entry.name, entry.value);
     else if (entry.kind === 'exchange') this.#addExchange(host, entry);
     else if (entry.kind === 'binding') this.#addBinding({ ...entry, key, arguments: loadTable(entry.arguments) });
     else if (entry.unfinished === undefined) this.#addQueue(host, entry);
@@ -204,6 +206,7 @@ export class Catalog {
     const host = this.#contentsOf(entry.vhost);
     if (entry.kind === 'vhost') this.#hostNames.delete(entry.vhost);
     else if (entry.kind === 'policy') policiesOf(host, entry).delete(entry.name);
+    else if (entry.kind === 'limit') host.limits.delete(entry.name);
     else if (entry.kind === 'binding') this.#removeBinding(key);
     else if (entry.kind === 'queue') this.#removeQueue(host, entry.id);
     else {
@@ -218,6 +221,7 @@ export class Catalog {
     host = {
       name: vhost,
       exchanges: new Map(),
+      limits: new Map(),
       queues: new Map(),
       policies: new PolicySet(),
       operatorPolicies: new PolicySet(),

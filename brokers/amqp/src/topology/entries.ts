@@ -5,7 +5,7 @@ import type { FieldTable } from '../model/message.ts';
 import type { QueueRules } from '../queue/rules.ts';
 import { comparableTable, type SavedTable } from './fields.ts';
 
-export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry;
+export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry | LimitEntry;
 
 export interface HostMetadata {
   readonly description?: string;
@@ -83,14 +83,23 @@ export interface PolicyEntry {
   readonly user: StoredPrincipal;
 }
 
+/** One limit of a virtual host. */
+export interface LimitEntry {
+  readonly kind: 'limit';
+  readonly vhost: string;
+  readonly name: string;
+  readonly value: number;
+}
+
 /** The node feature that a release needs to understand the entry. Undefined if all releases do. */
 export function featureOf(entry: Entry): string | undefined {
+  if (entry.kind === 'limit') return 'amqp-limits';
   if (entry.kind === 'policy') return 'amqp-policies';
   return 'routing' in entry && entry.routing === CONSISTENT_HASH ? 'amqp-consistent-hash' : undefined;
 }
 
 /** The key of an entry. Names are hashed, because two 255-byte names do not fit in a Meta key. */
-export function keyOf(kind: 'vhost' | 'exchange' | 'queue', vhost: string, name = ''): string {
+export function keyOf(kind: 'vhost' | 'exchange' | 'queue' | 'limit', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;
 }
 

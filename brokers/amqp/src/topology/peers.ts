@@ -24,6 +24,8 @@ export interface PeerRequests {
   applied(body: null): Promise<void>;
   /** Whether the node is currently declaring or deleting a queue with this key. */
   isBusy(key: string): boolean;
+  /** The node's count of the connections or channels with this key. */
+  usage(key: string): number;
   /** Sent to the node that holds an in-memory queue: sets or removes one of its bindings, or removes the queue. */
   change(body: { readonly key: string; readonly entry: Entry | null }): Promise<void>;
 }

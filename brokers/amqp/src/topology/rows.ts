@@ -17,6 +17,7 @@ export interface Change {
   readonly unchanged?: readonly string[];
   readonly puts?: readonly (readonly [key: string, entry: Entry])[];
   readonly deletes?: readonly string[];
+  readonly clusterName?: string;
 }
 
 /**
@@ -25,13 +26,14 @@ export interface Change {
  */
 export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
+const CLUSTER_NAME_KEY = 'cluster-name';
 const TIMEOUT_MS = 15_000;
 
 /**
  * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer
  * entries are therefore wrapped in such a row, so that a node can be rolled back.
  */
-type Row = Entry | { readonly kind: 'head'; readonly entry?: Entry };
+type Row = Entry | { readonly kind: 'head'; readonly entry?: Entry; readonly clusterName?: string };
 
 const codec = rowCodec<Row>('a', 1, (json) => {
   if (typeof json['kind'] !== 'string') throw new Error('a field is missing');
@@ -77,6 +79,11 @@ export class TopologyRows {
     return this.#head.revision;
   }
 
+  get clusterName(): string | undefined {
+    const row = this.#rows?.get(CLUSTER_NAME_KEY);
+    return row?.kind === 'head' ? row.clusterName : undefined;
+  }
+
   get(key: string): Entry | undefined {
     return entryOf(this.#rows?.get(key));
   }
@@ -110,9 +117,11 @@ export class TopologyRows {
    * change.
    * @throws META_UNAVAILABLE
    */
-  async commit({ unchanged = [], puts: entries = [], deletes = [] }: Change): Promise<boolean> {
+  async commit({ unchanged = [], puts: entries = [], deletes = [], clusterName }: Change): Promise<boolean> {
     const guards = unchanged.map((key): MetaGuard => ({ key, revision: this.#rows?.revisionOf(key) ?? 0 }));
     const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(rowOf(entry)) }))];
+    if (clusterName !== undefined)
+      puts.push({ key: CLUSTER_NAME_KEY, value: codec.encode({ kind: 'head', clusterName }) });
     const result = await this.#withTimeout(this.#meta.commit({ id: this.#deps.random.uuid(), guards, puts, deletes }));
     await (result.ok ? this.reach(result.revision) : this.catchUp());
     return result.ok;

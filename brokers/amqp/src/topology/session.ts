@@ -3,6 +3,7 @@ import { Pace, type Principal } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
 import type {
+  Admission,
   Binding,
   ExchangeDeclaration,
   HostSession,
@@ -41,6 +42,8 @@ const DELETE_CONCURRENCY = 64;
 
 /** One connection's operations on the topology, with their permission checks and error texts. */
 export class Session implements HostSession {
+  /** Undefined unless the session belongs to an AMQP connection. */
+  admission: Admission | undefined;
   readonly #client: ClientContext;
   /** The connection's exclusive queues, by id. */
   readonly #exclusiveQueues = new Map<string, KnownQueue>();
@@ -252,8 +255,16 @@ export class Session implements HostSession {
     return this.#publishing.publish(message, sink, token);
   }
 
+  /** Counts the session as a connection. @throws NOT_ALLOWED if that exceeds a limit */
+  async admit(): Promise<this> {
+    const { topology, host, principal } = this.#client;
+    this.admission = await topology.limits.admit(host, principal.name);
+    return this;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.admission?.release();
     const pace = new Pace(this.#client.ctx.clock);
     await pace.map([...this.#exclusiveQueues.values()], (queue) => this.#deleteQueue(queue), DELETE_CONCURRENCY);
     await this.#publishing.settled;

@@ -31,6 +31,7 @@ import {
 } from './entries.ts';
 import { checkLimits } from './entry-limits.ts';
 import { saveTable } from './fields.ts';
+import { Limits } from './limits.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
@@ -40,6 +41,7 @@ import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { UnfinishedQueues } from './unfinished-queues.ts';
+import { Usage } from './usage.ts';
 
 const COMMIT_CONCURRENCY = 10;
 const PEER_CHECK_INTERVAL_MS = 1000;
@@ -67,6 +69,7 @@ export class Topology {
   readonly catalog: Catalog;
   readonly store: QueueStore;
   readonly delays: Delays;
+  readonly limits: Limits;
   /** Set if the node has a bridge to MQTT. */
   addMqtt: AddMqtt | undefined;
   readonly #ctx: BrokerContext;
@@ -74,6 +77,7 @@ export class Topology {
   readonly #rows: TopologyRows;
   readonly #peers: Peers | undefined;
   readonly #memory: MemoryEntries;
+  readonly #usage: Usage;
   readonly #locks: NameLocks;
   readonly #unfinished: UnfinishedQueues;
   readonly #policyUpdates: PolicyUpdates;
@@ -93,6 +97,8 @@ export class Topology {
     this.#rows = new TopologyRows(meta, ctx);
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
     this.#memory = new MemoryEntries(this.catalog, this.#peers, ctx.random);
+    this.#usage = new Usage(this.#peers);
+    this.limits = new Limits(ctx, this.#usage);
     this.#locks = new NameLocks(ctx, this.#peers);
     this.#unfinished = new UnfinishedQueues(this.#rows, store, {
       commit: (change) => this.#commit(change),
@@ -114,6 +120,7 @@ export class Topology {
       hello: (_, from) => this.#memory.resync(from),
       reach: (revision) => this.#rows.reach(revision),
       applied: () => this.#policyUpdates.finished(),
+      usage: (key) => this.#usage.countOf(key),
       isBusy: (key) => this.#locks.isBusy(key),
       change: ({ key, entry }) => this.#changeLocal(key, entry ?? undefined),
     });
@@ -141,6 +148,15 @@ export class Topology {
 
   catchUp(): Promise<void> {
     return this.#rows.catchUp();
+  }
+
+  /** Undefined unless an operator has set one. */
+  get clusterName(): string | undefined {
+    return this.#rows.clusterName;
+  }
+
+  async setClusterName(clusterName: string): Promise<void> {
+    await this.#commit({ clusterName });
   }
 
   /** Creates a virtual host unless it exists. @returns whether it was created */
@@ -176,6 +192,7 @@ export class Topology {
         if (isPredeclared(exchange.name)) await this.#dropBindingsOf(exchange.id);
         else await this.deleteExchange(exchange);
       for (const policy of [...host.policies.all, ...host.operatorPolicies.all]) await this.deletePolicy(policy);
+      for (const name of [...host.limits.keys()]) await this.setHostLimit(vhost, name, undefined);
     };
     // delete the vhost's row after its contents, so that a crash leaves no unreachable queue; then delete what clients
     // declared meanwhile
@@ -190,6 +207,16 @@ export class Topology {
       if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
       throw new AmqpError('PRECONDITION_FAILED', `${error.message}. ${error.hint}`);
     });
+  }
+
+  /** Sets or clears a limit. The caller requires the feature first. */
+  async setHostLimit(vhost: string, name: string, value: number | undefined): Promise<void> {
+    const key = keyOf('limit', vhost, name);
+    if (value === undefined) return void (await this.#commit({ deletes: [key] }));
+    while (this.catalog.host(vhost) !== undefined)
+      if (await this.#commit({ unchanged: hostKeys(vhost), puts: [[key, { kind: 'limit', vhost, name, value }]] }))
+        return;
+    throw vhostDeletedError(vhost);
   }
 
   /** Creates or replaces a policy. @throws PRECONDITION_FAILED */
@@ -281,7 +308,8 @@ export class Topology {
         else await this.#rows.commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, creating(entry)]] });
       }
     };
-    return isUnique ? await add() : await this.#locks.hold(key, add);
+    const addWithinLimit = (): Promise<KnownQueue> => this.limits.addQueue(this.catalog.host(vhost), name, add);
+    return isUnique ? await addWithinLimit() : await this.#locks.hold(key, addWithinLimit);
   }
 
   /** For topic-backed queues only. */

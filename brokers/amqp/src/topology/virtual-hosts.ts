@@ -50,6 +50,7 @@ export async function openVirtualHosts<Config extends object>(
   return {
     topology,
     source: store.source,
+    clusterName: () => topology.clusterName,
     close,
     open: async (name, principal, user = 'guest') => {
       const userName = principal.name === ANONYMOUS.name ? user : principal.name;

@@ -65,6 +65,13 @@ export class Channel {
     return this.#state === 'closing';
   }
 
+  /** Answers `channel.open`. The channel's commands wait until it is admitted. */
+  open(admitted: Promise<void> | undefined): void {
+    const confirm = (): void => this.send({ name: 'channel.open-ok' });
+    if (admitted === undefined) confirm();
+    else this.#waitFor(admitted.then(confirm), 'channel.open');
+  }
+
   receive(command: Command): void {
     if (this.isClosing) this.#whileClosing(command.method);
     else if (this.#busy !== undefined || !this.#start(command)) {

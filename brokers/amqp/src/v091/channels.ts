@@ -72,8 +72,9 @@ export class Channels implements ChannelPort {
       const why = `number of channels opened (${maxChannels}) has reached the negotiated channel_max (${maxChannels})`;
       this.fail(new AmqpError('NOT_ALLOWED', why), name);
     } else {
-      this.#channels.set(id, new Channel(id, this, dispatch));
-      this.send(id, { name: 'channel.open-ok' });
+      const opened = new Channel(id, this, dispatch);
+      this.#channels.set(id, opened);
+      opened.open(this.host.admission?.openChannel());
     }
   }
 
@@ -163,7 +164,10 @@ export class Channels implements ChannelPort {
   }
 
   ended(channel: ChannelHandle, rest: readonly Command[]): void {
-    if (this.#channels.get(channel.id) === channel) this.#channels.delete(channel.id);
+    if (this.#channels.get(channel.id) === channel) {
+      this.#channels.delete(channel.id);
+      this.host.admission?.closeChannel();
+    }
     for (const command of rest) this.receive(channel.id, command);
   }
 

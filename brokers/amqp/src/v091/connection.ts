@@ -123,6 +123,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
     return {
       protocol: 'AMQP 0-9-1',
       vhost,
+      endpoint: this.peer.endpoint,
       properties: client.properties,
       heartbeatSeconds: tuning.heartbeat,
       isBlocked: channels.backpressure !== undefined,

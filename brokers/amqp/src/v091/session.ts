@@ -77,7 +77,8 @@ export class Session {
 
   /** Sends `connection.start`. Call this after the protocol header has been read. */
   begin(): void {
-    this.#transport.send(0, start(this.#services.clusterId, this.#transport.peer));
+    const { hosts, clusterId } = this.#services;
+    this.#transport.send(0, start(hosts.clusterName?.() ?? clusterId, this.#transport.peer));
   }
 
   /** Handles one frame. Never throws. */

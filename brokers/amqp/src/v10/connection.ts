@@ -104,7 +104,12 @@ export class Connection implements ClientConnection, Deadline {
 
   inspect(): ConnectionDetails | undefined {
     if (this.#transport === undefined) return undefined;
-    return { protocol: 'AMQP 1.0', vhost: this.#vhost, channels: this.#sessions.inspect() };
+    return {
+      protocol: 'AMQP 1.0',
+      vhost: this.#vhost,
+      endpoint: this.#peer.endpoint,
+      channels: this.#sessions.inspect(),
+    };
   }
 
   checkRights(): void {

@@ -183,6 +183,11 @@ export class AccessStore {
     });
   }
 
+  /** The user's attributes, as this node knows them. */
+  attributesOf(name: string): UserRow['attributes'] {
+    return this.#users?.get(name)?.attributes;
+  }
+
   hasUser(name: string): boolean {
     return this.#users?.get(name) !== undefined;
   }

@@ -134,6 +134,11 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return this.#store.setScramKeys(user, mechanism, keys);
   }
 
+  /** The user's attributes, as this node knows them. */
+  attributesOf(name: string): UserRow['attributes'] {
+    return this.#store.attributesOf(name);
+  }
+
   hasUser(name: string): boolean {
     return this.#store.hasUser(name);
   }

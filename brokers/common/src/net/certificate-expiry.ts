@@ -9,17 +9,29 @@ const WARN_MS = 14 * DAY_MS;
  * Warnings about certificates that have expired or will soon. Open connections are unaffected, so nothing else would
  * reveal this before a restart. The text changes daily.
  */
-export function expiryWarnings({ certificate, clientAuthorities }: TlsValues, now: number): string[] {
-  // a chain is only valid until its first certificate expires, but an expired CA certificate may remain beside its
-  // successor
-  const watched = [
-    { what: `a certificate in ${certificate}`, found: sortedByExpiry(certificate).at(0) },
-    { what: `the last authority in ${clientAuthorities}`, found: sortedByExpiry(clientAuthorities).at(-1) },
-  ];
-  return watched.flatMap(({ what, found }) => {
+export function expiryWarnings(tls: TlsValues, now: number): string[] {
+  return watchedCertificates(tls).flatMap(({ what, found }) => {
     const when = found && expiryNotice(found, now);
     return when === undefined ? [] : [`${what} ${when}: replace the file, which needs no restart`];
   });
+}
+
+/** When these files stop being valid, in ms since the epoch. Undefined if the certificate cannot be read. */
+export function certificatesExpireAt(tls: TlsValues): number | undefined {
+  const [own, authority] = watchedCertificates(tls).map(({ found }) => found && Date.parse(found.validTo));
+  return own === undefined ? undefined : Math.min(own, authority ?? own);
+}
+
+function watchedCertificates({
+  certificate,
+  clientAuthorities,
+}: TlsValues): { what: string; found: X509Certificate | undefined }[] {
+  // a chain is only valid until its first certificate expires, but an expired CA certificate may remain beside its
+  // successor
+  return [
+    { what: `a certificate in ${certificate}`, found: sortedByExpiry(certificate).at(0) },
+    { what: `the last authority in ${clientAuthorities}`, found: sortedByExpiry(clientAuthorities).at(-1) },
+  ];
 }
 
 function sortedByExpiry(file: string | undefined): X509Certificate[] {

@@ -40,7 +40,7 @@ const CAPABILITIES = [
   'direct_reply_to',
 ];
 
-export function start(clusterId: string, peer: Peer): Method {
+export function start(clusterName: string, peer: Peer): Method {
   const text = (value: string): FieldValue => ({ type: 'S', value: Buffer.from(value) });
   const capabilities: FieldTable = new Map(CAPABILITIES.map((name) => [name, { type: 't', value: true }]));
   return {
@@ -49,7 +49,7 @@ export function start(clusterId: string, peer: Peer): Method {
     versionMinor: 9,
     serverProperties: new Map([
       ['capabilities', { type: 'F', value: capabilities }],
-      ['cluster_name', text(clusterId)],
+      ['cluster_name', text(clusterName)],
       ['platform', text(`RobustMQ ${CORE_VERSION} on Node.js`)],
       // Clients adapt their behaviour to `product` and `version`. Celery sets `global` in basic.qos only for RabbitMQ
       // 3.3 or later, and its ETA tasks depend on that.
