@@ -9,11 +9,9 @@ import { listing } from './listing.ts';
 export const vhostEndpoints: readonly Endpoint[] = [
   endpoint('GET vhosts', 'Virtual hosts', async (call) => {
     const visible = await call.pace.map(call.hosts, async (host) => ((await call.maySee(host)) ? [host] : []));
-    return listing(call, visible.flat(), ({ name }) => hostDefinitionToJson(call, name));
+    return listing(call, visible.flat(), ({ name }) => hostWithState(call, name));
   }),
-  endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) =>
-    ok(hostDefinitionToJson(call, await call.visibleHost())),
-  ),
+  endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) => ok(hostWithState(call, await call.visibleHost()))),
   endpoint('PUT vhosts/{vhost}', 'Creates a virtual host, or sets its metadata', async (call) => {
     const name = parseHostName(call.param('vhost'));
     call.allow('alter', `make the vhost ${name}`);
@@ -45,12 +43,6 @@ export const vhostEndpoints: readonly Endpoint[] = [
   ),
 ];
 
-/** Every live node with an AMQP broker serves every virtual host. */
-function hostWithState(call: Call, name: string): Json {
-  const states = call.managed.reports.nodes().map((id) => [nodeNameOf(id), 'running']);
-  return { ...hostToJson(call, name), cluster_state: Object.fromEntries(states) };
-}
-
 export function parseHostName(value: unknown): string {
   if (value === '') throw badRequest('a vhost needs a name');
   return parseName(value, 'the name of a vhost');
@@ -59,4 +51,10 @@ export function parseHostName(value: unknown): string {
 export function hostDefinitionToJson({ topology }: Call, name: string): Json {
   const metadata = hostMetadataToJson(topology.hostMetadata(name));
   return { name, ...metadata, metadata };
+}
+
+/** Every live node with an AMQP broker serves every virtual host. */
+function hostWithState(call: Call, name: string): Json {
+  const states = call.managed.reports.nodes().map((id) => [nodeNameOf(id), 'running']);
+  return { ...hostDefinitionToJson(call, name), cluster_state: Object.fromEntries(states) };
 }

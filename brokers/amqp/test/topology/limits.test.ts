@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { Limits } from '../../src/topology/limits.ts';
+import { Usage } from '../../src/topology/usage.ts';
+
+const ctx = { metrics: { counter: () => ({ value: 0 }) } };
+
+test("a burst gets exactly what the other nodes' counts leave of a limit", async () => {
+  const usage = new Usage({ callAll: async () => [2, 1] });
+  const take = () => usage.take({ key: 'k', limit: 5, refusal: () => new Error('full') });
+  const results = await Promise.allSettled([take(), take(), take(), take()]);
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled', 'rejected', 'rejected']);
+  usage.release('k');
+  await take();
+  expect(usage.countOf('k')).toBe(2);
+});
+
+test('a connection that ends leaves no count, even if a channel is admitted afterwards', async () => {
+  const usage = new Usage({ callAll: () => expect.unreachable('no node is asked without a limit') });
+  const admission = await new Limits(ctx, usage).admit({ name: '/', limits: new Map() }, 'app');
+  const counts = () => ['vhost//', 'user/app', 'channels/app'].map((key) => usage.countOf(key));
+  admission.openChannel();
+  expect(counts()).toEqual([1, 1, 1]);
+  admission.release();
+  admission.openChannel();
+  admission.closeChannel();
+  admission.release();
+  expect(counts()).toEqual([0, 0, 0]);
+});
