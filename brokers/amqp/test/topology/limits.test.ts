@@ -18,10 +18,10 @@ test('a connection that ends leaves no count, even if a channel is admitted afte
   const usage = new Usage({ callAll: () => expect.unreachable('no node is asked without a limit') });
   const admission = await new Limits(ctx, usage).admit({ name: '/', limits: new Map() }, 'app');
   const counts = () => ['vhost//', 'user/app', 'channels/app'].map((key) => usage.countOf(key));
-  admission.openChannel();
+  await admission.openChannel();
   expect(counts()).toEqual([1, 1, 1]);
   admission.release();
-  admission.openChannel();
+  await admission.openChannel();
   admission.closeChannel();
   admission.release();
   expect(counts()).toEqual([0, 0, 0]);

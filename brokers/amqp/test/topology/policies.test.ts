@@ -157,7 +157,7 @@ test('with 10,000 queues, an update yields after each and touches only those who
 test('arguments from an import under an earlier release apply, and are exported, while no policy matches', () => {
   const { catalog, set, argumentsOf } = newCatalog();
   set('old', queue('old', { policy: saved({ 'x-max-length': 5 }) }));
-  const exported = () => exportPolicies(catalog.hosts(), [catalog.byId('old')]).policies;
+  const exported = () => exportPolicies(catalog.hosts(), [catalog.byId('old')]);
   expect(argumentsOf('old')).toEqual({ 'x-max-length': 5 });
   expect(exported()).toMatchObject([{ pattern: '^(old)$', 'apply-to': 'queues', definition: { 'max-length': 5 } }]);
   set('new', policy('new', 'old', { 'message-ttl': 9 }));
