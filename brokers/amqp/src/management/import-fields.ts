@@ -7,12 +7,12 @@ const POLICY = ['pattern', 'apply-to', 'priority', 'definition'];
 
 /** `a.b` is the field `b` of the object `a`. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = {
-  vhosts: ['name', ...HOST_METADATA, ...HOST_METADATA.map((field) => `metadata.${field}`)],
+  vhosts: ['name', 'limits', ...HOST_METADATA, ...HOST_METADATA.map((field) => `metadata.${field}`)],
   policies: ['vhost', 'name', 'component', ...POLICY, ...POLICY.map((field) => `value.${field}`)],
   exchanges: [...DECLARATION, 'internal'],
   queues: DECLARATION,
   bindings: ['vhost', 'source', 'destination', 'destination_type', 'routing_key', 'arguments', 'properties_key'],
-  users: ['name', 'password', 'password_hash', 'hashing_algorithm', 'tags'],
+  users: ['name', 'password', 'password_hash', 'hashing_algorithm', 'tags', 'limits'],
   permissions: ['vhost', 'user', 'configure', 'write', 'read'],
   topic_permissions: ['vhost', 'user', 'exchange', 'write', 'read'],
 };

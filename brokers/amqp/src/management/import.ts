@@ -43,6 +43,8 @@ export class Import {
   readonly #targetVhost: string | undefined;
   readonly #sections = new Map<string, readonly Json[]>();
   readonly #looseFields: Json;
+  /** The `limits` of the imported virtual hosts. */
+  readonly #hostLimits: { readonly name: string; readonly value: unknown }[] = [];
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
   constructor(call: Call, file: Json) {
@@ -90,6 +92,8 @@ export class Import {
     );
     // limits come last, because a virtual host may have more queues than its limit allows
     await this.#importSome('parameters', isHostLimits, (item) => importHostLimits(call, this.#vhostOf(item), item));
+    for (const item of this.#hostLimits)
+      await this.#tryImport('limits', item, () => importHostLimits(call, item.name, item));
     this.#sections.set('user_limits', [...this.#items('user_limits'), ...limitsOfUsers(this.#items('users'))]);
     await this.#importSome(
       'user_limits',
@@ -122,6 +126,7 @@ export class Import {
     const name = parseHostName(item['name']);
     await this.#call.addHost(name);
     await importHostMetadata(this.#call, name, item, (reason) => this.#skip('vhosts', item, reason));
+    if (item['limits']) this.#hostLimits.push({ name, value: item['limits'] });
   }
 
   async #addQueue(item: Json): Promise<void> {

@@ -241,6 +241,13 @@ export const OWN = [
     expect(await h.import({ queues: { name: 'q', type: 'quorum' } })).toBe('');
     expect((await h.api('GET queues/~/q')).type).toBe('quorum');
   }],
+  ...[
+    ['vhosts limits', { limits: { 'max-queues': 0 } }],
+    ['parameters vhost-limits', { component: 'vhost-limits', name: 'limits', value: { 'max-queues': 0 } }],
+  ].map(([names, item]) => [names, 'enforced', async (h) => {
+    expect(await h.import({ [names.split(' ')[0]]: item })).toBe('');
+    await expect(h.declare()).rejects.toThrow('queue limit');
+  }]),
   ['default_queue_type', 'in the export of one virtual host', async (h) => {
     const file = { rabbitmq_definition_format: 'single_virtual_host', limits: {}, metadata: { default_queue_type: 'quorum' }, queues: [{ name: 'q' }] };
     expect((await h.api('POST definitions/~', file)).skipped).toEqual([]);

@@ -66,13 +66,13 @@ export const REPORTS = [
     expect(await h.import({ vhosts: { [field]: value } })).toContain(field);
   }]),
   ...[
-    ['vhosts limits', { limits: { 'max-queues': 1 } }, 'limits'],
+    ['vhosts limits', { limits: { 'max-other': 1 } }, 'max-other'],
     ['vhosts protected_from_deletion', { metadata: { protected_from_deletion: true } }, 'protected_from_deletion'],
-    ['users limits', { password_hash: Buffer.alloc(36).toString('base64'), tags: [], limits: { 'max-connections': 1 } }, 'limits'],
+    ['users limits', { password_hash: Buffer.alloc(36).toString('base64'), tags: [], limits: { 'max-other': 1 } }, 'max-other'],
     ['queues', { name: 'q', later: 1 }, 'later'],
     ['queues type', { name: 'q', type: 'rabbit_mqtt_qos0_queue' }, 'type'],
     ...['x-local-random', 'x-modulus-hash', 'x-random'].map((type) => [`exchanges ${type}`, { name: 'x', type }, type]),
-    ...['shovel', 'federation-upstream', 'vhost-limits'].map((component) => [`parameters ${component}`, { component, name: 'limits', value: { 'max-queues': 1 } }, 'not supported']),
-    ['global_parameters', { name: 'cluster_name', value: 'c' }, 'not supported'],
+    ...['shovel', 'federation-upstream'].map((component) => [`parameters ${component}`, { component, name: 'limits', value: { 'max-queues': 1 } }, 'not supported']),
+    ['global_parameters', { name: 'cluster_tags', value: 'c' }, 'not supported'],
   ].map(([names, item, reason]) => [names, 'skipped', async (h) => expect(await h.import({ [names.split(' ')[0]]: item })).toContain(reason)]),
 ];
