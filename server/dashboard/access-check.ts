@@ -9,7 +9,7 @@ import { Field, Form, type Values } from './form.ts';
 import { badge, card, hrefOf, note, row, table, type View, whenLoaded } from './layout.ts';
 
 /** In the order in which the URL has them. */
-const PARTS = ['user', 'operation', 'resource', 'name', 'host', 'clientId'];
+const PARTS = ['user', 'operation', 'resource', 'name', 'host', 'clientId', 'vhost'];
 
 export function AccessCheck({ question }: { readonly question: readonly string[] }): View {
   const [asked, setAsked] = useState<Values>(Object.fromEntries(PARTS.map((part, at) => [part, question[at] ?? ''])));
@@ -23,10 +23,11 @@ export function AccessCheck({ question }: { readonly question: readonly string[]
   const fields = row(
     field('User', 'user', { required: true }),
     field('Operation', 'operation', { options: OPERATIONS }),
-    field('Resource', 'resource', { options: RESOURCES }),
+    field('Resource', 'resource', { options: [...RESOURCES, 'amqp-queue', 'amqp-exchange'] }),
     field('Name', 'name'),
     field('Host', 'host', { placeholder: 'optional' }),
     field('Client id', 'clientId', { placeholder: 'optional' }),
+    field('Vhost', 'vhost', { placeholder: 'for AMQP; / by default' }),
   );
   return [
     card('May this user do that, and why?', h(Form, { action: 'Check', submit }, fields)),
@@ -43,9 +44,11 @@ function Verdict({ asked }: { readonly asked: Values }): View {
     const byRole = `${role === 'admin' ? 'The' : 'No rule matches, so the'} role decides: ${role} ${ROLE_MEANINGS[role]}.`;
     return [
       h('p', null, mark, ' ', h('code', null, user), ` may ${allowed ? '' : 'not '}${operation} `, what, '.'),
-      h('p', null, rule === null ? byRole : 'This rule decides:'),
+      h('p', null, verdict.reason ? `Reason: ${verdict.reason}.` : rule === null ? byRole : 'This rule decides:'),
       rule && table([rule], RULE_COLUMNS),
       verdict.mqttOnlyRule && note('An MQTT-only rule does not cover a Kafka topic or AMQP queue with such a name.'),
+      verdict.hasAmqpPermissions &&
+        note('Over AMQP, RabbitMQ permissions apply too. Check an amqp-queue or amqp-exchange.'),
       !isStoredUser &&
         user !== 'anonymous' &&
         note('No user has this name. A certificate, a token or the login hook may give such a client a role.', 'warn'),

@@ -1,6 +1,6 @@
 import type { AccessRule } from '@robustmq/core';
 import { h } from 'preact';
-import type { RuleJson, RulesJson } from '../src/admin/access-json.ts';
+import type { AmqpPermissionJson, RuleJson, RulesJson } from '../src/admin/access-json.ts';
 import { call, url } from './api.ts';
 import { Confirm } from './confirm.ts';
 import { Field, Form, type Values } from './form.ts';
@@ -33,6 +33,15 @@ export const RULE_COLUMNS: Readonly<Record<string, (rule: AccessRule) => View>> 
   Resource: ({ resource, mqttOnly }) => (mqttOnly === true ? `${resource} (MQTT only)` : resource),
   Name: ({ name }) => name && h('code', null, name),
   Host: ({ host }) => (host === '*' ? 'any' : host),
+};
+
+const PERMISSION_COLUMNS: Readonly<Record<string, (permission: AmqpPermissionJson) => View>> = {
+  User: ({ user }) => h('code', null, user),
+  'Virtual host': ({ vhost }) => vhost,
+  'Topic exchange': ({ exchange }) => exchange,
+  Configure: ({ configure }) => configure && h('code', null, configure),
+  Write: ({ write }) => write && h('code', null, write),
+  Read: ({ read }) => read && h('code', null, read),
 };
 
 export function Rules({ initialSearch }: ListProps): View {
@@ -74,9 +83,15 @@ export function Rules({ initialSearch }: ListProps): View {
     card(
       'Rules',
       row(list.searchField),
-      list.show(({ rules }) =>
+      list.show(({ rules, amqpPermissions = [] }) => [
         table(rules, { ...RULE_COLUMNS, '#': deleteButton }, none, (rule) => JSON.stringify(rule)),
-      ),
+        amqpPermissions.length > 0 && [
+          note(
+            'RabbitMQ permissions apply to AMQP only. Change them with the management API. Up to 50 are shown; search to find others.',
+          ),
+          table(amqpPermissions, PERMISSION_COLUMNS),
+        ],
+      ]),
     ),
   ];
 }

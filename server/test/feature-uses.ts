@@ -43,6 +43,14 @@ export const USES = {
   }),
   'amqp-default-queue-type': { listed: 'virtual host typed', begin: importDefaultQueueType },
   'amqp-limits': byManagementApi('limit max-queues in virtual host /', 'vhost-limits/%2F/max-queues', { value: 100 }),
+  'amqp-permissions': {
+    listed: 'user app',
+    async begin(driver) {
+      await byManagementApi('', 'users/app', { tags: '' }).begin(driver);
+      const keys = { exchange: 'amq.topic', write: '^a', read: '' };
+      return byManagementApi('', 'topic-permissions/%2F/app', keys).begin(driver);
+    },
+  },
   'amqp-policies': byManagementApi('policy short in virtual host /', 'policies/%2F/short', {
     pattern: '.*',
     definition: { 'max-length': 5 },

@@ -2,9 +2,11 @@
  * Tests access control as a table. Each row is an operation that reads, writes, creates or deletes, and each column is
  * a way to have or lack its permissions. `row.ts` explains how to add a row.
  */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { amqp10 } from './amqp-10.ts';
 import { amqp091 } from './amqp-091.ts';
+import { changeAccess, REPEATED_WAYS, withPermissionRow } from './amqp-permissions.ts';
 import { Cell } from './cell.ts';
 import { http } from './http.ts';
 import { kafka } from './kafka.ts';
@@ -18,7 +20,7 @@ const PASSWORD = 'secret-of-the-table';
 const CONCURRENCY = 48;
 
 const site = new Site();
-const revokeAt = (node) => (user, permission) => site.rule('DELETE', user, permission, node);
+const revokeAt = (node) => (login, permission) => changeAccess(site, 'DELETE', login, permission, node);
 
 /**
  * The columns of the table, one per permission scenario. A column's `permissions` function selects which of the row's
@@ -35,19 +37,19 @@ const COLUMNS = [
     name: 'password changed on another node',
     endsLogin: true,
     keepsUser: true,
-    change: (user) => site.api('PUT', `users/${user}`, { password: `new-${PASSWORD}` }, OTHER_NODE),
+    change: ({ user }) => site.api('PUT', `users/${user}`, { password: `new-${PASSWORD}` }, OTHER_NODE),
   },
   {
     name: 'user deleted on another node',
     endsLogin: true,
-    change: (user) => site.api('DELETE', `users/${user}`, undefined, OTHER_NODE),
+    change: ({ user }) => site.api('DELETE', `users/${user}`, undefined, OTHER_NODE),
   },
 ];
 
 const cells = [];
 const users = new Map();
 for (const protocol of PROTOCOLS)
-  for (const row of protocol.rows)
+  for (const row of protocol.rows.flatMap(withPermissionRow))
     for (const column of COLUMNS)
       for (const permission of column.permissions?.(row.needs) ?? [undefined])
         cells.push(new Cell(site, { protocol, row, column, permission, login: userFor(row, column, permission) }));
@@ -79,9 +81,10 @@ async function forEachConcurrently(items, work) {
 beforeAll(async () => {
   await site.start();
   await Promise.all(PROTOCOLS.map((protocol) => protocol.prepare?.(site)));
-  await forEachConcurrently(users.values(), async ({ user, password, role, granted }) => {
+  await forEachConcurrently(users.values(), async (login) => {
+    const { user, password, role, granted } = login;
     await site.api('PUT', `users/${user}`, { role, password });
-    for (const permission of granted) await site.rule('POST', user, permission);
+    for (const permission of granted) await changeAccess(site, 'POST', login, permission);
   });
   await site.waitUntilApplied();
   // long polls start last, so that they are still waiting when the rights change
@@ -90,7 +93,7 @@ beforeAll(async () => {
       cells.filter(({ row }) => 'start' in row === isLongRunning),
       (cell) => cell.before(),
     );
-  await forEachConcurrently(users.values(), ({ user, column, permission }) => column.change?.(user, permission));
+  await forEachConcurrently(users.values(), (login) => login.column.change?.(login, login.permission));
   await site.waitUntilApplied();
   // a node delays its answer to a failed login by seconds, so these cells run concurrently
   const isSlow = ({ row, column }) => column.endsLogin && row.start === undefined;
@@ -114,6 +117,10 @@ test.each(PROTOCOLS.filter(({ registered }) => registered))(
     expect(listed.sort()).toEqual((await protocol.registered(site)).sort());
   },
 );
+
+test("each row that is repeated with RabbitMQ's permissions exists", () => {
+  expect(cells.map(({ row }) => row.way)).toEqual(expect.arrayContaining(REPEATED_WAYS));
+});
 
 test.each(COLUMNS)('$name', (column) => {
   expect(cells.filter((cell) => cell.column === column).flatMap(({ problem }) => problem ?? [])).toEqual([]);

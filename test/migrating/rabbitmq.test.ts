@@ -42,9 +42,7 @@ test('"From RabbitMQ": definitions, passwords, permissions and waiting messages 
   const [importDefinitions, addShovel, countMessages, deleteShovel] = blocks;
 
   const { skipped } = JSON.parse(await terminal.run(importDefinitions));
-  expect(skipped.map(({ section, name }) => `${section} ${name}`)).toEqual(
-    expect.arrayContaining(['users guest', 'topic_permissions app']),
-  );
+  expect(skipped.map(({ section, name }) => `${section} ${name}`)).toEqual(expect.arrayContaining(['users guest']));
   const whenRabbitHas = (count: number) =>
     until(`${count} messages on RabbitMQ`, async () => {
       const answer = await terminal.run(countMessages);

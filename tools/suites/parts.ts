@@ -138,7 +138,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'amqp-management': {
     what: "rabbitmqadmin and the library of Terraform's provider get the same results as from RabbitMQ",
-    needs: ['rabbitmq', 'rabbit-hole'],
+    needs: ['rabbitmq', 'rabbitmq-4', 'rabbit-hole'],
     run: 'vitest run --project amqp-management',
   },
   'rabbit-hole': {

@@ -1,7 +1,17 @@
 /** Code that the brokers of this repository share. It is not public API, and may change in any release. */
 
+export type { AmqpVerdict } from './access/amqp/decide.ts';
+export { AmqpPermissions } from './access/amqp/permission-store.ts';
+export type { AmqpAuthor, AmqpResource, AmqpTag, AmqpTarget, TaggedResource } from './access/amqp/resource.ts';
+export {
+  compilePermission,
+  type HostPermission,
+  type PermissionsRow,
+  type TopicPermission,
+} from './access/amqp/user-permissions.ts';
 export { reportAutoCreated } from './access/created-topics.ts';
 export { lruSet } from './access/lru-set.ts';
+export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { hasExclusion } from './access/rules.ts';
 export { Semaphore } from './access/semaphore.ts';
@@ -56,5 +66,6 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
+export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
 export { hasOtherStores, usesSeveralInstances } from './topics/several-instances.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -17,6 +17,7 @@ import {
 import {
   ConnectionGate,
   ConnectionSet,
+  reserveTopics,
   TickBudget,
   usesSeveralInstances,
   watchIsolation,
@@ -245,6 +246,7 @@ export class MqttBroker implements Broker {
   static async open(ctx: BrokerContext<MqttSettings>): Promise<MqttBroker> {
     const { config, storage, clock, logger, metrics } = ctx;
     const mapping = new TopicMapping(config.mappings, config.catchAll);
+    reserveTopics(ctx.storage, [mapping.catchAll, ...mapping.rules.map(({ topic }) => topic)]);
     const cluster = ctx.nodes && { nodes: ctx.nodes, broker: ctx.instance };
     const expired = (): void => void broker.#feed.expired.value++;
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });

@@ -26,6 +26,7 @@ export type Feature =
   | 'amqp-consistent-hash'
   | 'amqp-default-queue-type'
   | 'amqp-limits'
+  | 'amqp-permissions'
   | 'amqp-policies'
   | 'archive-tiers'
   | 'consumer-protocol'
@@ -63,6 +64,13 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'limits of virtual hosts and users',
     risk: "It does not enforce them, and misreads a virtual host's limits",
     toClear: 'Delete each limit under `/api/vhost-limits` and `/api/user-limits`',
+  },
+  'amqp-permissions': {
+    since: '0.1.1',
+    what: 'RabbitMQ permissions as patterns',
+    risk: 'It ignores them, so their users lose access, and routing keys are not restricted',
+    toClear:
+      'Export the definitions, delete those permissions and topic permissions, and import the file after the rollback',
   },
   'amqp-policies': {
     since: 'a633bc55',

@@ -55,7 +55,10 @@ export interface UserJson {
 type Listing<Name extends string, Item> = Readonly<Record<Name, readonly Item[]>> & { readonly total?: number };
 
 export type UsersJson = Listing<'users', UserJson>;
-export type RulesJson = Listing<'rules', RuleJson>;
+export type RulesJson = Listing<'rules', RuleJson> & {
+  /** Absent if there are none. `search` and `limit` apply to them too. */
+  readonly amqpPermissions?: readonly AmqpPermissionJson[];
+};
 export type QuotasJson = Listing<'quotas', Quota>;
 
 export interface AccessImportJson extends ImportOptions {
@@ -79,8 +82,22 @@ export interface RuleJson extends Rule {
   readonly from: 'settings' | 'cluster';
 }
 
+/** A RabbitMQ permission, or with `exchange` a topic permission. */
+export interface AmqpPermissionJson {
+  readonly user: string;
+  readonly vhost: string;
+  readonly exchange?: string;
+  readonly configure?: string;
+  readonly write: string;
+  readonly read: string;
+}
+
 export interface VerdictJson {
   readonly allowed: boolean;
+  /** For a queue or an exchange: the RabbitMQ permission or tag that decides, or why none applies. */
+  readonly reason?: string;
+  /** For a topic: the user has RabbitMQ permissions, which this answer does not include. */
+  readonly hasAmqpPermissions?: true;
   readonly role: Role;
   readonly rule: Rule | null;
   /** A rule that matches, but does not apply because the name reaches beyond MQTT's own topics. */

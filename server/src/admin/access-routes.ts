@@ -16,6 +16,7 @@ import {
   type VerdictJson,
 } from './access-json.ts';
 import { allow } from './allow.ts';
+import { amqpHint, amqpPermissionsOf, explainAmqp, PERMISSION_ORDER } from './amqp-permissions.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { mqttResource } from './mqtt-resource.ts';
@@ -100,9 +101,12 @@ export function accessRoutes(app: FastifyInstance, context: AdminContext): void 
       const fixed = new Set(access.fixedRules);
       const ruleJson = (rule: Rule): RuleJson => ({ ...rule, from: fixed.has(rule) ? 'settings' : 'cluster' });
       const wanted = pageRequest(request.query);
-      if (wanted === undefined) return { rules: [...access.rules()].map(ruleJson) };
+      const all = amqpPermissionsOf(access);
+      const shown = wanted && (await sortedPage(clock, all, PERMISSION_ORDER, { ...wanted, skip: 0 }));
+      const amqp = all.length > 0 && { amqpPermissions: shown?.page ?? all };
+      if (wanted === undefined) return { rules: [...access.rules()].map(ruleJson), ...amqp };
       const { page, total } = await sortedPage(clock, access.rules(), RULE_ORDER, wanted);
-      return { rules: page.map(ruleJson), total };
+      return { rules: page.map(ruleJson), total, ...amqp };
     },
   );
 
@@ -174,12 +178,14 @@ export function accessRoutes(app: FastifyInstance, context: AdminContext): void 
     `${RULES}/explain`,
     documented({
       summary: 'Whether a user may do something, and which rule decides',
-      query: ['user', 'operation', 'resource', 'name', 'host', 'clientId'],
+      query: ['user', 'operation', 'resource', 'name', 'host', 'clientId', 'vhost', 'routingKey'],
       responses: { 200: 'the decision', 400: 'error' },
     }),
     async (request) => {
       allow(request, 'alter');
-      return explain(context, request.query);
+      return (
+        explainAmqp(access, request.query) ?? { ...explain(context, request.query), ...amqpHint(access, request.query) }
+      );
     },
   );
 }

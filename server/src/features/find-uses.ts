@@ -1,5 +1,5 @@
 import type { Access } from '@robustmq/broker-common';
-import { hasExclusion } from '@robustmq/broker-common/internal';
+import { AmqpPermissions, hasExclusion } from '@robustmq/broker-common/internal';
 import type { ConsumerGroups, Meta, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
@@ -43,6 +43,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
       Object.keys(attributes?.['amqpLimits'] ?? {}).map((limit) => `limit ${limit} of user ${name}`),
     ),
   ],
+  'amqp-permissions': ({ access }) => (AmqpPermissions.of(access)?.rows() ?? []).map(({ user }) => `user ${user}`),
   'amqp-policies': ({ meta }) => newerAmqpEntries(meta, ['0-operator-policy/', '0-policy/']),
   'archive-tiers': ({ storage }) => settingsWith('archive-tiers', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),

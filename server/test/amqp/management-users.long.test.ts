@@ -48,12 +48,6 @@ test('users, permissions and vhosts read back as written, also after a restart a
       ])
         expect((await http(node, `GET ${path}`)).json, path).toEqual(json);
 
-      // changes by other means show as drift, and writing again repairs it
-      const rule = { effect: 'allow', user: 'app', operations: ['write'], resource: 'topic', name: 'amqp-shop.*' };
-      await http(node, 'DELETE v1/rules', rule);
-      expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject({ ...patterns, write: '' });
-      await http(node, 'PUT permissions/shop/app', patterns);
-      expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(patterns);
       await http(node, 'PUT v1/users/app', { role: 'admin' });
       expect((await http(node, 'GET users/app')).json.tags).toEqual(['administrator', 'monitoring', 'mine']);
 
@@ -74,7 +68,7 @@ test('a permission allows no name that its pattern does not match, and none in a
     const names = ['a', 'amq2', 'amqp-shop.a', 'team_a', 'team_a.x', 'team:a', 'team a', 'x:y', 'b'];
     const hosts = ['%2F', 'shop', 'a%2Fb', 'later'];
     for (const vhost of hosts.slice(0, 3)) {
-      for (const pattern of ['.*', '^a', '^amqp-', '^team_a', '^(b|x:y)$', '^$']) {
+      for (const pattern of ['.*', '^a', '^amqp-', '^team_a', '^(b|x:y)$', '[ :]a$', '^$']) {
         expect(await statusOf(node, `PUT permissions/${vhost}/app`, all(pattern))).toBeLessThan(300);
         const allowed = [];
         for (const host of hosts)
@@ -94,20 +88,15 @@ test('what cannot be enforced is refused with advice, and changes nothing', () =
   withNode({ sets }, async (node) => {
     await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
     await http(node, 'PUT permissions/shop/app', all('^orders'));
-    await http(node, 'PUT users/boss', { tags: 'administrator' });
-    await http(node, 'PUT v1/users/writer', { role: 'write' });
     const state = () => Promise.all(['users', 'permissions', 'v1/rules'].map((path) => http(node, `GET ${path}`)));
     const before = await state();
     for (const [path, body, advice] of [
-      ['permissions/shop/app', { ...all('.*'), read: 'orders$' }, 'use a pattern such as'],
-      ['permissions/shop/app', all('^a:'), 'use whole names'],
-      ['permissions/shop/app', all(`^(${'a|'.repeat(50)}b)`), '50 alternatives'],
+      ['permissions/shop/app', { ...all('.*'), read: '(a)\\1' }, 'read: the pattern is invalid'],
+      ['permissions/shop/app', all('a{999}b{999}c{999}'), 'too complex'],
+      ['permissions/shop/app', all('a'.repeat(2001)), '2000 characters'],
       ['permissions/shop/app', { read: '.*' }, 'configure must be'],
       ['permissions/shop/nobody', all('.*'), 'does not exist'],
-      ['permissions/shop/boss', all('^orders'), 'remove the tag administrator'],
-      ['permissions/shop/writer', all('^orders'), 'set its role to none'],
-      ['users/app', { tags: 'administrator', password: PASSWORD }, 'remove the tag administrator'],
-      ['topic-permissions/shop/app', { exchange: 'x', write: '^eu', read: '.*' }, 'limit the queues'],
+      ['topic-permissions/shop/app', { exchange: 'x', write: '(', read: '.*' }, 'Use RE2 syntax'],
       ['users/app', { password: 'other' }, 'tags is required'],
       ['users/app', { tags: '', password_hash: 'AAAAAAAA' }, 'truncated'],
       ['users/app', { tags: '', ...hashed('sha1') }, 'hashing_algorithm must be'],
@@ -157,7 +146,7 @@ test.each(['sha256', 'sha512', 'md5'])(
         permissions: [{ user: 'imported', vhost: '/', ...all('.*') }],
         topic_permissions: [{ user: 'imported', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
       });
-      expect(json.skipped).toMatchObject([{ name: 'put' }, { section: 'topic_permissions' }]);
+      expect(json.skipped).toMatchObject([{ name: 'put' }]);
       await channelOn(node, { user: 'put' });
       const channel = await channelOn(node, { user: 'imported' });
       await send(channel, 'amq.direct', 'us', 'allowed');
@@ -211,12 +200,59 @@ test('rules without patterns are named if they would override a permission, and 
     expect(await rulesOf(node)).toEqual([]);
   }));
 
-test('a change that fails halfway keeps what both patterns allow, shows as not done, and can be repeated', () =>
-  withNode({ sets }, async (node) => {
-    await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+/** Runs a node in a cluster that has a node of an older release, until `upgrade` is called. */
+function withOlderNode(features, run) {
+  const meta = new MemoryMeta();
+  const setOlder = (state) =>
+    meta.commit({
+      id: state,
+      guards: [],
+      puts: [{ key: 'node/9', value: nodeCodec.encode({ session: 's', state, features }) }],
+    });
+  return inFolder(async (folder) => {
+    await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+    const node = await startNode(await configIn(folder, sets), { logger: silentLogger, wrapMeta: () => meta });
+    try {
+      await setOlder('down');
+      await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
+      await run(node, () => setOlder('removed'));
+    } finally {
+      await node.stop();
+    }
+  });
+}
+
+test('with a node of a633bc55 a permission becomes rules, which keep their meaning until it is set again', () =>
+  withOlderNode(['rule-exclusions', 'tables'], async (node, upgrade) => {
+    const file = { permissions: [{ user: 'app', vhost: 'shop', ...all('^amq') }] };
+    const publish = () =>
+      statusOf(node, 'POST exchanges/shop/amq.default/publish', { routing_key: 'q', payload: '' }, 'app');
+    const keys = [{ user: 'other', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }];
+    const { skipped } = (await http(node, 'POST definitions', { ...file, topic_permissions: keys })).json;
+    expect(skipped.map(({ reason }) => reason).join()).toMatch(/deny rules.*imported as access rules/);
+    expect((await http(node, 'PUT permissions/shop/app', all('q$'))).json.reason).toContain('upgrade all nodes');
+    expect(await statusOf(node, 'PUT users/app', { tags: 'administrator', password: PASSWORD })).toBe(400);
+    await upgrade();
+    expect(await rulesOf(node)).toHaveLength(5);
+    expect(await publish()).toBe(401);
+
+    // a rule that was deleted by other means shows as drift
+    const rule = { effect: 'allow', user: 'app', operations: ['read'], resource: 'topic', name: 'amqp-shop.amq*' };
+    await http(node, 'DELETE v1/rules', rule);
+    expect((await http(node, 'GET permissions')).json).toEqual([{ ...file.permissions[0], read: '' }]);
+
+    expect((await http(node, 'POST definitions', file)).json.skipped).toEqual([]);
+    expect((await http(node, 'GET permissions')).json).toEqual(file.permissions);
+    expect(await rulesOf(node)).toMatchObject([{ effect: 'deny', user: 'other' }]);
+    expect(await publish()).toBe(200);
+  }));
+
+test.each(['addRule', 'deleteRule'])('a change that fails in %s shows as not done, and can be repeated', (step) =>
+  withOlderNode([], async (node, upgrade) => {
     await http(node, 'PUT permissions/shop/app', all('^orders'));
     const before = await rulesOf(node);
-    const failing = vi.spyOn(Access.prototype, 'addRule').mockRejectedValue(new Error('Meta is unavailable'));
+    if (step === 'deleteRule') await upgrade();
+    const failing = vi.spyOn(Access.prototype, step).mockRejectedValue(new Error('Meta is unavailable'));
     onTestFinished(() => failing.mockRestore());
     expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(500);
     failing.mockRestore();
@@ -225,23 +261,14 @@ test('a change that fails halfway keeps what both patterns allow, shows as not d
     expect(await statusOf(node, 'PUT permissions/shop/app', all('.*'))).toBe(204);
     expect((await http(node, 'GET permissions/shop/app')).json).toMatchObject(all('.*'));
     expect(JSON.stringify(await rulesOf(node))).not.toContain('orders');
-  }));
+  }),
+);
 
 test('a permission that an older node cannot read is refused, and the old one stays', () =>
-  inFolder(async (folder) => {
-    const meta = new MemoryMeta();
-    await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
-    const node = await startNode(await configIn(folder, sets), { logger: silentLogger, wrapMeta: () => meta });
-    try {
-      await http(node, 'PUT users/app', { tags: '', password: PASSWORD });
-      await http(node, 'PUT permissions/%2F/app', all('^orders'));
-      const before = await rulesOf(node);
-      const value = nodeCodec.encode({ session: 's', state: 'down', features: ['disposable'] });
-      await meta.commit({ id: 'older', guards: [], puts: [{ key: 'node/9', value }] });
-      expect(JSON.stringify(await http(node, 'PUT permissions/%2F/app', all('.*')))).toContain('node 9 runs an older');
-      expect(await rulesOf(node)).toEqual(before);
-      expect((await http(node, 'GET permissions/%2F/app')).json).toMatchObject(all('^orders'));
-    } finally {
-      await node.stop();
-    }
+  withOlderNode(['disposable'], async (node) => {
+    await http(node, 'PUT permissions/%2F/app', all('^orders'));
+    const before = await rulesOf(node);
+    expect(JSON.stringify(await http(node, 'PUT permissions/%2F/app', all('.*')))).toContain('node 9 runs an older');
+    expect(await rulesOf(node)).toEqual(before);
+    expect((await http(node, 'GET permissions/%2F/app')).json).toMatchObject(all('^orders'));
   }));

@@ -25,12 +25,12 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
         queues: 4,
         bindings: 5,
         users: 1,
-        topic_permissions: 0,
+        topic_permissions: 1,
         permissions: 4,
       });
       expect(json.skipped.map(({ section, name }) => `${section} ${name}`)).toEqual([
-        ...['users guest', 'topic_permissions alice', 'permissions alice'],
-        ...['global_parameters internal_cluster_id'],
+        'users guest',
+        'global_parameters internal_cluster_id',
       ]);
       await node.stop();
       node = await start();
@@ -73,14 +73,9 @@ test('imported permissions apply over AMQP and HTTP, and only in their virtual h
     await expect((await channelAs('alice')).assertQueue('orders', { deadLetterExchange: 'rest' })).rejects.toThrow(
       "exchange 'rest'",
     );
-    for (const [options, refusal] of [
-      [{ headers: { kind: 'invoice', version: 2 } }, "access to queue 'invoices'"],
-      [{ userId: 'bob' }, "user_id property set to 'bob' but authenticated user was 'alice'"],
-    ]) {
-      const channel = await channelAs('alice');
-      channel.publish('orders', 'eu.fr', Buffer.from('refused'), options);
-      expect(await channel.failed).toContain(refusal);
-    }
+    const channel = await channelAs('alice');
+    channel.publish('orders', 'eu.fr', Buffer.from('refused'), { userId: 'bob' });
+    expect(await channel.failed).toContain("user_id property set to 'bob' but authenticated user was 'alice'");
     expect((await http(node, 'GET queues?columns=name,messages', undefined, 'bob')).json).toContainEqual({
       name: 'jobs',
       messages: 1,

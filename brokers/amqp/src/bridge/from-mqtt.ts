@@ -12,9 +12,10 @@ import { AmqpError } from '../errors.ts';
 import { MAX_HEADERS } from '../limits.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
 import type { AmqpSettings } from '../settings.ts';
-import type { KnownQueue } from '../topology/catalog.ts';
+import type { KnownExchange, KnownQueue } from '../topology/catalog.ts';
 import { ClientContext } from '../topology/client-context.ts';
 import { Publishing } from '../topology/publishing.ts';
+import { through } from '../topology/rights.ts';
 import { type Destinations, route } from '../topology/route.ts';
 import type { Topology } from '../topology/topology.ts';
 import { isShortString } from '../v10/field-values.ts';
@@ -52,20 +53,22 @@ export class FromMqtt implements AmqpSender {
   }
 
   prepare(given: MqttMessage): Promise<BridgeCopy | undefined> | undefined {
-    const { topology, vhost, mayWrite } = this.#client;
+    const { topology, vhost } = this.#client;
     const message = toAmqp(given);
     const host = topology.catalog.host(vhost);
     const exchange = host?.exchanges.get(message.exchange);
     if (host === undefined || exchange === undefined) return undefined;
+    const mayWrite = this.#client.mayWriteThrough(exchange);
     const skipped = new Set<KnownQueue>();
     const found = this.#budget.run(route(topology.catalog, host, exchange, message, mayWrite, skipped));
     if (!(found instanceof Promise) && found.queues.length === 0 && skipped.size === 0) return undefined;
-    return this.#copyOf(message, found, skipped, given.topic).catch((error: unknown) =>
+    return this.#copyOf(exchange, message, found, skipped, given.topic).catch((error: unknown) =>
       Promise.reject(toStorageError(error)),
     );
   }
 
   async #copyOf(
+    exchange: KnownExchange,
     message: Message,
     found: Destinations | Promise<Destinations>,
     skipped: ReadonlySet<KnownQueue>,
@@ -74,11 +77,18 @@ export class FromMqtt implements AmqpSender {
     const { queues: routed } = await found;
     const topic = this.#bridge.mqtt.topicOf(name);
     const queues = withoutQueueOn(topic, routed);
-    if (queues.length > 0 && message.exchange !== '' && !this.#authorize(name, 'exchange', message.exchange))
-      return undefined;
+    const client = this.#client;
+    const allowExchange = (): void => {
+      client.allow('write', 'exchange', exchange.name, exchange.resource);
+      client.allowKey('write', exchange, message.routingKey, client.principal.clientId);
+    };
+    if (queues.length > 0 && message.exchange !== '' && !this.#authorize(name, allowExchange)) return undefined;
     // an exclusive queue can be forbidden through one exchange and permitted through another
     const forbidden = withoutQueueOn(topic, [...skipped]).find((queue) => !queues.includes(queue));
-    if (forbidden !== undefined) this.#authorize(name, 'queue', forbidden.name);
+    if (forbidden !== undefined)
+      this.#authorize(name, () =>
+        client.allow('write', 'queue', forbidden.name, through(exchange.resource, forbidden.resource)),
+      );
     if (queues.length === 0) return undefined;
     checkSize(message, this.#settings);
     this.#publishing ??= new Publishing(this.#client);
@@ -96,9 +106,9 @@ export class FromMqtt implements AmqpSender {
    * Whether the publisher may write to the exchange or queue. A denial is written to the audit log and reported to the
    * bridge.
    */
-  #authorize(topicName: string, kind: 'exchange' | 'queue', name: string): boolean {
+  #authorize(topicName: string, allow: () => void): boolean {
     try {
-      this.#client.allow('write', kind, name);
+      allow();
       return true;
     } catch (error) {
       this.#onSkipped(topicName, toStorageError(error));

@@ -1,3 +1,4 @@
+import type { TaggedResource } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type HttpRequest,
@@ -80,8 +81,9 @@ export class Call {
     return this.request.params.vhost === undefined ? this.topology.catalog.hosts() : [this.host];
   }
 
-  /** Whether the user may describe anything in the virtual host. */
+  /** Whether the user monitors the cluster, or may describe anything in the virtual host. */
   async maySee({ exchanges, queues }: KnownHost): Promise<boolean> {
+    if (this.mayAs('alter', { tag: 'monitoring' })) return true;
     for (const contents of [exchanges, queues])
       for (const { resource } of contents.values()) {
         if (this.may('describe', resource)) return true;
@@ -106,10 +108,17 @@ export class Call {
     return wouldAllow(this.managed.ctx.authorizer, this.request.principal, operation, resource);
   }
 
-  /** Authorizes a cluster-level operation. @throws ACCESS_REFUSED */
-  allow(operation: Operation, about: string): void {
+  /** Whether the user may do a cluster-level operation, or has a tag that allows this use of it. */
+  mayAs(operation: Operation, amqp: TaggedResource['amqp']): boolean {
+    const resource: TaggedResource = { type: 'cluster', amqp };
+    return this.may(operation, resource);
+  }
+
+  /** Authorizes a cluster-level operation. `amqp` names a tag that allows it too. @throws ACCESS_REFUSED */
+  allow(operation: Operation, about: string, amqp?: TaggedResource['amqp']): void {
     const { principal } = this.request;
-    if (this.managed.ctx.authorizer.authorize(principal, operation, { type: 'cluster', about })) return;
+    const resource: Resource = { type: 'cluster', about, ...(amqp && { amqp }) };
+    if (this.managed.ctx.authorizer.authorize(principal, operation, resource)) return;
     throw new AmqpError('ACCESS_REFUSED', `user '${principal.name}' may not ${about}`);
   }
 

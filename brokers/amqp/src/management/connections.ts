@@ -21,7 +21,11 @@ export const connectionEndpoints: readonly Endpoint[] = [
   }),
   endpoint('DELETE connections/username/{user}', 'Closes the connections of a user', async (call) => {
     const user = call.param('user');
-    call.allow('alter', `close the connections of ${user}`);
+    call.allow(
+      'alter',
+      `close the connections of ${user}`,
+      user === call.request.principal.name ? { tag: 'management' } : undefined,
+    );
     const report = await call.managed.reports.collect({ kind: 'close', user, reason: reasonOf(call) }, call.pace);
     call.changed(`close the connections of ${user}`);
     completeRows(report);
@@ -31,7 +35,9 @@ export const connectionEndpoints: readonly Endpoint[] = [
     ok(requireFound((await rowsOfConnection(call, 'connections', call.param('name')))[0])),
   ),
   endpoint('DELETE connections/{name}', 'Closes a connection', async (call) => {
-    call.allow('alter', `close the connection ${call.param('name')}`);
+    const [row] = call.may('alter') ? [] : await rowsOfConnection(call, 'connections', call.param('name'));
+    const isOwn = row?.['user'] === call.request.principal.name;
+    call.allow('alter', `close the connection ${call.param('name')}`, isOwn ? { tag: 'management' } : undefined);
     await rowsOfConnection(call, 'close', call.param('name')).then(([closed]) => requireFound(closed));
     call.changed(`close the connection ${call.param('name')}`);
     return NO_CONTENT;
@@ -50,9 +56,9 @@ export const connectionEndpoints: readonly Endpoint[] = [
   endpoint('GET consumers/{vhost}', 'Consumers in a virtual host', list('consumers')),
 ];
 
-/** Operators see all connections; other users see only their own. */
+/** Operators and monitoring users see all connections; other users see only their own. */
 export function visibleConnections(call: Call): ConnectionFilter {
-  return call.may('alter') ? {} : { user: call.request.principal.name };
+  return call.mayAs('alter', { tag: 'monitoring' }) ? {} : { user: call.request.principal.name };
 }
 
 /** RabbitMQ's lists have no place for a warning, so a header names the nodes whose rows are missing. */

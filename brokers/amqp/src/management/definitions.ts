@@ -8,6 +8,7 @@ import { Import } from './import.ts';
 import { type Json, parseObject, tableToJson } from './json.ts';
 import { listUserLimits } from './limits.ts';
 import { parametersOf } from './parameters.ts';
+import { exportPermissions } from './permissions.ts';
 import { exportPolicies } from './policies.ts';
 import { queueDeclarationToJson, visibleQueues } from './queues.ts';
 import { hostDefinitionToJson } from './vhosts.ts';
@@ -29,6 +30,7 @@ const exportAll: Endpoint['handle'] = async (call) => {
     ...(isWhole && { global_parameters: globalParameters(call) }),
     // RabbitMQ has these in `users`, which are not exported because their password hashes are never returned
     ...(isWhole && call.may('alter') && { user_limits: await listUserLimits(call) }),
+    ...(await exportPermissions(call)),
     queues: await call.pace.map(queues, (queue) => queueDefinitionToJson(call, queue)),
     exchanges: await call.pace.map(exchanges, exchangeToJson),
     bindings: await call.pace.map(await visibleBindings(call, bindings), bindingToJson),

@@ -1,18 +1,20 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
 import type { AccessRule } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import { Accounts, ADMIN_TAG, attributesWith, checkRoleAllows } from './accounts.ts';
+import { Accounts, ADMIN_TAG, attributesWith } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { type Json, parseName } from './json.ts';
+import { Permissions, restrictedRights } from './permission-changes.ts';
 import { RIGHTS } from './permission-rules.ts';
-import {
-  NO_ROUTING_KEY_RULES,
-  parsePatterns,
-  parseTopicPermission,
-  restrictedRights,
-  setTopicPermission,
-} from './permissions.ts';
+import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
 import { parseUser } from './users.ts';
+
+const UNTIL_UPGRADED = 'while a node runs an older release';
+/** The empty pattern would still match the empty routing key. */
+const NO_ROUTING_KEY = '[^\\s\\S]';
+
+/** For each import, the users and vhosts whose topic permission could not be stored. */
+const unrestricted = new WeakMap<Call, Set<string>>();
 
 export async function importUser(call: Call, item: Json): Promise<void> {
   checkWholeFile(call);
@@ -28,59 +30,89 @@ export async function importUser(call: Call, item: Json): Promise<void> {
 
 /** Import these before the permissions, which would otherwise allow all routing keys for a moment. */
 export async function importTopicPermission(call: Call, item: Json): Promise<void> {
-  const { accounts, user, vhost } = targetOf(call, item);
-  const permission = parseTopicPermission(vhost, item);
+  const { permissions, user, vhost } = targetOf(call, item);
+  const problems: string[] = [];
+  const permission = parseTopicPermission(
+    vhost,
+    item,
+    (value, right) =>
+      orReport(
+        () => parsePattern(value, right),
+        (reason) => problems.push(reason),
+      ) ?? NO_ROUTING_KEY,
+  );
   const restricted = restrictedRights(permission);
-  if (restricted.length === 0) {
-    const stored = (await accounts.find(user))?.topicPermissions;
-    if (stored === undefined || stored.some((each) => each.vhost === vhost && each.exchange === permission.exchange))
-      return;
-    await setTopicPermission(accounts, user, permission);
-    return call.changed(`import the topic permission ${JSON.stringify({ user, ...permission })}`);
+  if (restricted.length > 0 && !(await permissions.arePatternsSupported())) {
+    if ((await permissions.accounts.find(user))?.role === 'admin')
+      throw badRequest(`an administrator cannot be restricted ${UNTIL_UPGRADED}`);
+    const name = call.topology.store.topicOf(vhost, permission.exchange);
+    const rules = restricted.map(
+      (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
+    );
+    await permissions.translated.addRules(rules);
+    for (const rule of rules) call.changed(`import the rule ${JSON.stringify(rule)}`);
+    throw badRequest(
+      `routing keys cannot be restricted ${UNTIL_UPGRADED}. Until you delete its deny rules, the user may not ${restricted.join(' or ')} ${name}`,
+    );
   }
-  if ((await accounts.find(user))?.role === 'admin') throw badRequest('an administrator cannot be restricted');
-  const name = call.topology.store.topicOf(vhost, permission.exchange);
-  const rules = restricted.map(
-    (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
-  );
-  await accounts.addRules(rules);
-  for (const rule of rules) call.changed(`import the rule ${JSON.stringify(rule)}`);
-  throw badRequest(
-    `${NO_ROUTING_KEY_RULES}. Until you delete its deny rules, the user may not ${restricted.join(' or ')} ${name}`,
-  );
+  const [row] = await permissions.list(user);
+  const stored = row?.topicPermissions.find((each) => each.vhost === vhost && each.exchange === permission.exchange);
+  if (stored?.write !== permission.write || stored.read !== permission.read) {
+    if (stored !== undefined && restrictedRights(stored).length > 0)
+      throw badRequest('the user already has another topic permission for this exchange');
+    await permissions.setTopic(user, permission).catch((error: unknown) => {
+      unrestricted.set(call, (unrestricted.get(call) ?? new Set<string>()).add(JSON.stringify([user, vhost])));
+      throw error;
+    });
+    call.changed(`import the topic permission ${JSON.stringify({ user, ...permission })}`);
+  }
+  if (problems.length > 0) throw badRequest(`${problems.join('; ')}. Such a pattern allows no routing key`);
 }
 
-/** Imports the rights that can be expressed as rules, and calls `skip` for each of the others. */
+/** Calls `skip` for each pattern that cannot be applied, which then allows nothing. */
 export async function importPermission(call: Call, item: Json, skip: (reason: string) => void): Promise<void> {
-  const { accounts, user: name, vhost } = targetOf(call, item);
-  const permission = { vhost, ...parsePatterns({ configure: '', write: '', read: '', ...item }) };
-  const user = await accounts.find(name);
-  if (user !== undefined) checkRoleAllows(name, user.role, permission);
-  for (const right of RIGHTS)
-    try {
-      accounts.rulesOf(name, permission, [right]);
-    } catch (error) {
-      if (!(error instanceof AmqpError)) throw error;
-      skip(`${right}: ${error.message}`);
-      permission[right] = '';
-    }
-  const stored = user?.permissions.find((each) => each.vhost === vhost);
+  const { permissions, user, vhost } = targetOf(call, item);
+  if (unrestricted.get(call)?.has(JSON.stringify([user, vhost])))
+    throw badRequest('a topic permission that restricts this permission was not imported');
+  const permission = {
+    ...parsePermission(vhost, item, (value, right) => orReport(() => parsePattern(value ?? '', right), skip) ?? ''),
+  };
+  const isTranslated = !(await permissions.arePatternsSupported());
+  for (const right of isTranslated ? RIGHTS : []) {
+    const translate = (): unknown => permissions.translated.rulesOf(user, permission, [right]);
+    if (orReport(translate, (reason) => skip(`${right}: ${reason}`)) === undefined) permission[right] = '';
+  }
+  const isInHost = (each: { readonly vhost: string }): boolean => each.vhost === vhost;
+  const stored =
+    (await permissions.accounts.find(user))?.permissions.find(isInHost) ??
+    (await permissions.list(user))[0]?.permissions.find(isInHost);
   if (stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right]))
     throw badRequest('the user already has other permissions in this vhost');
   // a name without a stored user may log in with a certificate or a token, or be added later
-  await (user === undefined
-    ? accounts.addRules(accounts.rulesOf(name, permission))
-    : accounts.setPermission(user, vhost, permission));
-  call.changed(`import the permissions ${JSON.stringify({ user: name, ...permission })}`);
+  await permissions.set(user, permission);
+  call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}`);
+  if (isTranslated)
+    skip(
+      `imported as access rules ${UNTIL_UPGRADED}. They apply in all protocols, and publishing needs write on each queue. Import again after the upgrade`,
+    );
 }
 
-function targetOf(call: Call, item: Json): { accounts: Accounts; user: string; vhost: string } {
+function orReport<T>(parse: () => T, report: (reason: string) => void): T | undefined {
+  try {
+    return parse();
+  } catch (error) {
+    if (!(error instanceof AmqpError)) throw error;
+    return void report(error.message);
+  }
+}
+
+function targetOf(call: Call, item: Json): { permissions: Permissions; user: string; vhost: string } {
   checkWholeFile(call);
   const [user, vhost] = [parseName(item['user'], 'user'), parseName(item['vhost'], 'vhost')];
   // in access rules, these two names match more than one user
   if (user === '*' || user === 'anonymous') throw badRequest('this user name is reserved');
   if (call.topology.catalog.host(vhost) === undefined) throw badRequest('its vhost is not imported');
-  return { accounts: new Accounts(call), user, vhost };
+  return { permissions: new Permissions(call), user, vhost };
 }
 
 function checkWholeFile({ request }: Call): void {

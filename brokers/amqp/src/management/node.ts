@@ -39,7 +39,9 @@ export const nodeEndpoints: readonly Endpoint[] = [
       cluster_name: clusterNameOf(call),
       node: nodeNameOf(ctx.node.id),
       exchange_types: [...ROUTINGS, DELAYED_EXCHANGE].map((name) => ({ name, enabled: true })),
-      ...(call.may('describe') && { listeners: report.rows.flatMap(({ listeners = [] }) => listeners) }),
+      ...(call.mayAs('describe', { tag: 'monitoring' }) && {
+        listeners: report.rows.flatMap(({ listeners = [] }) => listeners),
+      }),
       message_stats: statsToJson(allStats),
       rates_mode: 'basic',
       disable_stats: false,
@@ -83,7 +85,7 @@ function sum(rows: readonly Json[], field: string): number {
 }
 
 async function listNodes(call: Call): Promise<(Json & { readonly name: string })[]> {
-  call.allow('describe', 'list the nodes');
+  call.allow('describe', 'list the nodes', { tag: 'monitoring' });
   const { reports } = call.managed;
   const live = reports.nodes();
   const cutOff = call.managed.ctx.storage.nodes?.().filter(({ isCutOff }) => isCutOff) ?? [];

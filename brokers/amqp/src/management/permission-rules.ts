@@ -1,6 +1,6 @@
 /**
- * Converts RabbitMQ permissions to access rules. Permissions are regular expressions, while access rules support only
- * names and prefixes. A generated rule matches no name that the pattern does not match, and none in another vhost.
+ * Converts RabbitMQ permissions to access rules for translated-permissions.ts. Access rules support only names and
+ * prefixes. A generated rule matches no name that the pattern does not match, and none in another vhost.
  */
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import type { QueueStore } from '../model/stored-queue.ts';
@@ -17,7 +17,6 @@ const OPERATIONS: Readonly<Record<Right, readonly RuleOperation[]>> = {
   read: ['read'],
 };
 
-const MAX_PATTERN_LENGTH = 2000;
 const MAX_ALTERNATIVES = 50;
 /** Prefix of the topics of all queues, except those with a plain name in `/`. */
 const DERIVED_PREFIX = 'amqp-';
@@ -60,12 +59,21 @@ export function contradicts(rule: AccessRule, vhost: string, patterns: Patterns 
   return RIGHTS.some((right) => {
     if (operation !== 'all' && !OPERATIONS[right].includes(operation)) return false;
     const pattern = patterns?.[right] ?? '';
-    const granted = rulesFor({ user, vhost, right, pattern }, store).map((each) => each.name);
-    if (effect === 'deny') return granted.length > 0 && name === `${hostPrefixOf(store, vhost)}*`;
+    const granted = namesGrantedBy({ user, vhost, right, pattern }, store);
+    if (effect === 'deny') return !MATCHES_NOTHING.test(pattern) && name === `${hostPrefixOf(store, vhost)}*`;
     const covers = (each: string): boolean =>
       each === name || (each.endsWith('*') && !each.includes('*!') && name.startsWith(each.slice(0, -1)));
     return !matchesEverything(pattern) && !granted.some(covers);
   });
+}
+
+/** Empty if the pattern cannot be expressed as rules. */
+function namesGrantedBy(permission: Permission, store: Topics): string[] {
+  try {
+    return rulesFor(permission, store).map(({ name }) => name);
+  } catch {
+    return [];
+  }
 }
 
 function reachesHost(ruleName: string, vhost: string, store: Topics): boolean {
@@ -79,11 +87,6 @@ export function matchesEverything(pattern: string): boolean {
   return MATCHES_EVERYTHING.test(pattern);
 }
 
-export function parsePattern(value: unknown, what: string): string {
-  if (typeof value === 'string' && value.length <= MAX_PATTERN_LENGTH) return value;
-  throw badRequest(`${what} must be a regular expression of up to ${MAX_PATTERN_LENGTH} characters`);
-}
-
 function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
   if (MATCHES_NOTHING.test(pattern)) return [];
   if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
@@ -94,7 +97,7 @@ function namesIn(pattern: string): { readonly text: string; readonly isWhole: bo
     const [, text, tail] = NAME_OR_PREFIX_PATTERN.exec(choice) ?? [];
     if (text === undefined)
       throw badRequest(
-        `${pattern} cannot be expressed as names and prefixes: use a pattern such as ^orders, ^orders$ or ^(a|b.*)$, or add access rules by hand`,
+        `${pattern} cannot be expressed as names and prefixes: use a pattern such as ^orders, ^orders$ or ^(a|b.*)$, or upgrade all nodes`,
       );
     return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
   });

@@ -1,5 +1,7 @@
 /** Users' permissions in virtual hosts, and their topic permissions. */
-import { type Accounts, permissionsIn, type TopicPermission, type User } from './accounts.ts';
+import { compilePermission, type HostPermission, type TopicPermission } from '@robustmq/broker-common/internal';
+import { errorMessage } from '@robustmq/core/internal';
+import { Accounts } from './accounts.ts';
 import {
   badRequest,
   type Call,
@@ -11,129 +13,119 @@ import {
   requireFound,
 } from './call.ts';
 import { type Json, parseName, parseObject } from './json.ts';
-import { matchesEverything, type Patterns, parsePattern } from './permission-rules.ts';
-import { accountsFor } from './users.ts';
+import { Permissions } from './permission-changes.ts';
 
 const ONE = '{vhost}/{user}';
+const MAX_PATTERN_LENGTH = 2000;
 
 export const permissionEndpoints: readonly Endpoint[] = [
   ...['', 'vhosts/{vhost}/', 'users/{user}/'].flatMap((scope) => [
-    endpoint(`GET ${scope}permissions`, 'Permissions', async (call) => ok(await permissions(call))),
-    endpoint(`GET ${scope}topic-permissions`, 'Topic permissions', async (call) => ok(await topicPermissions(call))),
+    endpoint(`GET ${scope}permissions`, 'Permissions', async (call) => ok((await list(call)).permissions)),
+    endpoint(`GET ${scope}topic-permissions`, 'Topic permissions', async (call) =>
+      ok((await list(call)).topic_permissions),
+    ),
   ]),
   endpoint(`GET permissions/${ONE}`, "A user's permissions in a virtual host", async (call) =>
-    ok(requireFound((await permissions(call))[0])),
+    ok(requireFound((await list(call)).permissions[0])),
   ),
   endpoint(`PUT permissions/${ONE}`, "Replaces a user's permissions in a virtual host", async (call) => {
-    const { accounts, user, vhost } = await target(call, badRequest('the vhost or the user does not exist'));
-    const patterns = parsePatterns(parseObject(call.request.body));
-    await accounts.setPermission(user, vhost, patterns);
-    call.changed(`set the permissions ${JSON.stringify({ user: user.name, vhost, ...patterns })}`);
-    return createdOrNoContent(!user.permissions.some((each) => each.vhost === vhost));
+    const { permissions, user, vhost } = await existingTarget(call);
+    const permission = parsePermission(vhost, parseObject(call.request.body));
+    const isNew = (await list(call)).permissions.length === 0;
+    await permissions.set(user, permission);
+    call.changed(`set the permissions ${JSON.stringify({ user, ...permission })}`);
+    return createdOrNoContent(isNew);
   }),
   endpoint(`DELETE permissions/${ONE}`, "Removes a user's permissions in a virtual host", async (call) => {
-    const { accounts, user, vhost } = await target(call);
-    // this comes first, so that rules without patterns are reported and not answered with 404
-    await accounts.setPermission(user, vhost, undefined);
-    requireFound(permissionsIn(user, vhost)[0]);
-    call.changed(`clear the permissions ${JSON.stringify({ user: user.name, vhost })}`);
+    const { permissions, user, vhost } = target(call);
+    requireFound((await permissions.remove(user, vhost)) || undefined);
+    call.changed(`clear the permissions ${JSON.stringify({ user, vhost })}`);
     return NO_CONTENT;
   }),
   endpoint(`GET topic-permissions/${ONE}`, "A user's topic permissions in a virtual host", async (call) => {
-    const found = await topicPermissions(call);
+    const found = (await list(call)).topic_permissions;
     return ok(requireFound(found.length === 0 ? undefined : found));
   }),
-  endpoint(`PUT topic-permissions/${ONE}`, 'Stores a topic permission that allows all routing keys', async (call) => {
-    const { accounts, user, vhost } = await target(call, badRequest('the vhost or the user does not exist'));
+  endpoint(`PUT topic-permissions/${ONE}`, "Restricts a user's routing keys on a topic exchange", async (call) => {
+    const { permissions, user, vhost } = await existingTarget(call);
     const permission = parseTopicPermission(vhost, parseObject(call.request.body));
-    if (restrictedRights(permission).length > 0) throw badRequest(NO_ROUTING_KEY_RULES);
-    await setTopicPermission(accounts, user.name, permission);
-    call.changed(`set the topic permission ${JSON.stringify({ user: user.name, ...permission })}`);
-    return createdOrNoContent(!user.topicPermissions.some((each) => each.vhost === vhost));
+    const isNew = (await list(call)).topic_permissions.length === 0;
+    await permissions.setTopic(user, permission);
+    call.changed(`set the topic permission ${JSON.stringify({ user, ...permission })}`);
+    return createdOrNoContent(isNew);
   }),
   ...['', '/{exchange}'].map((one) =>
     endpoint(`DELETE topic-permissions/${ONE}${one}`, 'Removes topic permissions', async (call) => {
-      const { accounts, user, vhost } = await target(call);
+      const { permissions, user, vhost } = target(call);
       const { exchange } = call.request.params;
-      const isRemoved = (each: TopicPermission): boolean =>
-        each.vhost === vhost && each.exchange === (exchange ?? each.exchange);
-      requireFound(user.topicPermissions.find(isRemoved));
-      await accounts.change(user.name, (account) => ({
-        topicPermissions: account.topicPermissions.filter((each) => !isRemoved(each)),
-      }));
-      call.changed(`clear the topic permissions ${JSON.stringify({ user: user.name, vhost, exchange })}`);
+      requireFound((await permissions.removeTopic(user, vhost, exchange)) || undefined);
+      call.changed(`clear the topic permissions ${JSON.stringify({ user, vhost, exchange })}`);
       return NO_CONTENT;
     }),
   ),
 ];
 
-export const NO_ROUTING_KEY_RULES =
-  'routing keys cannot be restricted: use .*, and limit the queues that the user may write and read instead';
-
-export function parsePatterns({ configure, write, read }: Json): Patterns {
-  return {
-    configure: parsePattern(configure, 'configure'),
-    write: parsePattern(write, 'write'),
-    read: parsePattern(read, 'read'),
-  };
+/** The permissions in a definitions file. As in RabbitMQ, the file of one vhost has none. */
+export async function exportPermissions(call: Call): Promise<Json> {
+  const isIncluded = call.request.params['vhost'] === undefined && call.may('alter') && Accounts.areSupported(call);
+  return isIncluded ? await list(call) : {};
 }
 
-export function parseTopicPermission(vhost: string, { exchange, write, read }: Json): TopicPermission {
-  return {
-    vhost,
-    exchange: parseName(exchange, 'exchange'),
-    write: parsePattern(write, 'write'),
-    read: parsePattern(read, 'read'),
-  };
+export function parsePermission(
+  vhost: string,
+  { configure, write, read }: Json,
+  parse: typeof parsePattern = parsePattern,
+): HostPermission {
+  return { vhost, configure: parse(configure, 'configure'), write: parse(write, 'write'), read: parse(read, 'read') };
 }
 
-export function restrictedRights(permission: TopicPermission): ('write' | 'read')[] {
-  // `.+` does not match the empty routing key
-  return (['write', 'read'] as const).filter(
-    (right) => !matchesEverything(permission[right]) || permission[right].includes('+'),
-  );
+export function parseTopicPermission(
+  vhost: string,
+  { exchange, write, read }: Json,
+  parse: typeof parsePattern = parsePattern,
+): TopicPermission {
+  return { vhost, exchange: parseName(exchange, 'exchange'), write: parse(write, 'write'), read: parse(read, 'read') };
 }
 
-export function setTopicPermission(accounts: Accounts, user: string, permission: TopicPermission): Promise<void> {
-  const isOther = ({ vhost, exchange }: TopicPermission): boolean =>
-    vhost !== permission.vhost || exchange !== permission.exchange;
-  return accounts.change(user, (account) => ({
-    topicPermissions: [...account.topicPermissions.filter(isOther), permission],
-  }));
+export function parsePattern(value: unknown, right: string): string {
+  if (typeof value !== 'string' || value.length > MAX_PATTERN_LENGTH)
+    throw badRequest(`${right} must be a regular expression of up to ${MAX_PATTERN_LENGTH} characters`);
+  try {
+    compilePermission(value);
+    return value;
+  } catch (error) {
+    throw badRequest(`${right}: ${errorMessage(error)}`);
+  }
 }
 
-async function permissions(call: Call): Promise<object[]> {
-  const { accounts, users, isInScope } = await scopeOf(call);
-  return (await accounts.permissionsOf(users)).filter(isInScope);
+/** The permissions of the user and vhost that the path names, or of all of them. */
+async function list(call: Call): Promise<{ permissions: Json[]; topic_permissions: Json[] }> {
+  call.allow('alter', 'list permissions');
+  const permissions = new Permissions(call);
+  const { user: name } = call.request.params;
+  const hosts = new Set(call.hosts.map((host) => host.name));
+  const rows = await permissions.list(name);
+  const inScope = (kind: 'permissions' | 'topicPermissions'): Json[] =>
+    rows.flatMap((row) => row[kind].flatMap((each) => (hosts.has(each.vhost) ? { user: row.user, ...each } : [])));
+  const found = { permissions: inScope('permissions'), topic_permissions: inScope('topicPermissions') };
+  if (name !== undefined && Object.values(found).flat().length === 0) await permissions.accounts.get(name);
+  return found;
 }
 
-async function topicPermissions(call: Call): Promise<Json[]> {
-  const { users, isInScope } = await scopeOf(call);
-  return users.flatMap(({ name, topicPermissions: all }) =>
-    all.filter(isInScope).map((each) => ({ user: name, ...each })),
-  );
+interface Target {
+  readonly permissions: Permissions;
+  readonly user: string;
+  readonly vhost: string;
 }
 
-interface Scope {
-  readonly accounts: Accounts;
-  readonly users: readonly User[];
-  isInScope(permission: { readonly vhost: string }): boolean;
+function target(call: Call): Target {
+  call.allow('alter', `change the permissions of ${call.param('user')}`);
+  return { permissions: new Permissions(call), user: call.param('user'), vhost: call.param('vhost') };
 }
 
-/** The user and vhost that the path names, or all of them. */
-async function scopeOf(call: Call): Promise<Scope> {
-  const accounts = accountsFor(call, 'list permissions');
-  const { user } = call.request.params;
-  const hosts = new Set(call.hosts.map(({ name }) => name));
-  const users = user === undefined ? await accounts.list() : [await accounts.get(user)];
-  return { accounts, users, isInScope: ({ vhost }) => hosts.has(vhost) };
-}
-
-/** @throws `ifMissing`, or else NOT_FOUND */
-async function target(call: Call, ifMissing?: Error): Promise<{ accounts: Accounts; user: User; vhost: string }> {
-  const accounts = accountsFor(call, `change the permissions of ${call.param('user')}`);
-  const user = await accounts.find(call.param('user'));
-  const host = call.topology.catalog.host(call.param('vhost'));
-  if (ifMissing !== undefined && (user === undefined || host === undefined)) throw ifMissing;
-  return { accounts, user: requireFound(user), vhost: requireFound(host).name };
+async function existingTarget(call: Call): Promise<Target> {
+  const found = target(call);
+  const user = await found.permissions.accounts.find(found.user);
+  if (user !== undefined && call.topology.catalog.host(found.vhost) !== undefined) return found;
+  throw badRequest('the vhost or the user does not exist');
 }

@@ -1,5 +1,7 @@
 /** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
+
 import { isDeepStrictEqual } from 'node:util';
+import type { TaggedResource } from '@robustmq/broker-common/internal';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
@@ -19,6 +21,7 @@ import {
 } from '../topology/policies/definition.ts';
 import { patternFor } from '../topology/policies/pattern.ts';
 import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
+import { allowPolicymaker } from '../topology/policies/policymaker.ts';
 import { deadLetterRights } from '../topology/rights.ts';
 import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
@@ -97,20 +100,23 @@ export async function importPolicy(call: Call, vhost: string, item: Json): Promi
 function endpointsFor(isOperator: boolean): Endpoint[] {
   const [path, what] = isOperator ? ['operator-policies', 'operator policy'] : ['policies', 'policy'];
   const list: Endpoint['handle'] = (call) => {
-    call.allow('describe-configs', 'list policies');
-    const all = call.hosts.flatMap((host) => sortByName(policiesOf(host, { isOperator }).all));
+    call.allow('describe-configs', 'list policies', { tag: 'management', vhost: call.request.params['vhost'] });
+    const hosts = call.hosts.filter(({ name }) => call.mayAs('describe-configs', { tag: 'management', vhost: name }));
+    const all = hosts.flatMap((host) => sortByName(policiesOf(host, { isOperator }).all));
     return listing(call, all, policyWithUnappliedKeys);
   };
+  const policymaker = (call: Call): TaggedResource['amqp'] | undefined =>
+    isOperator ? undefined : { tag: 'policymaker', vhost: call.param('vhost') };
   const find = (call: Call): KnownPolicy => requireFound(policiesOf(call.host, { isOperator }).get(call.param('name')));
   return [
     endpoint(`GET ${path}`, `Every ${what}`, list),
     endpoint(`GET ${path}/{vhost}`, `Every ${what} of a virtual host`, list),
     endpoint(`GET ${path}/{vhost}/{name}`, `One ${what}`, async (call) => {
-      call.allow('describe-configs', 'read policies');
+      call.allow('describe-configs', 'read policies', policymaker(call));
       return ok(policyWithUnappliedKeys(find(call)));
     }),
     endpoint(`PUT ${path}/{vhost}/{name}`, `Creates or replaces one ${what}`, async (call) => {
-      call.allow('alter', 'set policies');
+      call.allow('alter', 'set policies', policymaker(call));
       const key = { vhost: call.host.name, name: call.param('name'), isOperator };
       const entry = parsePolicy(call, key, parseObject(call.request.body));
       const unapplied = unappliedKeys(loadTable(entry.definition), isOperator);
@@ -125,7 +131,7 @@ function endpointsFor(isOperator: boolean): Endpoint[] {
       return isNew ? { status: 201 } : NO_CONTENT;
     }),
     endpoint(`DELETE ${path}/{vhost}/{name}`, `Deletes one ${what}`, async (call) => {
-      call.allow('alter', 'delete policies');
+      call.allow('alter', 'delete policies', policymaker(call));
       await call.topology.catchUp();
       const policy = find(call);
       await call.topology.deletePolicy(policy);
@@ -159,10 +165,13 @@ async function putPolicy(call: Call, entry: PolicyEntry): Promise<void> {
   const { principal } = call.request;
   const client = new ClientContext(ctx, call.topology, vhost, principal, principal.name);
   const table = new Map([...definition].map(([key, field]) => [argumentOf(key), field]));
-  // `read` on each matching queue is checked when that queue has a dead letter
-  for (const right of deadLetterRights({ name, arguments: table })) if (right[0] === 'write') client.allow(...right);
-  const alternate = textOf(definition.get(ALTERNATE_KEY));
-  if (alternate !== undefined) client.allow('write', 'exchange', alternate || 'amq.default');
+  if (client.hasPermission) await allowPolicymaker(client, entry.pattern, table);
+  else {
+    // `read` on each matching queue is checked when that queue has a dead letter
+    for (const right of deadLetterRights({ name, arguments: table })) if (right[0] === 'write') client.allow(...right);
+    const alternate = textOf(definition.get(ALTERNATE_KEY));
+    if (alternate !== undefined) client.allow('write', 'exchange', alternate || 'amq.default');
+  }
   await call.topology.putPolicy(entry);
   call.changed(`set the ${isOperator ? 'operator ' : ''}policy ${name} in the vhost ${vhost}: ${describe(entry)}`);
   call.topology.store.unapplied.report('policy', entry, unappliedKeys(definition, isOperator));

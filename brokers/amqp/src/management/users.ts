@@ -1,5 +1,5 @@
 import type { PasswordHash } from '@robustmq/broker-common';
-import { Accounts, ADMIN_TAG, checkRoleAllows, type User } from './accounts.ts';
+import { Accounts, ADMIN_TAG, type User } from './accounts.ts';
 import {
   badRequest,
   type Call,
@@ -12,6 +12,7 @@ import {
 } from './call.ts';
 import { type Json, parseObject, parseTags } from './json.ts';
 import { listing } from './listing.ts';
+import { checkRoleAllows } from './translated-permissions.ts';
 
 const ALGORITHMS = [
   ['rabbit_password_hashing_sha256', 'sha256-salt-password'],

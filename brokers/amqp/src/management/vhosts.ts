@@ -5,6 +5,7 @@ import { nodeNameOf } from './connection-rows.ts';
 import { changeHostMetadata, hostMetadataToJson, parseHostMetadata } from './host-metadata.ts';
 import { type Json, parseName, parseObject } from './json.ts';
 import { listing } from './listing.ts';
+import { Permissions } from './permission-changes.ts';
 
 export const vhostEndpoints: readonly Endpoint[] = [
   endpoint('GET vhosts', 'Virtual hosts', async (call) => {
@@ -35,7 +36,7 @@ export const vhostEndpoints: readonly Endpoint[] = [
       call.allow('alter', `delete the vhost ${call.param('vhost')}`);
       const { name } = call.host;
       if (name === DEFAULT_HOST) throw badRequest('the vhost / cannot be deleted');
-      if (Accounts.areSupported(call)) await new Accounts(call).clearHost(name);
+      if (Accounts.areSupported(call)) await new Permissions(call).clearHost(name);
       await call.topology.deleteHost(name);
       call.changed(`delete the vhost ${name}`);
       return NO_CONTENT;

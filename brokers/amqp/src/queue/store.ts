@@ -1,5 +1,5 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
-import { retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
+import { isReservedTopic, retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, QueueSource } from '@robustmq/core';
 import { openShare } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
@@ -16,7 +16,7 @@ import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
 import { AmqpSource } from './source.ts';
 import type { QueueSpec } from './spec.ts';
-import { wouldRestrict } from './topic-claim.ts';
+import { CREATED_FOR_ANNOTATION, wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 
 /** Maximum bytes waiting to be appended to one shard. */
@@ -92,6 +92,12 @@ class Store implements QueueStore {
   async restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean> {
     const topic = this.#shared.storage.topic(topicNameOf(vhost, queue.name));
     return topic !== undefined && (await wouldRestrict(this.#shared.storage, topic, rulesOf(queue)));
+  }
+
+  isForeignTopic(name: string): boolean {
+    if (isReservedTopic(this.#shared.storage, name)) return true;
+    const topic = this.#shared.storage.topic(name);
+    return topic !== undefined && topic.annotations?.[CREATED_FOR_ANNOTATION] === undefined;
   }
 
   unroutable(vhost: string, exchange: string): void {

@@ -1,4 +1,4 @@
-import type { Resource } from '@robustmq/core';
+import type { AmqpResource } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
 import type { QueueIdentity, QueueStore, StoredQueue } from '../model/stored-queue.ts';
 import {
@@ -29,7 +29,7 @@ export interface KnownExchange extends Omit<ExchangeEntry, 'arguments' | 'policy
   applied: AppliedPolicies;
   alternate: string | undefined;
   /** The resource that access rules refer to. */
-  readonly resource: Resource;
+  readonly resource: AmqpResource;
 }
 
 export interface KnownQueue {
@@ -43,7 +43,7 @@ export interface KnownQueue {
   applied: AppliedPolicies;
   readonly identity: QueueIdentity;
   readonly queue: StoredQueue;
-  readonly resource: Resource & { readonly type: 'topic' };
+  readonly resource: AmqpResource;
 }
 
 export interface KnownBinding extends Route, Omit<BindingEntry, 'arguments'> {
@@ -83,7 +83,7 @@ export function isPredeclared(exchange: string): boolean {
  * any order: a binding is effective while both its ends exist.
  */
 export class Catalog {
-  readonly #store: Pick<QueueStore, 'open' | 'topicOf'>;
+  readonly #store: Pick<QueueStore, 'open' | 'topicOf' | 'isForeignTopic'>;
   /** Includes virtual hosts of which only the contents have arrived so far. */
   readonly #hosts = new Map<string, KnownHost>();
   readonly #hostNames = new Set([DEFAULT_HOST]);
@@ -99,7 +99,7 @@ export class Catalog {
   readonly #byDestination = new SetMap<KnownBinding>();
   readonly #routers = new Map<string, Router>();
 
-  constructor(store: Pick<QueueStore, 'open' | 'topicOf'>) {
+  constructor(store: Pick<QueueStore, 'open' | 'topicOf' | 'isForeignTopic'>) {
     this.#store = store;
   }
 
@@ -144,9 +144,15 @@ export class Catalog {
     }
   }
 
-  /** The resource that access rules use for a queue or an exchange. */
-  resourceOf(vhost: string, name: string): Resource & { readonly type: 'topic' } {
-    return { type: 'topic', name: this.#store.topicOf(vhost, name) };
+  /** The resource that is authorized for a queue or an exchange, whether it exists or not. */
+  resourceOf(vhost: string, kind: 'queue' | 'exchange', name: string): AmqpResource {
+    const topic = this.#store.topicOf(vhost, name);
+    const amqp = { vhost, name, topic };
+    if (kind === 'exchange') return { type: 'topic', name: topic, amqp };
+    // an in-memory queue does not use the topic of its name
+    const isForeign = (): boolean =>
+      this.#hosts.get(vhost)?.queues.get(name)?.identity.node === undefined && this.#store.isForeignTopic(topic);
+    return { type: 'topic', name: topic, amqp, isForeign };
   }
 
   binding(key: string): KnownBinding | undefined {
@@ -251,7 +257,7 @@ export class Catalog {
       ...tables,
       applied,
       alternate: textOf(applied.effective.get('alternate-exchange')),
-      resource: this.resourceOf(entry.vhost, entry.name || 'amq.default'),
+      resource: this.resourceOf(entry.vhost, 'exchange', entry.name || 'amq.default'),
     };
     host.exchanges.set(entry.name, exchange);
     this.#byId.set(entry.id, exchange);
@@ -262,7 +268,7 @@ export class Catalog {
     const tables = tablesOf(entry);
     const applied = applyPolicies(host, { ...entry, ...tables });
     const identity = identityOf(entry, applied);
-    const resource = this.resourceOf(vhost, name);
+    const resource = this.resourceOf(vhost, 'queue', name);
     const queue = this.#store.open(identity);
     const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue };
     this.#byId.set(id, known);

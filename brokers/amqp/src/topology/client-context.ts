@@ -1,14 +1,22 @@
+import {
+  AmqpPermissions,
+  type AmqpResource,
+  type AmqpTarget,
+  type TaggedResource,
+} from '@robustmq/broker-common/internal';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
-import type { KnownHost } from './catalog.ts';
+import type { KnownExchange, KnownHost } from './catalog.ts';
 import { describeResource, type Kind, vhostDeletedError } from './refusals.ts';
-import { hasRightsIn } from './rights.ts';
+import { hasRightsIn, type Subject, through } from './rights.ts';
 import type { Topology } from './topology.ts';
+
+const IMPERSONATION: TaggedResource = { type: 'cluster', amqp: { tag: 'impersonator' } };
 
 /**
  * A user in a virtual host. Access rules refer to topics: a queue maps to its topic, and an exchange to the topic that
- * a queue of the same name would have.
+ * a queue of the same name would have. RabbitMQ's permissions refer to their own names.
  */
 export class ClientContext {
   readonly ctx: BrokerContext;
@@ -18,6 +26,7 @@ export class ClientContext {
   readonly user: string;
   /** Replaced when the client sends a new token or password. */
   principal: Principal;
+  readonly #permissions: AmqpPermissions | undefined;
 
   constructor(ctx: BrokerContext, topology: Topology, vhost: string, principal: Principal, user: string) {
     this.ctx = ctx;
@@ -25,6 +34,7 @@ export class ClientContext {
     this.vhost = vhost;
     this.user = user;
     this.principal = principal;
+    this.#permissions = AmqpPermissions.of(ctx.accessControl);
   }
 
   /** @throws CONNECTION_FORCED */
@@ -34,16 +44,49 @@ export class ClientContext {
     return host;
   }
 
-  may(operation: Operation, name: string): boolean {
-    return wouldAllow(this.ctx.authorizer, this.principal, operation, this.#resourceOf(name));
+  /** Whether the user has a RabbitMQ permission in the virtual host. */
+  get hasPermission(): boolean {
+    return this.#permissions?.get(this.principal.name)?.in(this.vhost) !== undefined;
   }
 
-  readonly mayWrite = (resource: Resource): boolean =>
+  get mayImpersonate(): boolean {
+    return this.#permissions !== undefined && wouldAllow(this.ctx.authorizer, this.principal, 'write', IMPERSONATION);
+  }
+
+  may(operation: Operation, kind: Subject, name: string): boolean {
+    return wouldAllow(this.ctx.authorizer, this.principal, operation, this.#resourceOf(kind, name));
+  }
+
+  /** Decides on the queues that a message reaches. Rules must allow each queue, and a permission only the exchange. */
+  mayWriteThrough(exchange: KnownExchange): (resource: Resource) => boolean {
+    return this.hasPermission ? (resource) => this.#mayWrite(through(exchange.resource, resource)) : this.#mayWrite;
+  }
+
+  readonly #mayWrite = (resource: Resource): boolean =>
     wouldAllow(this.ctx.authorizer, this.principal, 'write', resource);
 
   /** Pass `resource` if it is already known. @throws ACCESS_REFUSED */
-  allow(operation: Operation, kind: Kind, name: string, resource: Resource = this.#resourceOf(name)): void {
+  allow(operation: Operation, kind: Subject, name: string, resource: Resource = this.#resourceOf(kind, name)): void {
     if (!this.ctx.authorizer.authorize(this.principal, operation, resource)) throw this.refusal(kind, name);
+  }
+
+  /** For an operation where a RabbitMQ permission needs another right than the usual one. @throws ACCESS_REFUSED */
+  allowNeeding(needs: NonNullable<AmqpTarget['needs']>, operation: Operation, kind: Kind, name: string): void {
+    this.allow(operation, kind, name, withTarget(this.#resourceOf(kind, name), { needs }));
+  }
+
+  /** Whether the user may have a topic permission for the exchange. */
+  hasKeyRestrictions({ type }: KnownExchange): boolean {
+    return type === 'topic' && (this.#permissions?.get(this.principal.name)?.row.topicPermissions.length ?? 0) > 0;
+  }
+
+  /** Applies the user's topic permission. `clientId` is an MQTT client's. @throws ACCESS_REFUSED */
+  allowKey(operation: 'write' | 'read', exchange: KnownExchange, key: string, clientId?: string): void {
+    if (!this.hasKeyRestrictions(exchange)) return;
+    const resource = withTarget(exchange.resource, { routing: { key, clientId } });
+    if (this.ctx.authorizer.authorize(this.principal, operation, resource)) return;
+    const where = describeResource('exchange', exchange.name, this.vhost);
+    throw new AmqpError('ACCESS_REFUSED', `access to topic '${key}' in ${where} refused for user '${this.user}'`);
   }
 
   /**
@@ -51,7 +94,7 @@ export class ClientContext {
    * @throws ACCESS_REFUSED
    */
   allowRestricting(name: string): void {
-    const resource = this.#resourceOf(name);
+    const resource = this.#resourceOf('queue', name);
     if (this.ctx.authorizer.authorize(this.principal, 'alter-configs', resource)) return;
     // the advice comes first, since a reply text is cut at 255 bytes
     throw new AmqpError(
@@ -63,13 +106,18 @@ export class ClientContext {
   /** Writes the audit log entry for a completed change. */
   changed(operation: Operation, kind: Kind, name: string, details = ''): void {
     const about = `AMQP ${describeResource(kind, name, this.vhost)}${details}`;
-    this.ctx.authorizer.changed?.(this.principal, operation, this.#resourceOf(name), about);
+    this.ctx.authorizer.changed?.(this.principal, operation, this.#resourceOf(kind, name), about);
   }
 
-  refusal(kind: Kind, name: string): AmqpError {
+  refusal(subject: Subject, name: string): AmqpError {
+    const kind = subject === 'exchange' ? subject : 'queue';
+    const isForeign = this.hasPermission && this.#resourceOf(kind, name).isForeign?.() === true;
+    if (subject === 'routed-queue' && this.hasPermission && !this.may('write', 'exchange', 'amq.default'))
+      return this.refusal('exchange', 'amq.default');
+    const why = isForeign ? ': its topic belongs to another protocol, and needs an access rule' : '';
     return new AmqpError(
       'ACCESS_REFUSED',
-      `access to ${describeResource(kind, name, this.vhost)} refused for user '${this.user}'`,
+      `access to ${describeResource(kind, name, this.vhost)} refused for user '${this.user}'${why}`,
     );
   }
 
@@ -79,7 +127,12 @@ export class ClientContext {
     throw new AmqpError('NOT_ALLOWED', `access to vhost '${this.vhost}' refused for user '${this.user}'`);
   }
 
-  #resourceOf(name: string): Resource {
-    return this.topology.catalog.resourceOf(this.vhost, name);
+  #resourceOf(kind: Subject, name: string): AmqpResource {
+    if (kind !== 'routed-queue') return this.topology.catalog.resourceOf(this.vhost, kind, name);
+    return through(this.#resourceOf('exchange', 'amq.default'), this.#resourceOf('queue', name));
   }
+}
+
+function withTarget(resource: AmqpResource, more: Partial<AmqpTarget>): AmqpResource {
+  return { ...resource, amqp: { ...resource.amqp, ...more } };
 }

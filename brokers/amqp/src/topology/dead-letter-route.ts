@@ -24,8 +24,8 @@ export function* routeDeadLetter(
   const user = deadLetterUserOf(ctx, topology, source);
   if (user === undefined) return (yield* route(topology.catalog, host, exchange, letter, () => true)).queues;
   for (const [operation, kind, name] of deadLetterRights(source))
-    if (!user.may(operation, name)) throw user.refusal(kind, name);
-  const { queues, forbidden } = yield* route(topology.catalog, host, exchange, letter, user.mayWrite);
+    if (!user.may(operation, kind, name)) throw user.refusal(kind, name);
+  const { queues, forbidden } = yield* route(topology.catalog, host, exchange, letter, user.mayWriteThrough(exchange));
   if (forbidden !== undefined) throw user.refusal('queue', forbidden.name);
   return queues;
 }
@@ -47,5 +47,5 @@ export function deadLetterUserOf(
 }
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {
-  return deadLetterRights(queue).every(([operation, , name]) => user.may(operation, name));
+  return deadLetterRights(queue).every((right) => user.may(...right));
 }

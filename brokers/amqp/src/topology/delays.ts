@@ -1,4 +1,4 @@
-import { storedPrincipal } from '@robustmq/broker-common/internal';
+import { type AmqpAuthor, AmqpPermissions, storedPrincipal } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Counter,
@@ -14,6 +14,7 @@ import type { PublishSink } from '../model/port.ts';
 import { detached } from '../record/detached.ts';
 import { type AmqpSettings, DEFAULT_DELAYED_BYTES } from '../settings.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
+import { through } from './rights.ts';
 
 /** Limit for messages being written to disk. Above it, publishers wait. */
 const MAX_SCHEDULING_BYTES = 8 * 1024 * 1024;
@@ -59,7 +60,7 @@ export class Delays {
         token,
         this.#hold(known.id, message, delayMs, storedPrincipal(sender)) ? 'stored' : 'refused',
       );
-    const scheduled = this.#schedule(known, message, delayMs, sender).then(
+    const scheduled = this.#schedule(known, message, delayMs, this.#authorOf(known, message, sender)).then(
       () => sink.published(token, 'stored'),
       (error: unknown) => sink.published(token, refusalOf(error)),
     );
@@ -71,6 +72,13 @@ export class Delays {
 
   close(): void {
     for (const timer of this.#timers) timer.cancel();
+  }
+
+  /** A RabbitMQ permission is checked against the exchange, so the exchange is stored with the sender. */
+  #authorOf({ identity: { vhost }, resource }: KnownQueue, { exchange }: Message, sender: Principal): AmqpAuthor {
+    const permission = AmqpPermissions.of(this.#ctx.accessControl)?.get(sender.name)?.in(vhost);
+    if (permission === undefined || resource.isForeign?.()) return sender;
+    return { ...sender, amqp: this.#catalog.resourceOf(vhost, 'exchange', exchange || 'amq.default').amqp };
   }
 
   async #schedule(
@@ -110,7 +118,8 @@ export class Delays {
    * may write to the exchange.
    */
   #mayDeliver({ identity, resource }: KnownQueue, { exchange }: Message, sender: Principal): boolean {
-    const needed = identity.exclusive ? this.#catalog.resourceOf(identity.vhost, exchange) : resource;
+    const first = this.#catalog.resourceOf(identity.vhost, 'exchange', exchange || 'amq.default');
+    const needed = identity.exclusive ? first : through(first, resource);
     return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);
   }
 

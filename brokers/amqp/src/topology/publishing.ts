@@ -3,7 +3,7 @@ import { type Steps, TimeBudget } from '@robustmq/broker-common/internal';
 import { isStorageError, SchemaMismatch } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_CC_KEYS, MAX_HEADERS, STEPS_PER_YIELD } from '../limits.ts';
-import { type Message, sizeInMemory } from '../model/message.ts';
+import { type Message, NO_FIELDS, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { ttlOf } from '../record/record.ts';
 import { withoutBcc } from './bcc.ts';
@@ -15,7 +15,8 @@ import { integerOf, textOf } from './fields.ts';
 import { InstanceFlow } from './instance-flow.ts';
 import { asAmqpError, describeResource, notFound } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
-import { type Destinations, KEY_HEADERS, route } from './route.ts';
+import { through } from './rights.ts';
+import { type Destinations, KEY_HEADERS, keysOf, route } from './route.ts';
 import type { RoutedMessage } from './routed.ts';
 
 type Outcome = Parameters<PublishSink['published']>[1];
@@ -136,7 +137,7 @@ export class Publishing {
   #validate(message: Message, channel: PublishSink): Message {
     const { userId, replyTo, headers } = message.properties;
     const { user } = this.#client;
-    if (userId !== undefined && userId !== user)
+    if (userId !== undefined && userId !== user && !this.#client.mayImpersonate)
       throw preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`);
     const { expiration } = message.properties;
     if (expiration !== undefined && ttlOf(message.properties) === undefined)
@@ -178,13 +179,23 @@ export class Publishing {
         'ACCESS_REFUSED',
         `cannot publish to internal ${describeResource('exchange', exchange.name, host.name)}`,
       );
+    if (exchange !== undefined && client.hasKeyRestrictions(exchange))
+      for (const key of keysOf(message, message.properties.headers ?? NO_FIELDS)) {
+        client.allowKey('write', exchange, key);
+        yield;
+      }
     const { queues, forbidden, passed }: Destinations =
       exchange === undefined
         ? { queues: [] }
-        : yield* route(client.topology.catalog, host, exchange, message, client.mayWrite);
-    if (forbidden !== undefined) {
+        : yield* route(client.topology.catalog, host, exchange, message, client.mayWriteThrough(exchange));
+    if (exchange !== undefined && forbidden !== undefined) {
       // records the denial in the audit log
-      client.allow('write', 'queue', forbidden.name, forbidden.resource);
+      client.allow(
+        'write',
+        exchange.name === '' ? 'routed-queue' : 'queue',
+        forbidden.name,
+        through(exchange.resource, forbidden.resource),
+      );
       throw client.refusal('queue', forbidden.name);
     }
     if (queues.length === 0 && !isFresh && ctx.nodes !== undefined)
@@ -192,7 +203,7 @@ export class Publishing {
     if (exchange === undefined) throw notFound('exchange', message.exchange, host.name);
     // a user who may not write to a queue must not learn whether it exists
     if (queues.length === 0 && exchange.name === '' && !isReplyQueue(message.routingKey))
-      client.allow('write', 'queue', message.routingKey);
+      client.allow('write', 'routed-queue', message.routingKey);
 
     const stored = withoutBcc(message, queues);
     let checks: Promise<unknown> | undefined;

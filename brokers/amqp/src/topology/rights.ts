@@ -1,12 +1,16 @@
 /** Permission checks that are not tied to a single client operation. */
 
-import type { BrokerContext, Operation, Principal } from '@robustmq/core';
+import { AmqpPermissions, type AmqpResource } from '@robustmq/broker-common/internal';
+import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from './catalog.ts';
 import { textOf } from './fields.ts';
 import type { Kind } from './refusals.ts';
+
+/** `routed-queue`: a queue that messages reach through the default exchange. */
+export type Subject = Kind | 'routed-queue';
 
 /** A placeholder for any name that no rule mentions. */
 const ANY_NAME = '_any_';
@@ -27,7 +31,16 @@ export function hasRightsIn(
 ): boolean {
   const mayUse = (name: string, operations = OPERATIONS): boolean =>
     operations.some((operation) => wouldAllow(ctx.authorizer, principal, operation, { type: 'topic', name }));
-  if (mayUse(store.topicOf(vhost, ANY_NAME))) return true;
+  const any = store.topicOf(vhost, ANY_NAME);
+  if (mayUse(any)) return true;
+  if (AmqpPermissions.of(ctx.accessControl)?.get(principal.name)?.in(vhost) !== undefined) {
+    const host: AmqpResource = {
+      type: 'topic',
+      name: any,
+      amqp: { vhost, name: ANY_NAME, topic: any, needs: 'vhost' },
+    };
+    if (wouldAllow(ctx.authorizer, principal, 'describe', host)) return true;
+  }
   const prefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
   for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {
     if (effect !== 'allow' || resource !== 'topic' || (user !== '*' && user !== principal.name)) continue;
@@ -45,12 +58,17 @@ export function hasRightsIn(
 export function deadLetterRights({
   name,
   arguments: table,
-}: Pick<QueueDeclaration, 'name' | 'arguments'>): (readonly [Operation, Kind, name: string])[] {
+}: Pick<QueueDeclaration, 'name' | 'arguments'>): (readonly [Operation, Subject, name: string])[] {
   const exchange = textOf(table.get('x-dead-letter-exchange'));
   if (exchange === undefined) return [];
   const queue = exchange === '' ? textOf(table.get('x-dead-letter-routing-key')) : undefined;
   return [
     ['read', 'queue', name],
-    queue ? ['write', 'queue', queue] : ['write', 'exchange', exchange || 'amq.default'],
+    queue ? ['write', 'routed-queue', queue] : ['write', 'exchange', exchange || 'amq.default'],
   ];
+}
+
+/** The resource of a queue, for a message that was published to `exchange`. */
+export function through<Queue extends Resource>(exchange: AmqpResource, queue: Queue): Queue {
+  return { ...queue, amqp: exchange.amqp };
 }

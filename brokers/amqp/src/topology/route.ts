@@ -81,7 +81,7 @@ function mayEnqueue(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite):
   return isImplicitlyAllowed || mayWrite(queue.resource);
 }
 
-function keysOf({ routingKey, bccKeys }: Message, headers: FieldTable): string[] {
+export function keysOf({ routingKey, bccKeys }: Message, headers: FieldTable): string[] {
   if (bccKeys === undefined && !headers.has('CC') && !headers.has('BCC')) return [routingKey];
   const keys = new Set([routingKey, ...(bccKeys ?? [])]);
   for (const name of KEY_HEADERS) {

@@ -67,8 +67,9 @@ export class Session implements HostSession {
     const routing = routingOf(declared);
     if (name === '') throw defaultExchangeError();
     let known = client.host.exchanges.get(name);
-    client.allow(known === undefined ? 'create' : 'describe', 'exchange', name);
-    if (known === undefined) {
+    if (known !== undefined) client.allowNeeding('configure', 'describe', 'exchange', name);
+    else {
+      client.allow('create', 'exchange', name);
       if (name.startsWith(RESERVED_PREFIX)) throw reservedName('exchange', name);
       checkAlternate(client.vhost, declared);
       checkHashArguments(routing, declared.arguments);
@@ -87,7 +88,7 @@ export class Session implements HostSession {
   async checkExchange(given: string): Promise<void> {
     const name = stripLineBreaks(given);
     if (name === '') throw defaultExchangeError();
-    this.#client.allow('describe', 'exchange', name);
+    this.#client.allowNeeding('vhost', 'describe', 'exchange', name);
     if ((await this.#findExchange(name)) === undefined) throw notFound('exchange', name, this.#client.vhost);
   }
 
@@ -127,8 +128,15 @@ export class Session implements HostSession {
     if (!isUnique && !mayBeReserved && name.startsWith(RESERVED_PREFIX)) throw reservedName('queue', name);
     await this.#publishing.settled;
     let known = client.host.queues.get(name);
-    client.allow(known === undefined ? 'create' : 'describe', 'queue', name);
-    if (known === undefined) {
+    if (known !== undefined) client.allowNeeding('configure', 'describe', 'queue', name);
+    else {
+      // like an exchange, an in-memory queue does not use the topic of its name
+      const resource = client.topology.catalog.resourceOf(
+        client.vhost,
+        isInMemory(declared) ? 'exchange' : 'queue',
+        name,
+      );
+      client.allow('create', 'queue', name, resource);
       client.topology.store.check(declared);
       const applied = applyPolicies(client.host, { ...declared, kind: 'queue', imported: NO_FIELDS });
       const effective = { ...declared, arguments: applied.effective };
@@ -214,7 +222,7 @@ export class Session implements HostSession {
     // a responder may check whether the requester's reply queue still exists
     const isOpenToAll = operation === 'describe' && isReplyQueue(name);
     if (operation === 'read') this.checkRead(name);
-    else if (!isOpenToAll) this.#client.allow(operation, 'queue', name);
+    else if (!isOpenToAll) this.#client.allowNeeding('vhost', 'describe', 'queue', name);
     const known = await this.#findQueue(name);
     if (known === undefined) throw notFound('queue', name, this.#client.vhost);
     if (!isOpenToAll) this.#checkOwner(known);
@@ -298,7 +306,7 @@ export class Session implements HostSession {
     const client = this.#client;
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
     if (current === undefined || identity.node !== undefined || maySetUpDeadLetters(current, identity)) return;
-    if (!maySetUpDeadLetters(client, identity) || !client.may('create', name)) return;
+    if (!maySetUpDeadLetters(client, identity) || !client.may('create', 'queue', name)) return;
     await client.topology.setDeadLetterUser(identity, storedPrincipal(client.principal));
     client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
   }
@@ -316,6 +324,7 @@ export class Session implements HostSession {
     this.#client.allow('read', 'exchange', from);
     const source = await this.#findExchange(from);
     if (source === undefined) return notFound('exchange', from, vhost);
+    this.#client.allowKey('read', source, routingKey);
     const destination = kind === 'queue' ? await this.#findQueue(to) : await this.#findExchange(to);
     if (destination === undefined) return notFound(kind, to, vhost);
     return { source, destination, routingKey, arguments: binding.arguments };

@@ -1,5 +1,5 @@
 import { ANONYMOUS } from '@robustmq/broker-common';
-import { Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions, Bridge } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Principal, type QueueSource, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';
@@ -34,6 +34,8 @@ export async function openVirtualHosts<Config extends object>(
     unused: (queue) => topology.deleteQueue(queue),
   });
   const topology: Topology = new Topology(ctx, ctx.meta, store);
+  const permissions = AmqpPermissions.of(ctx.accessControl);
+  if (permissions !== undefined) permissions.resourceOf ??= (...names) => topology.catalog.resourceOf(...names);
   const close = async (): Promise<void> => {
     await topology.close();
     await store.close();

@@ -12,6 +12,7 @@ import {
 } from '@robustmq/core';
 import { type Feature, requireFeature } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
+import { AmqpPermissions } from './amqp/permission-store.ts';
 import { hashCost, isSameHash, matchesHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
 import { QuotaTracker, quotaKey } from './quotas.ts';
 import {
@@ -75,6 +76,7 @@ export interface KnownPrincipal extends Principal {
 
 /** This node's copy of the cluster's users, rules and quotas, which are stored in Meta. */
 export class AccessStore {
+  readonly amqp: AmqpPermissions = new AmqpPermissions();
   readonly #options: AccessOptions;
   #meta: Meta | undefined;
   #users: FollowedRows<UserRow> | undefined;
@@ -99,6 +101,8 @@ export class AccessStore {
     const { clock, random, logger } = this.#options;
     const common = { meta, clock, random, logger };
     this.#meta = meta;
+    // permissions can restrict a user, so they are loaded first
+    await this.amqp.open({ ...common, changed: () => this.#scheduleNotify() });
     this.#users = await FollowedRows.open({
       ...common,
       prefix: USER_PREFIX,
@@ -129,7 +133,9 @@ export class AccessStore {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#users, this.#deletedUsers, this.#rules, this.#quotas].map((rows) => rows?.close()));
+    await Promise.all(
+      [this.#users, this.#deletedUsers, this.#rules, this.#quotas, this.amqp].map((rows) => rows?.close()),
+    );
   }
 
   get ruleBook(): RuleBook {
@@ -259,6 +265,7 @@ export class AccessStore {
     // record the deletion first, so that a crash in between cannot leave the name usable
     if (existed) await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), () => ({}));
     await users.change(name, () => undefined);
+    await this.amqp.delete(name);
     for (const rule of [...this.storedRules()]) if (rule.user === name) await this.deleteRule(rule);
     return existed;
   }

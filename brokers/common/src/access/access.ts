@@ -16,6 +16,8 @@ import type {
 import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
+import { decideAmqp } from './amqp/decide.ts';
+import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
 import type { UserRow } from './rows.ts';
@@ -32,6 +34,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   constructor(options: AccessOptions, externals: readonly ExternalAuthenticator[] = []) {
     this.#options = options;
     this.#store = new AccessStore(options);
+    this.#store.amqp.attachTo(this);
     this.#logins = new Logins({
       access: options,
       store: this.#store,
@@ -83,6 +86,8 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   explain(principal: Principal, operation: Operation, resource: Resource): Verdict {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
     if (this.#store.isDeletedPrincipal(principal)) return { allowed: false };
+    if (isAmqpResource(resource))
+      return decideAmqp(this.#store, principal, this.#roleOf(principal), operation, resource);
     return this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
   }
 

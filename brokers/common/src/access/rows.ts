@@ -36,7 +36,7 @@ export interface UserRow {
   readonly attributes?: UserAttributes;
 }
 
-/** JSON values that a broker's management API keeps with a user, by broker name. They have no effect on access. */
+/** JSON values that a broker's management API keeps with a user, by broker name. Only AMQP's tags affect access. */
 export type UserAttributes = Readonly<Record<string, unknown>>;
 
 /** The JSON form of a user row. Salts and keys are in base64. */

@@ -61,8 +61,8 @@ export class AuthorCheck {
   }
 }
 
-function resourceOf({ topic, mqttName, isMapped }: Address): Resource {
+function resourceOf({ topic, mqttName, isMapped, author }: Address): Resource {
   return mqttName === undefined
-    ? { type: 'topic', name: topic }
+    ? { type: 'topic', name: topic, ...(author?.amqp && { amqp: author.amqp }) }
     : { type: 'mqtt-topic', name: mqttName, topics: () => [topic], isMqttOnly: () => isMapped ?? mqttName !== topic };
 }

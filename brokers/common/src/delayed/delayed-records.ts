@@ -8,7 +8,7 @@
  *     r topic id, shard    how far a shard of the intake topic has been copied: f64
  */
 import { decodeRecords, encodeBatch, type RecordToWrite, StorageError } from '@robustmq/core';
-import type { StoredPrincipal } from '../access/stored-principal.ts';
+import type { AmqpAuthor } from '../access/amqp/resource.ts';
 import type { StateRecord } from '../state/machine.ts';
 
 export const MESSAGE_KEY_PREFIX = 'l\u0000';
@@ -33,7 +33,7 @@ export interface Address {
    * The principal that scheduled the message. Absent in messages from earlier releases, which are delivered without a
    * permission check.
    */
-  readonly author?: StoredPrincipal;
+  readonly author?: AmqpAuthor;
   readonly mqttName?: string;
   readonly isMapped?: true;
 }

@@ -1,7 +1,7 @@
 import type { AccessRule } from '@robustmq/core';
 import { RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core/internal/cli';
 import { ruleUserWarning } from '../../access/rule-user.ts';
-import { RULES, type RuleJson, type VerdictJson } from '../../admin/access-json.ts';
+import { type AmqpPermissionJson, RULES, type RulesJson, type VerdictJson } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';
@@ -38,7 +38,7 @@ export const aclLs: Command = {
   summary: 'List access rules',
   flags: { ...ADMIN_FLAG, json: JSON_FLAG },
   async run(call) {
-    const { rules } = await new AdminClient(call).json<{ rules: RuleJson[] }>('GET', RULES);
+    const { rules, amqpPermissions } = await new AdminClient(call).json<RulesJson>('GET', RULES);
     // imported lazily so that other commands start faster
     const { ruleProblem } = await import('../../access/rule-problem.ts');
     for (const rule of rules) {
@@ -54,8 +54,10 @@ export const aclLs: Command = {
               ...[effect, printable(user), host, operation, mqttOnly === true ? resource + MQTT_ONLY : resource],
               ...[printable(name) || '-', from],
             ]),
-          )
-        : 'No rules yet: the role of each user decides.\n',
+          ) + (amqpPermissions ? `\n${permissionTable(amqpPermissions)}` : '')
+        : amqpPermissions
+          ? permissionTable(amqpPermissions)
+          : 'No rules yet: the role of each user decides.\n',
     );
   },
 };
@@ -96,11 +98,17 @@ export const aclExplain: Command = {
     ...ADMIN_FLAG,
     ...HOST_FLAG,
     'client-id': { value: 'ID', help: 'Client id to substitute for %c in rules' },
+    vhost: { value: 'NAME', help: 'Virtual host of an amqp-queue or amqp-exchange; / by default' },
+    'routing-key': { value: 'KEY', help: 'Routing key to check against the topic permission for an amqp-exchange' },
     json: JSON_FLAG,
   },
+  notes: [
+    "RESOURCE may also be amqp-queue or amqp-exchange. The answer then includes the user's RabbitMQ permissions.",
+  ],
   async run(call) {
     const [user = '', operation = '', resource = '', name = ''] = call.operands;
     const [host, clientId] = [call.flags.get('host'), call.flags.get('client-id')];
+    const [vhost, routingKey] = [call.flags.get('vhost'), call.flags.get('routing-key')];
     const query = new URLSearchParams({
       user,
       operation,
@@ -108,16 +116,31 @@ export const aclExplain: Command = {
       name,
       ...(host && { host }),
       ...(clientId && { clientId }),
+      ...(vhost && { vhost }),
+      ...(routingKey && { routingKey }),
     });
     const verdict = await new AdminClient(call).json<VerdictJson>('GET', `${RULES}/explain?${query}`);
     const { allowed, role, rule, mqttOnlyRule } = verdict;
-    const why = rule === null ? `no rule matches, and the role is ${role}` : ruleText(rule);
+    const why =
+      rule === null ? printable(verdict.reason ?? `no rule matches, and the role is ${role}`) : ruleText(rule);
+    const amqp = verdict.hasAmqpPermissions
+      ? 'Over AMQP, its RabbitMQ permissions apply too: ask about an amqp-queue or amqp-exchange.\n'
+      : '';
     const limit = mqttOnlyRule
       ? `"${ruleText(mqttOnlyRule)}" does not cover a Kafka topic or AMQP queue with such a name.\n`
       : '';
-    return printResult(call, verdict, () => `${allowed ? 'Allowed' : 'Denied'}: ${why}\n${limit}`);
+    return printResult(call, verdict, () => `${allowed ? 'Allowed' : 'Denied'}: ${why}\n${amqp}${limit}`);
   },
 };
+
+function permissionTable(permissions: readonly AmqpPermissionJson[]): string {
+  return table(
+    ['AMQP USER', 'VHOST', 'TOPIC EXCHANGE', 'CONFIGURE', 'WRITE', 'READ'],
+    permissions.map(({ user, vhost, exchange = '', configure = '', write, read }) =>
+      [user, vhost, exchange, configure, write, read].map((text) => printable(text) || '-'),
+    ),
+  );
+}
 
 function ruleText({ effect, user, operation, resource, name, mqttOnly }: AccessRule): string {
   return `${effect} ${printable(user)} ${operation} ${resource} ${printable(name)}${mqttOnly === true ? MQTT_ONLY : ''}`.trimEnd();

@@ -1,0 +1,182 @@
+/**
+ * Commit a633bc55 translates each permission to access rules. Such rules keep their meaning until the permission is set
+ * again or deleted. New ones are written only while a node of that release is in the cluster.
+ */
+import type { Access } from '@robustmq/broker-common';
+import type { HostPermission, PermissionsRow } from '@robustmq/broker-common/internal';
+import type { AccessRule, Role } from '@robustmq/core';
+import { type Account, type Accounts, ADMIN_TAG, type User } from './accounts.ts';
+import { badRequest, type Call } from './call.ts';
+import { filterInSlices } from './listing.ts';
+import {
+  contradicts,
+  hostPrefixOf,
+  matchesEverything,
+  type Patterns,
+  RIGHTS,
+  type Right,
+  rulesFor,
+} from './permission-rules.ts';
+
+const RULE_CONCURRENCY = 8;
+const MAX_RULES_IN_MESSAGE = 10;
+
+export class TranslatedPermissions {
+  readonly #call: Call;
+  readonly #accounts: Accounts;
+  readonly #access: Access;
+
+  constructor(call: Call, accounts: Accounts) {
+    this.#call = call;
+    this.#accounts = accounts;
+    this.#access = accounts.access;
+  }
+
+  /**
+   * The users' permissions. A right whose rules were deleted by other means has an empty pattern. An unfinished change
+   * shows the previous patterns, so that tools repeat it.
+   */
+  async rowsOf(all: readonly User[]): Promise<PermissionsRow[]> {
+    const users = all.filter(
+      (user) => user.permissions.length + user.previous.length + user.topicPermissions.length > 0,
+    );
+    if (users.length === 0) return [];
+    const names = new Set(users.map(({ name }) => name));
+    const rules = await filterInSlices(this.#call, this.#access.storedRules(), ({ user }) => names.has(user));
+    const stored = new Set(await this.#call.pace.map(rules, keyOf));
+    return this.#call.pace.map(users, ({ name: user, permissions, previous, topicPermissions }) => ({
+      user,
+      topicPermissions,
+      permissions: [...new Map([...permissions, ...previous].map((each) => [each.vhost, each])).values()].map(
+        (permission) => {
+          const patternOf = (right: Right): string =>
+            this.rulesOf(user, permission, [right]).every((rule) => stored.has(keyOf(rule))) ? permission[right] : '';
+          const { vhost } = permission;
+          return { vhost, configure: patternOf('configure'), write: patternOf('write'), read: patternOf('read') };
+        },
+      ),
+    }));
+  }
+
+  /** @throws PRECONDITION_FAILED if a pattern cannot be expressed as rules */
+  rulesOf(user: string, permission: HostPermission | undefined, rights: readonly Right[] = RIGHTS): AccessRule[] {
+    if (permission === undefined) return [];
+    const { vhost } = permission;
+    return rights.flatMap((right) =>
+      rulesFor({ user, vhost, right, pattern: permission[right] }, this.#call.topology.store),
+    );
+  }
+
+  /** @throws PRECONDITION_FAILED before any change, if rules cannot express the permission */
+  async set(name: string, user: User | undefined, permission: HostPermission): Promise<void> {
+    const { vhost } = permission;
+    const rules = this.rulesOf(name, permission);
+    if (user !== undefined) checkRoleAllows(name, user.role, permission);
+    await this.#access.importRules(rules, { validateOnly: true });
+    await (user === undefined ? this.addRules(rules) : this.#replacePermission(name, vhost, permission));
+    this.#call.managed.ctx.logger.warn(
+      { user: name, vhost },
+      'a permission was translated to access rules because a node runs an older release; set it again after the upgrade',
+    );
+  }
+
+  async remove(user: User, vhost: string): Promise<void> {
+    if (permissionsIn(user, vhost).length > 0) await this.#replacePermission(user.name, vhost, undefined);
+  }
+
+  async addRules(rules: readonly AccessRule[]): Promise<void> {
+    await this.#call.pace.map(rules, (rule) => this.#access.addRule(rule), RULE_CONCURRENCY);
+  }
+
+  async clearHost(vhost: string): Promise<void> {
+    const isInHost = (each: { readonly vhost: string }): boolean => each.vhost === vhost;
+    for (const user of await this.#accounts.list()) {
+      await this.remove(user, vhost);
+      if (user.topicPermissions.some(isInHost))
+        await this.#accounts.change(user.name, (account) => ({
+          topicPermissions: account.topicPermissions.filter((each) => !isInHost(each)),
+        }));
+    }
+    const prefix = hostPrefixOf(this.#call.topology.store, vhost);
+    const others = await filterInSlices(
+      this.#call,
+      this.#access.storedRules(),
+      ({ effect, resource, name }) => effect === 'allow' && resource === 'topic' && name.startsWith(prefix),
+    );
+    await this.#deleteRules(others, []);
+    for (const rule of others) this.#call.changed(`delete the rule ${JSON.stringify(rule)}`);
+  }
+
+  /**
+   * Adds the new rules before it deletes the old ones, so that what both allow is never refused. The old patterns stay
+   * in `previous` until then, so a crash leaves no rule that the stored patterns do not account for.
+   */
+  async #replacePermission(name: string, vhost: string, wanted: HostPermission | undefined): Promise<void> {
+    const isElsewhere = (each: HostPermission): boolean => each.vhost !== vhost;
+    let replaced = new Map<string, HostPermission>();
+    await this.#accounts.change(name, (account) => {
+      replaced = new Map(permissionsIn(account, vhost).map((each) => [patternsKeyOf(each), each]));
+      if (wanted !== undefined) replaced.delete(patternsKeyOf(wanted));
+      return {
+        permissions: [...account.permissions.filter(isElsewhere), ...(wanted ? [wanted] : [])],
+        previous: [...account.previous.filter(isElsewhere), ...replaced.values()],
+      };
+    });
+    await this.addRules(this.rulesOf(name, wanted));
+    // this differs from `wanted` only if another request has changed the permission at the same time
+    const current = (await this.#accounts.find(name))?.permissions.find((each) => each.vhost === vhost);
+    const candidates = [wanted, ...replaced.values()].flatMap((each) => this.rulesOf(name, each));
+    await this.#deleteRules(candidates, this.rulesOf(name, current));
+    if (replaced.size > 0)
+      await this.#accounts.change(name, ({ previous }) => ({
+        previous: previous.filter((each) => !replaced.has(patternsKeyOf(each))),
+      }));
+  }
+
+  /** Rules without patterns may have been written by hand, so they are named and not deleted. */
+  async checkOtherRules({ name }: User, vhost: string, patterns: Patterns | undefined): Promise<void> {
+    const stored = await filterInSlices(this.#call, this.#access.storedRules(), ({ user }) => user === name);
+    const known = permissionsIn(await this.#accounts.get(name), vhost).flatMap((each) => this.rulesOf(name, each));
+    const keys = new Set(known.map(keyOf));
+    const { store } = this.#call.topology;
+    const others = await filterInSlices(
+      this.#call,
+      stored,
+      (rule) => !keys.has(keyOf(rule)) && !store.isForeignTopic(rule.name) && contradicts(rule, vhost, patterns, store),
+    );
+    if (others.length === 0) return;
+    const shown = others.slice(0, MAX_RULES_IN_MESSAGE).map((rule) => `${rule.effect} ${rule.operation} ${rule.name}`);
+    if (others.length > shown.length) shown.push(`${others.length - shown.length} more`);
+    throw badRequest(
+      `user '${name}' has access rules that would override this change: ${shown.join(', ')}. Delete them first with robust-server acl`,
+    );
+  }
+
+  async #deleteRules(rules: readonly AccessRule[], except: readonly AccessRule[]): Promise<void> {
+    const kept = new Set(except.map(keyOf));
+    const unwanted = rules.filter((rule) => !kept.has(keyOf(rule)));
+    await this.#call.pace.map(unwanted, (rule) => this.#access.deleteRule(rule), RULE_CONCURRENCY);
+  }
+}
+
+/** The current and previous permissions in a vhost. */
+export function permissionsIn({ permissions, previous }: Account, vhost: string): HostPermission[] {
+  return [...previous, ...permissions].filter((each) => each.vhost === vhost);
+}
+
+function patternsKeyOf({ vhost, configure, write, read }: HostPermission): string {
+  return JSON.stringify([vhost, configure, write, read]);
+}
+
+/** A role grants its rights on all topics, so patterns could not restrict the user. */
+export function checkRoleAllows(user: string, role: Role, patterns: Patterns): void {
+  const granted: readonly Right[] = role === 'none' ? [] : role === 'read' ? ['read'] : RIGHTS;
+  if (granted.every((right) => matchesEverything(patterns[right]))) return;
+  const advice =
+    role === 'admin' ? `remove the tag ${ADMIN_TAG}` : 'set its role to none with robust-server user alter';
+  throw badRequest(`user '${user}' has the role ${role}, which patterns cannot restrict: use .* or ${advice}`);
+}
+
+function keyOf({ effect, user, host, operation, resource, name }: AccessRule): string {
+  return JSON.stringify([effect, user, host, operation, resource, name]);
+}

@@ -1,0 +1,25 @@
+import { Pace } from '@robustmq/core';
+import type { FieldTable } from '../../model/message.ts';
+import type { ClientContext } from '../client-context.ts';
+import { textOf } from '../fields.ts';
+import { compilePattern } from './pattern.ts';
+
+/**
+ * Authorizes the policy of a user with a RabbitMQ permission. As there, the user's patterns do not matter. The policy
+ * must not take messages from, or dead-letter into, a queue that a rule denies or whose topic belongs to another
+ * protocol. `table` is its definition, as arguments.
+ * @throws ACCESS_REFUSED, PRECONDITION_FAILED
+ */
+export async function allowPolicymaker(client: ClientContext, pattern: string, table: FieldTable): Promise<void> {
+  const matching = compilePattern(pattern);
+  const exchange = textOf(table.get('x-dead-letter-exchange'));
+  for (const name of [exchange, textOf(table.get('alternate-exchange'))])
+    if (name !== undefined) client.allowNeeding('vhost', 'write', 'exchange', name || 'amq.default');
+  const onlyTarget = exchange === '' ? textOf(table.get('x-dead-letter-routing-key')) : undefined;
+  if (onlyTarget !== undefined) client.allowNeeding('vhost', 'write', 'queue', onlyTarget);
+  await new Pace(client.ctx.clock).map([...client.host.queues.keys()], (name) => {
+    if (matching.test(name)) client.allowNeeding('vhost', 'read', 'queue', name);
+    // bindings and alternate exchanges can change later, so any queue may become a target
+    if (exchange !== undefined && onlyTarget === undefined) client.allowNeeding('vhost', 'write', 'queue', name);
+  });
+}

@@ -1,0 +1,41 @@
+/**
+ * What the AMQP broker adds to the resources that it authorizes. Other protocols add nothing, so RabbitMQ's permissions
+ * and tags never apply to them.
+ */
+import type { Resource } from '@robustmq/core';
+import type { StoredPrincipal } from '../stored-principal.ts';
+
+/** A queue or an exchange. Access rules match `name`, and permissions match `amqp.name`. */
+export interface AmqpResource extends Extract<Resource, { readonly type: 'topic' }> {
+  readonly amqp: AmqpTarget;
+  /** Whether the topic was not created for a queue, and so belongs to another protocol. Only rules apply to it. */
+  readonly isForeign?: () => boolean;
+}
+
+export interface AmqpTarget {
+  readonly vhost: string;
+  /** For a message that is routed to a queue, this is the exchange that the message was published to. */
+  readonly name: string;
+  /** What access rules call `name`. */
+  readonly topic: string;
+  /** Replaces the right that the operation needs. `vhost` is any permission in the virtual host. */
+  readonly needs?: 'configure' | 'vhost';
+  /** For a topic exchange. `clientId` is set only for an MQTT client. */
+  readonly routing?: { readonly key: string; readonly clientId?: string | undefined };
+}
+
+export type AmqpTag = 'management' | 'policymaker' | 'monitoring' | 'impersonator';
+
+/** An operation on the cluster that a tag allows too. With `vhost`, the user also needs a permission there. */
+export interface TaggedResource extends Extract<Resource, { readonly type: 'cluster' }> {
+  readonly amqp: { readonly tag: AmqpTag; readonly vhost?: string | undefined };
+}
+
+/** The sender of a delayed message, with the exchange whose permission lets the message into its queue. */
+export interface AmqpAuthor extends StoredPrincipal {
+  readonly amqp?: AmqpTarget;
+}
+
+export function isAmqpResource(resource: Resource): resource is AmqpResource | TaggedResource {
+  return 'amqp' in resource;
+}

@@ -1,0 +1,195 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { silentLogger } from '@robustmq/core';
+import { startNode } from '@robustmq/server';
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test } from 'vitest';
+import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
+import { wrongDecisions } from './permission-cases.ts';
+
+const sets = ['brokers.amqp.port=0'];
+const ALL = { configure: '.*', write: '.*', read: '.*' };
+const run = async (node, line) => (await command(line.split(' '), { node })).out;
+const statusOf = async (node, request, body) => (await http(node, request, body, 'app')).status;
+const permit = (node, patterns) => http(node, 'PUT permissions/%2F/app', { ...ALL, ...patterns });
+
+async function addUser(node, patterns, tags = '') {
+  await http(node, 'PUT users/app', { tags, password: PASSWORD });
+  await permit(node, patterns);
+}
+
+/** The error that closes the channel, or `allowed`. */
+async function attempt(node, use) {
+  const channel = await channelOn(node, { user: 'app' });
+  return use(channel).then(
+    () => 'allowed',
+    () => channel.failed,
+  );
+}
+
+test('permissions, topic permissions and tags decide as in RabbitMQ', () =>
+  withNode({ sets }, async (node) => {
+    expect(await wrongDecisions({ port: portOf(node, 'amqp'), url: urlOf(node) })).toEqual([]);
+  }));
+
+test('a permission reaches no topic of another protocol, and deny rules win', () =>
+  withNode({ sets: [...sets, 'brokers.mqtt.mappings=[{ match: "m/#", topic: "meters" }]'] }, async (node) => {
+    await addUser(node, {}, 'policymaker');
+    for (const name of ['payments', 'claimed']) await run(node, `topic create ${name}`);
+    await run(node, 'acl add deny app read,write topic denied');
+    const admin = await channelOn(node);
+    for (const name of ['claimed', 'denied', 'own']) {
+      await admin.assertQueue(name);
+      await admin.bindQueue(name, 'amq.direct', name);
+    }
+    for (const name of ['payments', 'meters'])
+      expect(await attempt(node, (c) => c.assertQueue(name))).toContain('belongs to another protocol');
+    expect(
+      await attempt(node, (c) => c.assertQueue('payments', { exclusive: true }).then(() => c.get('payments'))),
+    ).toBe('allowed');
+    for (const name of ['claimed', 'denied', 'own']) {
+      for (const use of [
+        (c) => c.get(name),
+        (c) => send(c, '', name, 'x'),
+        (c) => send(c, 'amq.direct', name, 'x'),
+        (c) => c.assertQueue(`to-${name}`, { deadLetterExchange: '', deadLetterRoutingKey: name }),
+      ])
+        expect(await attempt(node, use), `${name} ${use}`).toContain(name === 'own' ? 'allowed' : 'ACCESS_REFUSED');
+      for (const policy of [
+        { pattern: `^${name}$`, definition: { 'max-length': 9 } },
+        { pattern: '^none$', definition: { 'dead-letter-exchange': '', 'dead-letter-routing-key': name } },
+      ])
+        expect((await statusOf(node, 'PUT policies/%2F/p', policy)) < 300, name).toBe(name === 'own');
+      expect(await statusOf(node, `POST v1/topics/${name}/records`, { records: [{ value: 'x' }] })).toBe(403);
+    }
+    await run(node, 'acl add allow app read topic claimed');
+    expect((await permit(node, { read: 'wn$' })).status).toBe(204);
+    expect(await attempt(node, (c) => c.get('claimed'))).toBe('allowed');
+    await run(node, 'acl add deny app write topic amq.default');
+    expect(await attempt(node, (c) => send(c, '', 'own', 'x'))).toContain("exchange 'amq.default'");
+  }));
+
+test('a permission on amq.topic gives no MQTT name, and topic permissions cover CC keys and MQTT publishers', () =>
+  withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'] }, async (node) => {
+    await addUser(node, { write: '^amq\\.topic$' });
+    expect(await attempt(node, (c) => send(c, 'amq.topic', 'd.one', 'x'))).toContain("MQTT topic 'd/one'");
+    await run(node, 'acl add allow app write mqtt-topic d/#');
+    await http(node, 'PUT topic-permissions/%2F/app', {
+      exchange: 'amq.topic',
+      write: '^d\\.({client_id}|all)$',
+      read: '',
+    });
+    expect(await attempt(node, (c) => send(c, 'amq.topic', 'd.all', 'x', { CC: ['d.two'] }))).toContain(
+      "topic 'd.two'",
+    );
+    const admin = await channelOn(node);
+    await admin.assertQueue('seen');
+    await admin.bindQueue('seen', 'amq.topic', '#');
+    for (const clientId of ['one', '.*']) {
+      const login = { clientId, username: 'app', password: PASSWORD };
+      const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, login);
+      onTestFinished(() => client.end(true));
+      for (const name of ['d/one', 'd/two']) await client.publishAsync(name, `${clientId} ${name}`, { qos: 1 });
+    }
+    expect(await drainQueue(admin, 'seen')).toEqual(['one d/one']);
+  }));
+
+test('delayed messages and dead letters need write on their exchange only', () =>
+  withNode({ sets }, async (node) => {
+    await addUser(node, { write: '^(later|amq\\.fanout)$' });
+    const [admin, app] = [await channelOn(node), await channelOn(node, { user: 'app' })];
+    await app.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
+    await app.assertQueue('wait', { messageTtl: 1, deadLetterExchange: 'amq.fanout' });
+    await admin.assertQueue('end');
+    await admin.assertQueue('memory', { exclusive: true });
+    await admin.bindQueue('end', 'amq.fanout', '');
+    for (const queue of ['wait', 'memory']) await admin.bindQueue(queue, 'later', '');
+    await send(app, 'later', '', 'x', { headers: { 'x-delay': 20 } });
+    for (const queue of ['end', 'memory'])
+      await expect.poll(() => drainQueue(admin, queue), POLL_OPTIONS).toEqual(['x']);
+  }));
+
+test('monitoring shows all connections, and a user with a tag closes only its own', () =>
+  withNode({ sets }, async (node) => {
+    await addUser(node, {}, 'monitoring');
+    await Promise.all([channelOn(node), channelOn(node, { user: 'app' })]);
+    const { json } = await http(node, 'GET connections', undefined, 'app');
+    expect(json).toHaveLength(2);
+    for (const { name, user } of json)
+      expect(await statusOf(node, `DELETE connections/${encodeURIComponent(name)}`)).toBe(user === 'app' ? 204 : 401);
+  }));
+
+test('permissions are exported as imported, survive a snapshot, and show in the CLI and the audit file', () =>
+  inFolder(async (cwd) => {
+    const all = [...sets, `snapshots.dir=${join(cwd, 'snapshots')}`, `access.auditFile=${join(cwd, 'audit')}`];
+    const file = {
+      permissions: ['app', 'by-token'].map((user) => ({
+        user,
+        vhost: '/',
+        configure: '',
+        write: 'topic$',
+        read: '[0-9]',
+      })),
+      topic_permissions: [{ user: 'app', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
+    };
+    await withNode({ sets: all }, async (node) => {
+      const users = [{ name: 'app', password: PASSWORD }];
+      expect((await http(node, 'POST definitions', { users, ...file })).json.skipped).toEqual([]);
+      await run(node, 'snapshot create first');
+    });
+    await command('snapshot restore first --dir snapshots --data data'.split(' '), { cwd });
+    const node = await startNode(await configIn(cwd, all), { logger: silentLogger });
+    try {
+      expect((await http(node, 'GET definitions')).json).toMatchObject(file);
+      expect(await attempt(node, (c) => send(c, 'amq.topic', 'eu', 'x'))).toBe('allowed');
+      expect(await attempt(node, (c) => send(c, 'amq.direct', 'eu', 'x'))).toContain('ACCESS_REFUSED');
+      await expect.poll(() => readFile(join(cwd, 'audit'), 'utf8')).toMatch(/"allowed":false.*amq\.direct/);
+      for (const [question, answer] of [
+        ['write amqp-exchange amq.topic', 'Allowed: the permission write "topic$" in the virtual host / matches'],
+        ['write amqp-exchange amq.topic --routing-key us', 'Denied: the topic permission write "^eu"'],
+        ['configure amqp-queue q1', 'Denied: the permission configure ""'],
+        ['read amqp-queue q1 --vhost shop', 'Denied: no rule matches'],
+        ['read topic q1', /Denied.*amqp-queue/s],
+      ])
+        expect(await run(node, `acl explain app ${question}`)).toMatch(answer);
+      expect(await run(node, 'acl ls')).toMatch(/by-token +\/ .*topic\$/);
+      await run(node, 'user delete app');
+      await http(node, 'DELETE permissions/%2F/by-token');
+      expect((await http(node, 'GET definitions')).json).toMatchObject({ permissions: [], topic_permissions: [] });
+    } finally {
+      await node.stop();
+    }
+  }));
+
+test('an imported pattern that RE2 lacks is reported and allows nothing, and a user has a limited total', () =>
+  withNode({ sets }, async (node) => {
+    const owner = { user: 'app', vhost: '/' };
+    const { json } = await http(node, 'POST definitions', {
+      users: [{ name: 'app', password: PASSWORD }],
+      permissions: [{ ...owner, ...ALL, configure: '(a)\\1' }],
+      topic_permissions: [{ ...owner, exchange: 'amq.topic', write: '(a)\\1', read: '.*' }],
+    });
+    expect(json.skipped).toMatchObject([{ section: 'topic_permissions' }, { section: 'permissions' }]);
+    for (const use of [(c) => c.assertQueue('aa'), (c) => send(c, 'amq.topic', '', 'x')])
+      expect(await attempt(node, use)).toContain('ACCESS_REFUSED');
+
+    const long = `^${'a'.repeat(1999)}`;
+    const many = Array.from({ length: 17 }, (_, at) => ({
+      user: 'big',
+      vhost: '/',
+      exchange: `e${at}`,
+      write: long,
+      read: long,
+    }));
+    const { skipped } = (
+      await http(node, 'POST definitions', {
+        topic_permissions: many,
+        permissions: [{ user: 'big', vhost: '/', ...ALL }],
+      })
+    ).json;
+    expect(skipped.map(({ reason }) => reason)).toEqual([
+      expect.stringContaining('65536 bytes'),
+      expect.stringContaining('topic permission'),
+    ]);
+  }));
