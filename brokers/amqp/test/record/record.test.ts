@@ -81,3 +81,12 @@ test('a stored table with more values than clients may send is delivered; a far 
   expect(stored(100_000).properties.headers.get('list').value).toHaveLength(100_000);
   expect(stored(200_000)).toEqual({ exchange: '', routingKey: 'q', properties: {}, body: Buffer.of(1) });
 });
+
+test('BCC keys are stored before the routing key, under the header of which earlier releases use the last', () => {
+  const message = { exchange: '', routingKey: 'q', bccKeys: ['a', ''], properties: {}, body: Buffer.from('m') };
+  const record = toRecord(message, 'q', 0);
+  expect(record.headers.map(({ key, value }) => `${key}=${value}`)).toEqual(
+    ['a', '', 'q'].map((key) => `robust.amqp.routing-key=${key}`),
+  );
+  expect(toMessage(record, 'q')).toEqual(message);
+});
