@@ -178,6 +178,9 @@ test('AMQP 1.0 clients exchange requests and replies with MQTT clients', () =>
       const properties = { correlationData, responseTopic: 'up/d', payloadFormatIndicator: true };
       expect(await device.next()).toMatchObject({ payload: Buffer.from(body), properties });
     }
+    // MQTT cannot publish to a queue
+    sender.send({ to, reply_to: '/queues/replies', body: 'question' });
+    expect((await device.next()).properties.responseTopic).toBeUndefined();
     connection.close();
   }));
 

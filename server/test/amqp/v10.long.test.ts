@@ -117,7 +117,13 @@ test('a receiver gets a message as it was sent, whatever its body', () =>
     expect(got.map(({ message }) => JSON.parse(JSON.stringify(message)))).toEqual(
       JSON.parse(
         JSON.stringify(
-          bodies.map((body) => ({ ...fields, first_acquirer: true, message_annotations: annotations, body })),
+          bodies.map((body) => ({
+            ...fields,
+            first_acquirer: true,
+            delivery_count: 0,
+            message_annotations: annotations,
+            body,
+          })),
         ),
       ),
     );
@@ -166,8 +172,9 @@ test('messages are converted between 1.0 and 0-9-1, both ways', () =>
     expect({ ...up.message }).toEqual({
       durable: true,
       first_acquirer: true,
+      delivery_count: 0,
       message_id: rhea.string_to_uuid(uuid),
-      reply_to: 'r',
+      reply_to: '/queues/r',
       creation_time: new Date(17_000),
       application_properties: { n: 2 ** 40, word: 'é' },
       message_annotations: { 'x-table': { kept: 1 }, 'x-basic-type': 'order', 'x-exchange': '', 'x-routing-key': 'up' },
@@ -236,6 +243,118 @@ test("a receiver's outcomes acknowledge, requeue and dead-letter, and unsettled 
       ['undeliverable', 'work'],
     ]);
     expect((await channel.checkQueue('work')).messageCount).toBe(0);
+  }));
+
+/** Receives one message on a new link, passes its delivery to `settle`, and closes the link. */
+async function takeOne(connection, source, settle = (_delivery) => {}) {
+  const { link, first } = receive(connection, { source, autoaccept: false, credit_window: 0 });
+  link.add_credit(1);
+  const [{ message, delivery }] = await first(1);
+  settle(delivery);
+  link.close();
+  await once(link, 'receiver_close');
+  return message;
+}
+
+test('delivery-count rises with each failed delivery, and not with a release', () =>
+  withClients(async ({ node, connection, channel, port }) => {
+    for (const address of ['classic', 'quorum']) {
+      await channel.assertQueue(address, { arguments: { 'x-queue-type': address } });
+      await send(connection, address, { delivery_count: 10, body: 1 });
+      const default_outcome = rhea.message.modified({ delivery_failed: true }).described();
+      const seen = [
+        await takeOne(connection, address, (delivery) => delivery.release()),
+        await takeOne(connection, address, (delivery) => delivery.modified({ delivery_failed: true })),
+        await takeOne(connection, address, (delivery) => delivery.modified({})),
+        await takeOne(connection, address),
+        await takeOne(connection, { address, default_outcome }),
+        await takeOne(connection, { address, default_outcome }, (delivery) => delivery.update(true)),
+      ];
+      const body = JSON.stringify({ count: 1, ackmode: 'ack_requeue_true', encoding: 'auto' });
+      const peek = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+      expect(await (await fetch(`${urlOf(node)}/api/queues/%2F/${address}/get`, peek)).json()).toHaveLength(1);
+      const crashing = await connect(port);
+      seen.push((await receive(crashing, { source: address, autoaccept: false }).first(1))[0].message);
+      crashing.socket.destroy();
+      seen.push(await takeOne(connection, address));
+      expect(seen.map((message) => message.delivery_count)).toEqual([10, 10, 11, 11, 11, 11, 11, 12]);
+    }
+  }));
+
+test('the annotations of a modified outcome reach the next receiver and the dead letter', () =>
+  withClients(async ({ connection, channel }) => {
+    await channel.assertQueue('dead');
+    await channel.assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' });
+    const kept = { 'x-opt-at': new Date(1234) };
+    const bare = { application_properties: { 'x-mine': 1 }, body: 1 };
+    await send(connection, 'work', { message_annotations: { ...kept, 'x-opt-try': 0 }, ...bare });
+    const modify = (message_annotations, undeliverable_here = false) =>
+      takeOne(connection, 'work', (delivery) => delivery.modified({ message_annotations, undeliverable_here }));
+    await modify({ 'x-opt-try': 1, 'x-death': 'forged', CC: ['other'] });
+    await modify({ 'x-opt-too-large': 'a'.repeat(70_000) });
+    const again = await modify({ 'x-opt-why': 'invalid' }, true);
+    expect(again.message_annotations).toEqual({ ...kept, 'x-opt-try': 1, 'x-exchange': '', 'x-routing-key': 'work' });
+    const deaths = [{ queue: 'work', reason: 'rejected', count: 1, 'routing-keys': ['work'] }];
+    expect(await takeOne(connection, 'dead')).toMatchObject({
+      first_acquirer: false,
+      message_annotations: { ...kept, 'x-opt-try': 1, 'x-opt-why': 'invalid', 'x-opt-deaths': deaths },
+      ...bare,
+    });
+    expect((await next(channel, 'dead')).properties.headers['x-opt-why']).toBe('invalid');
+  }));
+
+test('a reply address is converted to the form that the other version publishes to', () =>
+  withClients(async ({ connection, channel }) => {
+    const unchanged = (...addresses) => addresses.map((address) => [address, address]);
+    for (const [reply_to, expected] of [
+      ['/queues/a%20b%2Fc', 'a b/c'],
+      [`/queues/${'%20'.repeat(200)}`, ' '.repeat(200)],
+      ['/amq/queue/r', 'r'],
+      ['/queue/r', 'r'],
+      ...unchanged('r', '/exchanges/x/k', '/queues/%', '/queues/amq.rabbitmq.reply-to'),
+    ]) {
+      await send(connection, 'q', { reply_to, body: 1 });
+      expect((await channel.get('q', { noAck: true })).properties.replyTo).toBe(expected);
+    }
+    for (const [replyTo, expected] of [
+      ['a b/c', '/queues/a%20b%2Fc'],
+      ['/r', '/queues/%2Fr'],
+      ...unchanged('/queues/r', '/exchanges/x/k'),
+    ]) {
+      channel.sendToQueue('q', Buffer.from('a'), { replyTo });
+      expect((await takeOne(connection, 'q', (delivery) => delivery.accept())).reply_to).toBe(expected);
+    }
+  }));
+
+test('the reply to an attach states the source that is in effect', () =>
+  withClients(async ({ connection, channel }) => {
+    await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
+    const filter = { start: rhea.types.wrap_described('first', 'rabbitmq:stream-offset-spec') };
+    const outcomes = ['accepted', 'rejected', 'released', 'modified'].map((name) => `amqp:${name}:list`);
+    const described = (value) => ({ descriptor: { value } });
+    for (const [source, expected] of [
+      [{ address: 'q' }, { distribution_mode: 'move', outcomes, default_outcome: described(0x26) }],
+      [{ address: 'q', default_outcome: rhea.message.accepted().described() }, { default_outcome: described(0x26) }],
+      [
+        { address: 'q', durable: 2, distribution_mode: 'copy' },
+        { durable: 0, distribution_mode: 'move' },
+      ],
+      [{ address: 'q', capabilities: ['queue', 'shared'] }, { capabilities: ['queue'] }],
+      [
+        { address: '/topic/a', expiry_policy: 'never' },
+        { expiry_policy: 'link-detach', distribution_mode: 'copy' },
+      ],
+      [
+        { address: 'log', distribution_mode: 'move', filter },
+        { distribution_mode: 'copy', filter: { start: { value: 'first' } } },
+      ],
+      [{ dynamic: true }, { dynamic_node_properties: { 'lifetime-policy': described(0x2b) } }],
+    ]) {
+      const [{ receiver }] = await once(connection.open_receiver({ source }), 'receiver_open');
+      expect(Object.fromEntries(Object.keys(expected).map((key) => [key, receiver.source[key]]))).toMatchObject(
+        expected,
+      );
+    }
   }));
 
 test('a receiver gets as many messages as it has credit, and a drain delivers what is available and then clears the credit', () =>

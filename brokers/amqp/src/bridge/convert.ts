@@ -10,9 +10,10 @@ import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../mo
 import { ttlOf } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
 import { KEY_HEADERS } from '../topology/route.ts';
-import { parseAddress } from '../v10/address.ts';
+import { tryParseAddress } from '../v10/address.ts';
 import { isShortString } from '../v10/field-values.ts';
 import { ENCODED_BODY } from '../v10/read-message.ts';
+import { publishedReplyTo } from '../v10/reply-to.ts';
 import { bytesOf, textOf } from '../v091/codec/text.ts';
 import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from './names.ts';
 
@@ -58,7 +59,7 @@ export function toMqtt(message: Message, topic: string, timestamp: number): Mqtt
   const { headers = NO_FIELDS, deliveryMode, correlationId } = message.properties;
   const { payload, contentType, isText } = payloadOf(message);
   const ttl = ttlOf(message.properties);
-  const responseTopic = responseTopicOf(message.properties);
+  const responseTopic = responseTopicOf(message);
   const correlation =
     bytesIn(headers.get(CORRELATION_HEADER)) ?? (correlationId === undefined ? undefined : bytesOf(correlationId));
   const user: UserProperty[] = [];
@@ -99,7 +100,9 @@ function payloadOf({ body, properties }: Message): { payload: Uint8Array; conten
   return { payload: body, contentType: ENCODED_CONTENT_TYPE };
 }
 
-function responseTopicOf({ headers, replyTo }: Properties): string | undefined {
+function responseTopicOf(message: Message): string | undefined {
+  const { headers } = message.properties;
+  const replyTo = publishedReplyTo(message);
   const header = bytesIn(headers?.get(REPLY_TOPIC_HEADER));
   const key = header === undefined ? replyTo && routingKeyIn(replyTo) : utf8Text(header);
   if (key === undefined || !isMqttString(key)) return undefined;
@@ -107,15 +110,13 @@ function responseTopicOf({ headers, replyTo }: Properties): string | undefined {
   return topicNameProblem(name) === undefined ? name : undefined;
 }
 
-/** `replyTo` is a routing key or an AMQP 1.0 address. Only addresses on `amq.topic` are reachable from MQTT. */
+/** `replyTo` is a routing key or an AMQP 1.0 address. MQTT reaches only `amq.topic` and direct reply-to queues. */
 function routingKeyIn(replyTo: string): string | undefined {
   if (!replyTo.startsWith('/')) return replyTo;
-  try {
-    const address = parseAddress(replyTo);
-    return address.kind === 'exchange' && address.exchange === TOPIC_EXCHANGE ? address.key : undefined;
-  } catch {
-    return replyTo;
-  }
+  const address = tryParseAddress(replyTo);
+  if (address === undefined) return replyTo;
+  if (address.kind === 'queue') return isReplyQueue(address.queue) ? address.queue : undefined;
+  return address.exchange === TOPIC_EXCHANGE ? address.key : undefined;
 }
 
 function bytesIn(field: FieldValue | undefined): Uint8Array | undefined {

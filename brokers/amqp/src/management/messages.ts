@@ -70,7 +70,7 @@ export const messageEndpoints: readonly Endpoint[] = [
         }
         session.checkRead(call.param('name'));
       } catch (error) {
-        for (const { delivery } of taken) delivery.settle('requeue');
+        for (const { delivery } of taken) delivery.settle('requeue', { isReleased: true });
         throw error;
       }
       const messages = taken.map(({ delivery: { message, redelivered }, left }) => {
@@ -87,7 +87,7 @@ export const messageEndpoints: readonly Endpoint[] = [
           payload_encoding: isText ? 'string' : 'base64',
         };
       });
-      for (const { delivery } of taken) delivery.settle(outcome);
+      for (const { delivery } of taken) delivery.settle(outcome, { isReleased: true });
       return ok(messages);
     },
   ),

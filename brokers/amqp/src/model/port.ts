@@ -111,6 +111,7 @@ export interface QueueCounts {
 
 /** A queue, whichever node serves it. Each call observes everything that this node published and settled earlier. */
 export interface Queue {
+  readonly isStream?: boolean;
   /** The queue's `x-consumer-timeout`. */
   readonly consumerTimeoutMs?: number | undefined;
   /**
@@ -166,6 +167,16 @@ export interface Subscription {
 export interface Delivery {
   readonly message: Message;
   readonly redelivered: boolean;
+  /** How many earlier deliveries from this queue failed. Absent if unknown. */
+  readonly failures?: number | undefined;
   /** Call exactly once, and never with `noAck`. `reject` drops the message or sends it to the dead-letter exchange. */
-  settle(outcome: 'ack' | 'requeue' | 'reject'): void;
+  settle(outcome: 'ack' | 'requeue' | 'reject', details?: OutcomeDetails): void;
+}
+
+/** What an AMQP 1.0 receiver can add to `requeue` and `reject`. */
+export interface OutcomeDetails {
+  /** The delivery does not count as failed. It still counts towards the queue's delivery limit. */
+  readonly isReleased: boolean;
+  /** Headers to set on the message. */
+  readonly headers?: FieldTable | undefined;
 }

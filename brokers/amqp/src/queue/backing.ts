@@ -69,6 +69,8 @@ export interface Backing {
   returned(item: Item): void;
   finished(item: Item): void;
   deadLetter(item: Item, reason: DeathReason): void;
+  /** Accounts for a change in a delivered item's weight. @returns false if there is no memory for it */
+  resize(item: Item, growth: number): boolean;
   /** Durably empties the ready lists. @returns the number of messages removed */
   purge(): Promise<number>;
   /** Resolves when the progress of all messages finished so far is stored, and their dead letters are sent. */

@@ -5,10 +5,11 @@
 import type { QueueTotals, Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
-import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
+import type { Consumer, Delivery, OutcomeDetails, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
+import { addHeaders } from './added-headers.ts';
 import type { Backing, QueueServices } from './backing.ts';
 import { Consumers } from './consumers.ts';
-import type { Item, ReadyList } from './ready-list.ts';
+import { failuresOf, type Item, type ReadyList } from './ready-list.ts';
 import { NEVER, type QueueRules } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
@@ -63,6 +64,7 @@ export class QueueDispatcher {
    * overflow that dead-letters other messages.
    */
   #isBeingDeleted = false;
+  #hasDroppedHeaders = false;
   #isStopped = false;
 
   constructor(shared: QueueServices, spec: QueueSpec, backing: Backing) {
@@ -314,11 +316,12 @@ export class QueueDispatcher {
     return new UnackedDelivery(item, this.#spec.rules.type === 'quorum', noAck ? undefined : this.#settle);
   }
 
-  readonly #settle = (item: Item, outcome: Outcome): void => {
+  readonly #settle = (item: Item, outcome: Outcome, details?: OutcomeDetails): void => {
     if (this.#isStopped) return;
     const { backing } = this;
     this.#unacked--;
     this.#schedule();
+    if (details?.headers !== undefined && !addHeaders(item, details.headers, backing)) this.#warnOfDroppedHeaders();
     if (outcome === 'ack') backing.counters.acknowledged++;
     if (outcome === 'ack') backing.finished(item);
     else if (outcome === 'reject') backing.deadLetter(item, 'rejected');
@@ -326,12 +329,22 @@ export class QueueDispatcher {
     else if (item.returns >= Math.min(this.#spec.rules.deliveryLimit, backing.returnLimit))
       backing.deadLetter(item, 'delivery_limit');
     else {
+      item.failures = failuresOf(item) + (details?.isReleased ? 0 : 1);
       item.isRedelivered = true;
       item.returns++;
       backing.returned(item);
       backing.readyLists[item.listIndex]?.requeue(item);
     }
   };
+
+  #warnOfDroppedHeaders(): void {
+    if (this.#hasDroppedHeaders) return;
+    this.#hasDroppedHeaders = true;
+    this.#shared.logger.warn(
+      { queue: this.#spec.identity.name },
+      'the annotations of a modified outcome were dropped, because the message or the queue has no room for them',
+    );
+  }
 
   /** Milliseconds until `x-expires` deletes the queue. */
   #msUntilQueueExpiry(): number {

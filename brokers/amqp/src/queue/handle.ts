@@ -84,6 +84,10 @@ export class QueueHandle implements StoredQueue {
     return this.#spec.identity;
   }
 
+  get isStream(): boolean {
+    return this.#spec.rules.type === 'stream';
+  }
+
   get consumerTimeoutMs(): number | undefined {
     return consumerTimeoutIn(this.#spec.identity.arguments);
   }

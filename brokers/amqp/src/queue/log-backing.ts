@@ -159,6 +159,13 @@ export class LogBacking implements Backing {
     this.readyLists[item.listIndex]?.returned(item);
   }
 
+  resize(item: Item, growth: number): boolean {
+    const readyList = this.readyLists[item.listIndex];
+    if (readyList === undefined || (growth > 0 && this.isFull)) return false;
+    readyList.unfinishedWeight += growth;
+    return true;
+  }
+
   finished(item: Item): void {
     this.readyLists[item.listIndex]?.finish(item);
   }

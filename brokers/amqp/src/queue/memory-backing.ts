@@ -70,16 +70,14 @@ export class MemoryBacking implements Backing {
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): undefined {
-    const { clock, queueMemory, losses } = this.#shared;
+    const { clock, losses } = this.#shared;
     const { properties } = message;
     const weight = ITEM_OVERHEAD_BYTES + sizeInMemory(message);
     if (this.#isStopped) return void sink.published(token, 'refused');
-    const freeBytes = queueMemory.limit - queueMemory.used - weight;
-    if (this.#weight > MAX_USED_TO_FREE_RATIO * freeBytes || !queueMemory.tryTake(weight)) {
+    if (!this.#reserve(weight)) {
       losses.outOfMemory(this.#spec.identity);
       return void sink.published(token, 'refused');
     }
-    this.#weight += weight;
     const timestamp = clock.wall();
     const line = Math.min(properties.priority ?? 0, this.readyLists.length - 1);
     this.readyLists[line]?.push({
@@ -107,7 +105,13 @@ export class MemoryBacking implements Backing {
 
   returned(): void {}
 
-  finished({ weight }: Item): void {
+  resize(_item: Item, growth: number): boolean {
+    if (growth > 0) return this.#reserve(growth);
+    this.finished({ weight: -growth });
+    return true;
+  }
+
+  finished({ weight }: Pick<Item, 'weight'>): void {
     if (this.#isStopped) return;
     this.#weight -= weight;
     this.#shared.queueMemory.give(weight);
@@ -147,6 +151,14 @@ export class MemoryBacking implements Backing {
     if (!this.#isStopped) this.#shared.queueMemory.give(this.#weight);
     this.#isStopped = true;
     this.#retry?.cancel();
+  }
+
+  #reserve(weight: number): boolean {
+    const { queueMemory } = this.#shared;
+    const freeBytes = queueMemory.limit - queueMemory.used - weight;
+    if (this.#weight > MAX_USED_TO_FREE_RATIO * freeBytes || !queueMemory.tryTake(weight)) return false;
+    this.#weight += weight;
+    return true;
   }
 
   #send(): void {

@@ -8,7 +8,7 @@ export interface Item {
   readonly offset: number;
   message: Message;
   /** Approximate memory use in bytes. */
-  readonly weight: number;
+  weight: number;
   /** Wall times in ms. */
   readonly timestamp: number;
   /** By the message's own TTL. The dispatcher applies the queue's. */
@@ -16,6 +16,16 @@ export interface Item {
   /** How many times consumers have requeued the message. */
   returns: number;
   isRedelivered: boolean;
+  /** Set once the message is requeued on this node. See {@link failuresOf}. */
+  failures?: number;
+}
+
+/**
+ * How many deliveries of the message failed. Only `returns` is stored, so after a restart every earlier return counts
+ * as a failure, and a message that may have been delivered has at least one.
+ */
+export function failuresOf(item: Item): number {
+  return item.failures ?? Math.max(item.returns, Number(item.isRedelivered));
 }
 
 /** Memory overhead of an item, in addition to its bytes. */

@@ -128,9 +128,12 @@ class RelaySession {
     switch (command.type) {
       case 'enqueue':
         return queue.enqueue(toMessage(command.record, ''), this.#sink, command.id);
-      case 'settle':
-        this.#held.get(command.delivery)?.settle(command.outcome);
-        return void this.#held.delete(command.delivery);
+      case 'settle': {
+        const { delivery, outcome, details } = command;
+        const headers = details?.headers && decodeTable(details.headers);
+        this.#held.get(delivery)?.settle(outcome, details && { ...details, headers });
+        return void this.#held.delete(delivery);
+      }
       case 'credit': {
         const remote = this.#consumers.get(command.consumer);
         if (remote !== undefined) remote.limit = command.limit;
@@ -199,7 +202,9 @@ class RelaySession {
 
   #hold(held: UnackedDelivery): RelayedDelivery {
     this.#held.set(++this.#deliveries, held);
-    return { delivery: this.#deliveries, record: toRecord(held.message, '', 0), redelivered: held.redelivered };
+    const { message, redelivered, failures } = held;
+    const relayed = { delivery: this.#deliveries, record: toRecord(message, '', 0), redelivered };
+    return redelivered ? { ...relayed, failures } : relayed;
   }
 
   #emit(event: RelayEvent): void {

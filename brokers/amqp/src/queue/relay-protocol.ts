@@ -33,13 +33,21 @@ export type RelayCommand =
   /** `limit` is cumulative: it counts all deliveries to the consumer so far. */
   | { readonly type: 'credit'; readonly consumer: number; readonly limit: number }
   | { readonly type: 'cancel'; readonly id: number; readonly consumer: number }
-  | { readonly type: 'settle'; readonly delivery: number; readonly outcome: 'ack' | 'requeue' | 'reject' | 'unsent' }
+  | {
+      readonly type: 'settle';
+      readonly delivery: number;
+      readonly outcome: 'ack' | 'requeue' | 'reject' | 'unsent';
+      /** An earlier release ignores these. `headers` is an encoded field table. */
+      readonly details?: { readonly isReleased: boolean; readonly headers: Uint8Array | undefined };
+    }
   | { readonly type: 'renew' | 'end' };
 
 export interface RelayedDelivery {
   readonly delivery: number;
   readonly record: RecordToWrite;
   readonly redelivered: boolean;
+  /** Absent on a first delivery, and from an earlier release. */
+  readonly failures?: number;
 }
 
 export type RelayEvent =
@@ -76,5 +84,6 @@ export function takeBatch<T extends RelayCommand | RelayEvent>(all: T[]): T[] {
 }
 
 export function bytesOf(item: RelayCommand | RelayEvent): number {
+  if ('details' in item) return 64 + (item.details.headers?.length ?? 0);
   return 64 + ('record' in item ? sizeOf(item.record) : 0);
 }

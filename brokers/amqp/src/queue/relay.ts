@@ -246,19 +246,24 @@ export class Relay implements QueueServer {
     }
   }
 
-  #deliveryOf({ delivery, record, redelivered }: RelayedDelivery, noAck: boolean, consumer?: number): Delivery {
+  #deliveryOf(
+    { delivery, record, redelivered, failures }: RelayedDelivery,
+    noAck: boolean,
+    consumer?: number,
+  ): Delivery {
     let isHeld = true;
     this.#unackedCount++;
-    const settle: Delivery['settle'] = (outcome) => {
+    const settle: Delivery['settle'] = (outcome, given) => {
       if (!isHeld) return;
       isHeld = false;
       this.#unackedCount--;
-      this.#send({ type: 'settle', delivery, outcome });
+      const details = given && { isReleased: given.isReleased, headers: given.headers && encodeTable(given.headers) };
+      this.#send({ type: 'settle', delivery, outcome, ...(details && { details }) });
       // send the credit in the same request, or a requeued message would go to a lower-priority consumer
       if (consumer !== undefined && outcome === 'requeue') this.#pump(consumer);
     };
     if (noAck) settle('ack');
-    return { message: toMessage(record, ''), redelivered, settle };
+    return { message: toMessage(record, ''), redelivered, failures, settle };
   }
 
   #returnUnsent({ delivery }: RelayedDelivery): void {

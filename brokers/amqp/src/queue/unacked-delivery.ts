@@ -1,20 +1,24 @@
 import type { Message } from '../model/message.ts';
-import type { Delivery } from '../model/port.ts';
-import type { Item } from './ready-list.ts';
+import type { Delivery, OutcomeDetails } from '../model/port.ts';
+import { failuresOf, type Item } from './ready-list.ts';
 
 /** `unsent`: the delivery never reached the consumer. */
 export type Outcome = 'ack' | 'requeue' | 'reject' | 'unsent';
 
+type Settle = (item: Item, outcome: Outcome, details?: OutcomeDetails) => void;
+
 /** A delivery created by a dispatcher. */
 export class UnackedDelivery implements Delivery {
   readonly redelivered: boolean;
+  readonly failures: number;
   readonly #item: Item;
   readonly #count: number;
-  #settle: ((item: Item, outcome: Outcome) => void) | undefined;
+  #settle: Settle | undefined;
 
   /** `showsCount`: add the `x-delivery-count` header. */
-  constructor(item: Item, showsCount: boolean, settle: ((item: Item, outcome: Outcome) => void) | undefined) {
+  constructor(item: Item, showsCount: boolean, settle: Settle | undefined) {
     this.redelivered = item.isRedelivered;
+    this.failures = failuresOf(item);
     this.#item = item;
     this.#count = showsCount ? item.returns : 0;
     this.#settle = settle;
@@ -29,9 +33,9 @@ export class UnackedDelivery implements Delivery {
     return { ...message, properties: { ...message.properties, headers } };
   }
 
-  settle(outcome: Outcome): void {
+  settle(outcome: Outcome, details?: OutcomeDetails): void {
     const settle = this.#settle;
     this.#settle = undefined;
-    settle?.(this.#item, outcome);
+    settle?.(this.#item, outcome, details);
   }
 }

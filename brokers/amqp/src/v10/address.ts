@@ -10,13 +10,18 @@ export type Address =
 
 /** @throws amqp:invalid-field */
 export function parseAddress(address: string): Address {
-  const parsed = address.startsWith('/') ? parsePath(address) : queue(address, true);
-  const names = parsed?.kind === 'queue' ? [parsed.queue] : [parsed?.exchange, parsed?.key];
-  if (parsed !== undefined && names.every((name) => isShortString(name ?? ''))) return parsed;
+  const parsed = tryParseAddress(address);
+  if (parsed !== undefined) return parsed;
   throw new ConditionError(
     'amqp:invalid-field',
     `an address is /queues/QUEUE or /exchanges/EXCHANGE/KEY, with percent-encoded names of at most 255 bytes, not '${address}'`,
   );
+}
+
+export function tryParseAddress(address: string): Address | undefined {
+  const parsed = address.startsWith('/') ? parsePath(address) : queue(address, true);
+  const names = parsed?.kind === 'queue' ? [parsed.queue] : [parsed?.exchange, parsed?.key];
+  return names.every((name) => isShortString(name ?? '')) ? parsed : undefined;
 }
 
 export function queueAddress(name: string): string {

@@ -6,19 +6,19 @@ import type { FieldValue } from '../model/message.ts';
 import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';
 import { ConditionError } from './condition.ts';
 import { toFieldValue } from './field-values.ts';
+import { type Filters, readFilters } from './filters.ts';
 import type { LinkSession } from './link.ts';
-import { attachStart, type Link, SENDER_SETTLE_MODE_SETTLED, type Transport, terminusStart } from './link.ts';
+import { attachStart, type Link, SENDER_SETTLE_MODE_SETTLED, type Transport } from './link.ts';
+import { RELEASED } from './outcome.ts';
 import type { OutgoingTransfers } from './outgoing.ts';
 import { Terminus } from './terminus.ts';
-import { CODE, composite, entriesOf, type Fields, type TypedValue, types } from './values.ts';
+import { arrayOf, CODE, composite, entriesOf, type Fields, optional, type TypedValue, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
 
-const STREAM_OFFSET = 'rabbitmq:stream-offset-spec';
-/**
- * Filters that can be ignored: RabbitMQ's Bloom filter may let any message pass, so its receivers check each message
- * anyway.
- */
-const IGNORED_FILTERS = ['rabbitmq:stream-filter', 'rabbitmq:stream-match-unfiltered'];
+const OUTCOMES = arrayOf(
+  'symbol',
+  ['accepted', 'rejected', 'released', 'modified'].map((name) => `amqp:${name}:list`),
+);
 const DRAIN_CHECK_MS = 20;
 /**
  * A drain ends after this many checks without a delivery. A queue may have messages and give this consumer none, as
@@ -46,10 +46,7 @@ export class ConsumingLink implements Link, Consumer {
   readonly #attachFields: readonly TypedValue[];
   readonly #target: string | undefined;
   readonly #maxMessageBytes: number;
-  /** The source's filters that are in effect. A client treats the others as refused. */
-  #filter: TypedValue | undefined;
-  /** The name of an unsupported filter that would have withheld messages from the client. */
-  readonly #unsupportedFilter: string | undefined;
+  readonly #filters: Filters;
   #queueName: string | undefined;
   #queue: Queue | undefined;
   #subscription: Subscription | undefined;
@@ -73,43 +70,53 @@ export class ConsumingLink implements Link, Consumer {
     this.#wantsCopies = source.text(6) === 'copy' && !source.uint(1);
     const max = attach.any(10)?.value;
     this.#maxMessageBytes = typeof max === 'number' && max > 0 ? max : Number.POSITIVE_INFINITY;
-    this.#copyArgument('x-priority', attach.any(13), 'rabbitmq:priority');
-    const offset = this.#copyArgument('x-stream-offset', source.any(7), STREAM_OFFSET);
-    if (offset !== undefined && !Array.isArray(offset.value))
-      this.#filter = types.Map32([types.wrap_symbol(STREAM_OFFSET), offset]);
-    this.#unsupportedFilter = entriesOf(source.any(7)).find(
-      ([name, { value }]) =>
-        name !== STREAM_OFFSET && !IGNORED_FILTERS.includes(name) && value !== null && value !== '',
-    )?.[0];
+    const property = entriesOf(attach.any(13)).find(([name]) => name === 'rabbitmq:priority');
+    const priority = property && toFieldValue(property[1]);
+    if (priority !== undefined) this.arguments.set('x-priority', priority);
+    this.#filters = readFilters(source.any(7));
+    if (this.#filters.streamOffset !== undefined) this.arguments.set('x-stream-offset', this.#filters.streamOffset);
   }
 
   get isBrowsing(): boolean {
     return this.#wantsCopies && !this.#terminus.isTemporary;
   }
 
+  get #getsCopies(): boolean {
+    return this.#queue?.isStream === true || this.#terminus.isExchange;
+  }
+
   async open(): Promise<void> {
     // the specification expects the client to check which filters the reply confirms. Qpid JMS does not check, and
     // would consume messages meant for others
-    if (this.#unsupportedFilter !== undefined)
+    if (this.#filters.unsupported !== undefined)
       throw new ConditionError(
         'amqp:not-implemented',
-        `the filter '${this.#unsupportedFilter}' is not supported: bind a queue to a headers or topic exchange instead`,
+        `the filter '${this.#filters.unsupported}' is not supported: bind a queue to a headers or topic exchange instead`,
       );
     this.#queueName = await this.#terminus.source();
     this.#queue = await this.#transport.host.queue(this.#queueName, 'read');
     this.#subscription = await this.#queue.consume(this);
     // the permission may have been revoked while we waited for the queue
     this.#transport.host.checkRead(this.#queueName);
+    // the reply to the attach says so too, but Qpid JMS does not check it
+    const warning = this.#terminus.subscriptionWarning(this.#getsCopies);
+    if (warning !== undefined) this.#transport.log.warn({ address: this.#terminus.address }, warning);
   }
 
   answer(isRefused: boolean): TypedValue {
-    const { address, isDynamic } = this.#terminus;
-    const source = [...terminusStart(address, isDynamic), undefined, undefined, this.#filter, composite(CODE.released)];
+    const source = [
+      ...this.#terminus.commonFields(),
+      types.wrap_symbol(this.#getsCopies ? 'copy' : 'move'),
+      this.#filters.inEffect,
+      RELEASED.state,
+      OUTCOMES,
+      this.#terminus.capabilities(),
+    ];
     return composite(
       CODE.attach,
       ...this.#attachFields,
       isRefused ? undefined : composite(CODE.source, ...source),
-      composite(CODE.target, ...terminusStart(this.#target, false)),
+      composite(CODE.target, optional(this.#target, types.wrap_string)),
       ...[undefined, undefined],
       types.wrap_uint(0),
     );
@@ -147,7 +154,7 @@ export class ConsumingLink implements Link, Consumer {
       this.#session.fail(this.handle, this, new ConditionError('amqp:link:message-size-exceeded', why));
     }
     if (this.#isClosed) {
-      queueMicrotask(() => delivery.settle('requeue'));
+      queueMicrotask(() => delivery.settle('requeue', RELEASED.details));
       return;
     }
     this.#credit = Math.max(0, this.#credit - 1);
@@ -160,13 +167,13 @@ export class ConsumingLink implements Link, Consumer {
     this.#session.fail(this.handle, this, gone);
   }
 
-  /** Rechecks permissions after access rules have changed. */
   inspect(): ConsumerDetails | undefined {
     if (this.#queueName === undefined || this.#subscription === undefined) return undefined;
     const { tag, exclusive, isPresettled: noAck } = this;
     return { tag, queue: this.#queueName, noAck, exclusive, prefetch: this.#credit, arguments: this.arguments };
   }
 
+  /** Rechecks permissions after access rules have changed. */
   checkRights(): void {
     try {
       if (this.#queueName !== undefined) this.#transport.host.checkRead(this.#queueName);
@@ -181,13 +188,6 @@ export class ConsumingLink implements Link, Consumer {
     this.#session.outgoing.release(this);
     await cancelled;
     await this.#terminus.close();
-  }
-
-  #copyArgument(name: string, map: TypedValue | undefined, key: string): TypedValue | undefined {
-    const typed = entriesOf(map).find((entry) => entry[0] === key)?.[1];
-    const value = typed && toFieldValue(typed);
-    if (value !== undefined) this.arguments.set(name, value);
-    return value && typed;
   }
 
   /** Discards the remaining credit once the queue has nothing more for this link. */

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@robustmq/core';
 import type { HostSession } from '../model/port.ts';
 import { conditionOf } from './condition.ts';
 import type { PartialBytes } from './partial-bytes.ts';
-import { CODE, composite, type Fields, optional, type TypedValue, types } from './values.ts';
+import { CODE, composite, type Fields, type TypedValue, types } from './values.ts';
 
 /** What sessions and links need from their connection. */
 export interface Transport {
@@ -68,11 +68,6 @@ export function attachStart(attach: Fields): TypedValue[] {
     types.wrap_ubyte(Math.min(attach.uint(3) ?? SENDER_SETTLE_MODE_MIXED, SENDER_SETTLE_MODE_MIXED)),
     types.wrap_ubyte(Math.min(attach.uint(4) ?? 0, RECEIVER_SETTLE_MODE_SECOND)),
   ];
-}
-
-/** The first five fields of a source or a target. */
-export function terminusStart(address: string | undefined, isDynamic: boolean): (TypedValue | undefined)[] {
-  return [optional(address, types.wrap_string), undefined, undefined, undefined, types.wrap_boolean(isDynamic)];
 }
 
 export function errorOf(error: unknown): TypedValue {

@@ -1,14 +1,18 @@
 /**
  * The sending side of a session: writes deliveries as frames within the client's window, and tracks the unsettled ones.
  */
+import { tableSizeInMemory } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
 import type { Transport } from './link.ts';
+import { ACCEPTED, FAILED, type Outcome, outcomeOf, RELEASED } from './outcome.ts';
 import { CODE, composite, type Fields, types } from './values.ts';
 
 /** An upper bound for the frame header and transfer performative before a payload. */
 const TRANSFER_OVERHEAD_BYTES = 64;
 /** Limit on a session's unsettled deliveries. It is needed because a stream queue has no such limit of its own. */
 const MAX_UNSETTLED = 65_536;
+/** Limit on the annotations of one disposition, summed over the deliveries in its range. */
+const MAX_ANNOTATIONS_WEIGHT = 1024 * 1024;
 
 /** A link on which the broker sends deliveries. */
 interface SendingLink {
@@ -18,8 +22,7 @@ interface SendingLink {
 
 interface PendingTransfer {
   readonly link: SendingLink;
-  /** Only the delivery's `settle` function is kept, so that a sent message can be garbage collected. */
-  readonly settle: Delivery['settle'];
+  readonly settle: (outcome: Outcome) => void;
   readonly payload: Uint8Array[];
   bytesLeft: number;
   /** Assigned when its first frame is written. */
@@ -36,6 +39,7 @@ export class OutgoingTransfers {
   #nextDeliveryId = 0;
   /** How many more frames the client accepts. */
   #window: number;
+  #hasEnded = false;
 
   constructor(transport: Transport, channel: number, window: number) {
     this.#transport = transport;
@@ -53,7 +57,7 @@ export class OutgoingTransfers {
   }
 
   send(link: SendingLink, delivery: Delivery, payload: Uint8Array[], bytes: number): void {
-    const settle: PendingTransfer['settle'] = (outcome) => delivery.settle(outcome);
+    const settle: PendingTransfer['settle'] = ({ action, details }) => delivery.settle(action, details);
     this.#sending.push({ link, settle, payload, bytesLeft: bytes, id: undefined });
     this.#transport.delivered(bytes);
     this.flush();
@@ -69,7 +73,7 @@ export class OutgoingTransfers {
       this.#writeFrame(next);
       if (next.bytesLeft > 0) continue;
       this.#sending.shift();
-      if (next.link.isPresettled) next.settle('ack');
+      if (next.link.isPresettled) next.settle(ACCEPTED);
     }
   }
 
@@ -77,26 +81,37 @@ export class OutgoingTransfers {
     const first = disposition.requiredUint(1);
     const last = disposition.uint(2) ?? first;
     const isSettled = disposition.flag(3);
-    const state = disposition.fields(4);
-    const outcome = outcomeOf(state) ?? (isSettled ? 'requeue' : undefined);
-    if (outcome === undefined) return;
+    let outcome = outcomeOf(disposition.fields(4));
+    if (outcome === undefined && !isSettled) return;
     // a range may span four billion ids
     const span = (last - first) >>> 0;
     const ids =
       span < this.#unsettled.size
         ? Array.from({ length: span + 1 }, (_, i) => (first + i) >>> 0)
         : [...this.#unsettled.keys()].filter((id) => (id - first) >>> 0 <= span);
+    if (outcome?.details && ids.length * tableSizeInMemory(outcome.details.headers) > MAX_ANNOTATIONS_WEIGHT) {
+      this.#transport.log.warn(
+        { deliveries: ids.length },
+        'the annotations of a modified outcome were too large and were dropped',
+      );
+      outcome = { ...outcome, details: { isReleased: outcome.details.isReleased } };
+    }
     for (const id of ids) {
       const held = this.#unsettled.get(id);
       this.#unsettled.delete(id);
-      held?.settle(outcome);
+      held?.settle(outcome ?? RELEASED);
     }
-    if (isSettled || state.code === undefined) return;
+    if (isSettled || outcome === undefined) return;
     const range = [types.wrap_uint(first), types.wrap_uint(last)];
     this.#transport.write(
       this.#channel,
-      composite(CODE.disposition, types.wrap_boolean(false), ...range, types.wrap_boolean(true), composite(state.code)),
+      composite(CODE.disposition, types.wrap_boolean(false), ...range, types.wrap_boolean(true), outcome.state),
     );
+  }
+
+  /** Called when the session ends. Deliveries that are still unsettled then count as failed, as after a crash. */
+  end(): void {
+    this.#hasEnded = true;
   }
 
   /** Requeues the link's unsettled and unsent deliveries. */
@@ -104,8 +119,8 @@ export class OutgoingTransfers {
     const unsent = this.#sending.filter((sending) => sending.link === link);
     this.#sending = this.#sending.filter((sending) => sending.link !== link);
     for (const [id, held] of this.#unsettled)
-      if (held.link === link && this.#unsettled.delete(id)) held.settle('requeue');
-    for (const { id, settle } of unsent) if (id === undefined || link.isPresettled) settle('requeue');
+      if (held.link === link && this.#unsettled.delete(id)) held.settle(this.#hasEnded ? FAILED : RELEASED);
+    for (const { id, settle } of unsent) if (id === undefined || link.isPresettled) settle(RELEASED);
   }
 
   #writeFrame(sending: PendingTransfer): void {
@@ -132,15 +147,6 @@ export class OutgoingTransfers {
     this.nextTransferId = (this.nextTransferId + 1) >>> 0;
     this.#transport.write(this.#channel, transfer, take(sending.payload, bytes));
   }
-}
-
-/** Undefined for a non-terminal state. */
-function outcomeOf(state: Fields): 'ack' | 'requeue' | 'reject' | undefined {
-  if (state.code === CODE.accepted) return 'ack';
-  if (state.code === CODE.rejected) return 'reject';
-  if (state.code === CODE.released) return 'requeue';
-  if (state.code === CODE.modified) return state.flag(1) ? 'reject' : 'requeue';
-  return undefined;
 }
 
 /** Removes the first `bytes` bytes from `pieces` and returns them. */

@@ -6,10 +6,10 @@ import { type Address, parseAddress } from './address.ts';
 import { ConditionError, decodeError } from './condition.ts';
 import { isShortString } from './field-values.ts';
 import type { LinkSession } from './link.ts';
-import { attachStart, errorOf, type Link, RECEIVER_SETTLE_MODE_SECOND, type Transport, terminusStart } from './link.ts';
+import { attachStart, errorOf, type Link, RECEIVER_SETTLE_MODE_SECOND, type Transport } from './link.ts';
 import { readMessage } from './read-message.ts';
 import { Terminus } from './terminus.ts';
-import { CODE, composite, type Fields, type TypedValue, types } from './values.ts';
+import { CODE, composite, type Fields, optional, type TypedValue, types } from './values.ts';
 
 /** Maximum in-flight messages per link. */
 const MAX_CREDIT = 1024;
@@ -67,12 +67,11 @@ export class PublishingLink implements Link, PublishSink {
   }
 
   answer(isRefused: boolean): TypedValue {
-    const { address, isDynamic } = this.#terminus;
     return composite(
       CODE.attach,
       ...this.#attachFields,
-      composite(CODE.source, ...terminusStart(this.#source, false)),
-      isRefused ? undefined : composite(CODE.target, ...terminusStart(address, isDynamic)),
+      composite(CODE.source, optional(this.#source, types.wrap_string)),
+      isRefused ? undefined : composite(CODE.target, ...this.#terminus.commonFields(), this.#terminus.capabilities()),
       ...[undefined, undefined, undefined],
       types.wrap_ulong(this.#transport.maxMessageBytes),
     );

@@ -5,8 +5,10 @@
 import { isUtf8 } from 'node:buffer';
 import { MAX_SECTIONS } from '../limits.ts';
 import type { FieldValue, Message, Properties } from '../model/message.ts';
+import { headersOf } from './annotations.ts';
 import { decodeError } from './condition.ts';
-import { isShortString, longOf, secondsOf, toFieldTable, toFieldValue, urnOf } from './field-values.ts';
+import { isShortString, longOf, secondsOf, toFieldValue, urnOf } from './field-values.ts';
+import { replyQueueOf } from './reply-to.ts';
 import { sectionOf, sectionsOf, withoutBody } from './sections.ts';
 import { CODE, Fields, type TypedValue } from './values.ts';
 
@@ -19,15 +21,13 @@ export interface ReceivedMessage extends Omit<Message, 'exchange' | 'routingKey'
 }
 
 /** @throws amqp:decode-error, amqp:link:message-size-exceeded */
-export function readMessage(bytes: Buffer): ReceivedMessage {
-  const sections = sectionsOf(bytes, MAX_SECTIONS);
+export function readMessage(bytes: Buffer, maxSections: number = MAX_SECTIONS): ReceivedMessage {
+  const sections = sectionsOf(bytes, maxSections);
   const header = new Fields(sectionOf(bytes, sections, CODE.header));
   const fields = new Fields(sectionOf(bytes, sections, CODE.properties));
-  const headers = toFieldTable(requireMap(sectionOf(bytes, sections, CODE['application-properties'])));
-  // as headers these would act as extra routing keys, for which 1.0 uses the annotation x-cc
-  for (const name of ['CC', 'BCC']) headers.delete(name);
-  for (const [key, value] of toFieldTable(requireMap(sectionOf(bytes, sections, CODE['message-annotations']))))
-    if (key.startsWith('x-')) headers.set(key === 'x-cc' ? 'CC' : key, value);
+  const headers = headersOf(bytes, sections);
+  const type = sections.isPlain ? typeOf(headers.get('x-basic-type')) : ENCODED_BODY;
+  if (type !== undefined) headers.delete('x-basic-type');
   const priority = header.uint(1);
   if (priority !== undefined && priority > 255) throw decodeError('a priority is at most 255');
   const user = fields.binary(1);
@@ -37,13 +37,13 @@ export function readMessage(bytes: Buffer): ReceivedMessage {
     expiration: header.uint(2)?.toString(),
     messageId: idOf(fields.any(0), 'x-message-id', headers),
     userId: user?.length && isUtf8(user) ? asShortString(user.toString()) : undefined,
-    replyTo: asShortString(fields.text(4)),
+    replyTo: asShortString(replyQueueOf(fields.text(4))),
     correlationId: idOf(fields.any(5), 'x-correlation-id', headers),
     contentType: asShortString(fields.text(6)),
     contentEncoding: asShortString(fields.text(7)),
     timestamp: secondsOf(fields.any(9)),
     appId: asShortString(fields.text(10)),
-    type: sections.isPlain ? typeOf(headers.get('x-basic-type')) : ENCODED_BODY,
+    type,
     headers: headers.size > 0 ? headers : undefined,
   });
   if (user?.length && properties.userId === undefined) throw decodeError('user-id must be the name of a user');
@@ -54,11 +54,6 @@ export function readMessage(bytes: Buffer): ReceivedMessage {
     body: bytes.subarray(sections.body.at, sections.body.end),
     sections: withoutBody(bytes, sections),
   };
-}
-
-function requireMap(section: TypedValue | undefined): TypedValue | undefined {
-  if (section === undefined || section.type.name.startsWith('Map')) return section;
-  throw decodeError('annotations and application-properties must be maps');
 }
 
 function withoutUndefined(all: { [Name in keyof Properties]: Properties[Name] | undefined }): Properties {

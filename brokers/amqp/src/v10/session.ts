@@ -114,6 +114,7 @@ export class Session {
   async close(): Promise<void> {
     this.#writeConfirmed();
     this.#hasEnded = true;
+    this.outgoing.end();
     const links = [...this.#links.values()];
     this.#transport.links -= links.length;
     this.#links.clear();

@@ -2,9 +2,18 @@
 import { AmqpError } from '../errors.ts';
 import { NO_FIELDS } from '../model/message.ts';
 import type { HostSession } from '../model/port.ts';
-import { type Address, parseAddress, queueAddress } from './address.ts';
+import { type Address, parseAddress, queueAddress, tryParseAddress } from './address.ts';
 import { ConditionError } from './condition.ts';
-import { CODE, type Fields } from './values.ts';
+import { arrayOf, CODE, composite, type Fields, itemsOf, optional, type TypedValue, types } from './values.ts';
+
+/** The capabilities with which JMS clients name the kind of a destination. */
+const NODE_KINDS = ['queue', 'topic', 'temporary-queue', 'temporary-topic'];
+const DYNAMIC_NODE_PROPERTIES = types.Map32([
+  types.wrap_symbol('lifetime-policy'),
+  composite(CODE['delete-on-close']),
+  types.wrap_symbol('supported-dist-modes'),
+  types.wrap_symbol('move'),
+]);
 
 export class Terminus {
   /** The address sent to the client in the reply to its attach. */
@@ -12,6 +21,8 @@ export class Terminus {
   readonly isDynamic: boolean;
   readonly #host: HostSession;
   readonly #code: number | undefined;
+  readonly #wantedCapabilities: readonly string[];
+  readonly #wantsDurability: boolean;
   /** A queue that was created for this link, and is deleted with it. */
   #temporaryQueue: string | undefined;
 
@@ -21,10 +32,45 @@ export class Terminus {
     this.#code = fields.code;
     this.address = fields.text(0);
     this.isDynamic = fields.flag(4);
+    const wanted = fields.any(fields.code === CODE.source ? 10 : 6);
+    const all = [wanted, ...itemsOf(wanted)].map((each) => each?.value);
+    this.#wantedCapabilities = NODE_KINDS.filter((kind) => all.includes(kind));
+    this.#wantsDurability = Boolean(fields.any(1)?.value);
   }
 
   get isTemporary(): boolean {
     return this.#temporaryQueue !== undefined;
+  }
+
+  get isExchange(): boolean {
+    return tryParseAddress(this.address ?? '')?.kind === 'exchange';
+  }
+
+  /** The six fields that a source and a target share, as they are in effect. No terminus outlives its link. */
+  commonFields(): (TypedValue | undefined)[] {
+    return [
+      optional(this.address, types.wrap_string),
+      types.wrap_uint(0), // durable
+      types.wrap_symbol('link-detach'),
+      undefined, // timeout
+      types.wrap_boolean(this.isDynamic),
+      this.isDynamic ? DYNAMIC_NODE_PROPERTIES : undefined,
+    ];
+  }
+
+  /** Those of the requested capabilities that the terminus has. */
+  capabilities(): TypedValue | undefined {
+    const kind = `${this.isDynamic ? 'temporary-' : ''}${this.isExchange ? 'topic' : 'queue'}`;
+    return this.#wantedCapabilities.includes(kind) ? arrayOf('symbol', [kind]) : undefined;
+  }
+
+  /** How this source falls short of the subscription that the client asked for, if it does. */
+  subscriptionWarning(getsCopies: boolean): string | undefined {
+    if (this.isExchange && this.#wantsDurability)
+      return 'a durable subscription keeps no messages while it is detached: receive from a durable queue that is bound to the exchange';
+    if (!getsCopies && this.#wantedCapabilities.some((kind) => kind.endsWith('topic')))
+      return 'a client subscribed to a queue as a topic, so each message reaches only one subscriber: use the address /topic/KEY';
+    return undefined;
   }
 
   /** @returns undefined for the anonymous terminus, where each message has its own address */

@@ -19,6 +19,7 @@ interface RheaTypes extends Record<`wrap_${NumericTypeName}`, (value: number) =>
   List32(values: readonly (TypedValue | undefined)[]): TypedValue;
   Map32(keysAndValues: readonly TypedValue[]): TypedValue;
   described(descriptor: TypedValue, value: TypedValue): TypedValue;
+  wrap_array(values: readonly unknown[], typeCode: number): TypedValue;
   wrap_boolean(value: boolean): TypedValue;
   wrap_string(value: string): TypedValue;
   wrap_symbol(value: string): TypedValue;
@@ -50,6 +51,7 @@ export const CODE = {
   modified: 0x27,
   source: 0x28,
   target: 0x29,
+  'delete-on-close': 0x2b,
   coordinator: 0x30,
   'sasl-init': 0x41,
   'sasl-response': 0x43,
@@ -93,6 +95,11 @@ export function described(code: number, value: TypedValue): TypedValue {
 
 export function composite(code: number, ...fields: readonly (TypedValue | undefined)[]): TypedValue {
   return described(code, types.List32(fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1)));
+}
+
+/** A map is given as its keys and values in turn. */
+export function arrayOf(type: 'string' | 'symbol' | 'map', items: readonly (string | TypedValue[])[]): TypedValue {
+  return types.wrap_array(items, { string: 0xb1, symbol: 0xb3, map: 0xd1 }[type]);
 }
 
 export function optional<Value>(value: Value | undefined, wrap: (value: Value) => TypedValue): TypedValue | undefined {

@@ -2,37 +2,49 @@
  * Encodes a delivery for an AMQP 1.0 receiver. The broker writes the header and annotations; the bare message from a
  * 1.0 sender is unchanged.
  */
-import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from '../bridge/names.ts';
-import type { Message, Properties } from '../model/message.ts';
+
+import type { FieldValue, Message, Properties } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
 import { bytesOf } from '../v091/codec/text.ts';
+import { BROKER_HEADERS, deathsAnnotation, isAnnotation } from './annotations.ts';
 import { endOf } from './bounds.ts';
 import { fromFieldValue, isSymbol, timestampOf } from './field-values.ts';
-import { ENCODED_BODY } from './read-message.ts';
-import { type Span, sectionOf, sectionsOf, withBody } from './sections.ts';
+import { ENCODED_BODY, readMessage } from './read-message.ts';
+import { replyAddressOf } from './reply-to.ts';
+import { MAX_STORED_SECTIONS, type Span, sectionOf, sectionsOf, withBody } from './sections.ts';
 import { CODE, composite, decode, described, encode, Fields, optional, type TypedValue, types } from './values.ts';
 
-/** Headers that queues add to a message. */
-const BROKER_HEADERS = /^x-(death$|first-death-|last-death-|stream-offset$|delivery-count$)/;
 const URN = /^urn:uuid:([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/;
 const MAP32 = 0xd1;
 const VBIN32 = 0xb0;
 
-/** @returns the encoded message, in pieces */
-export function writeMessage({ message, redelivered }: Pick<Delivery, 'message' | 'redelivered'>): Uint8Array[] {
-  return fromOriginalSections(message, redelivered) ?? convertFrom091(message, redelivered);
+/** What has happened to a message before this delivery. */
+interface History {
+  readonly wasAcquired: boolean;
+  readonly failures: number;
 }
 
-function fromOriginalSections(message: Message, redelivered: boolean): Uint8Array[] | undefined {
+/** @returns the encoded message, in pieces */
+export function writeMessage(delivery: Omit<Delivery, 'settle'>): Uint8Array[] {
+  const { message, redelivered, failures = Number(redelivered) } = delivery;
+  const history = { wasAcquired: redelivered || message.properties.headers?.has('x-death') === true, failures };
+  return fromOriginalSections(message, history) ?? convertFrom091(message, history);
+}
+
+function fromOriginalSections(message: Message, history: History): Uint8Array[] | undefined {
   if (message.sections === undefined) return undefined;
   try {
     const bytes = withBody(message.sections, message.body);
     const sections = sectionsOf(bytes);
     const count = new Fields(sectionOf(bytes, sections, CODE.header)).uint(4);
-    const added = annotationsOf(message, (key) => BROKER_HEADERS.test(key));
+    // a header that differs from the published one was set by a modified outcome
+    const published = history.wasAcquired ? readMessage(bytes, MAX_STORED_SECTIONS).properties : undefined;
+    const isModified = (key: string, value: FieldValue): boolean =>
+      published !== undefined && isAnnotation(key) && !isSame(value, published.headers?.get(key));
+    const added = annotationsOf(message, (key, value) => BROKER_HEADERS.test(key) || isModified(key, value));
     const kept = entriesExcept(added, bytes, sections.head.get(CODE['message-annotations']));
     return [
-      encode(headerOf(message.properties, redelivered, count)),
+      encode(headerOf(message.properties, history, count)),
       annotationsSection(added, kept),
       bytes.subarray(sections.bareAt),
     ];
@@ -43,17 +55,22 @@ function fromOriginalSections(message: Message, redelivered: boolean): Uint8Arra
   }
 }
 
-function convertFrom091(message: Message, redelivered: boolean): Uint8Array[] {
+function isSame(value: FieldValue, other: FieldValue | undefined): boolean {
+  return other !== undefined && encode(fromFieldValue(value)).equals(encode(fromFieldValue(other)));
+}
+
+function convertFrom091(message: Message, history: History): Uint8Array[] {
   const { properties, body } = message;
-  const isAnnotation = (key: string): boolean => key.startsWith('x-') && isSymbol(key);
   const annotations = annotationsOf(message, isAnnotation);
+  const copies = properties.headers?.get('CC');
+  if (copies?.type === 'A') annotations.set('x-cc', fromFieldValue(copies));
   const isEncoded = properties.type === ENCODED_BODY && isEncodedBody(body);
   if (properties.type !== undefined && !isEncoded) annotations.set('x-basic-type', types.wrap_string(properties.type));
   const application = [...(properties.headers ?? [])]
     .filter(([key, { type }]) => !isAnnotation(key) && type !== 'A' && type !== 'F')
     .flatMap(([key, value]) => [types.wrap_string(key), fromFieldValue(value)]);
   return [
-    encode(headerOf(properties, redelivered, undefined)),
+    encode(headerOf(properties, history)),
     annotationsSection(annotations, []),
     encode(propertiesOf(properties)),
     ...(application.length > 0 ? [encode(described(CODE['application-properties'], types.Map32(application)))] : []),
@@ -62,22 +79,28 @@ function convertFrom091(message: Message, redelivered: boolean): Uint8Array[] {
   ];
 }
 
-function headerOf(properties: Properties, redelivered: boolean, deliveryCount: number | undefined): TypedValue {
+function headerOf(properties: Properties, { wasAcquired, failures }: History, publishedCount = 0): TypedValue {
+  const deliveryCount = Math.min(publishedCount + failures, 0xffff_ffff);
   const { deliveryMode, priority, expiration = '' } = properties;
   return composite(
     CODE.header,
     types.wrap_boolean(deliveryMode === 2),
     optional(priority, types.wrap_ubyte),
     /^\d+$/.test(expiration) ? types.wrap_uint(Math.min(Number(expiration), 0xffff_ffff)) : undefined,
-    types.wrap_boolean(!redelivered),
-    optional(deliveryCount, types.wrap_uint),
+    types.wrap_boolean(!wasAcquired && deliveryCount === 0),
+    types.wrap_uint(deliveryCount),
   );
 }
 
-function annotationsOf(message: Message, includes: (header: string) => boolean): Map<string, TypedValue> {
+function annotationsOf(
+  message: Message,
+  includes: (header: string, value: FieldValue) => boolean,
+): Map<string, TypedValue> {
   const annotations = new Map<string, TypedValue>();
   for (const [key, value] of message.properties.headers ?? [])
-    if (includes(key)) annotations.set(key, fromFieldValue(value));
+    if (includes(key, value)) annotations.set(key, fromFieldValue(value));
+  const deaths = message.properties.headers?.get('x-death');
+  if (deaths?.type === 'A') annotations.set('x-opt-deaths', deathsAnnotation(deaths.value));
   return annotations
     .set('x-exchange', types.wrap_string(message.exchange))
     .set('x-routing-key', types.wrap_string(message.routingKey));
@@ -109,16 +132,6 @@ function sectionStart(code: number, type: number, size: number): Buffer {
   const start = Buffer.from([0, 0x53, code, type, 0, 0, 0, 0]);
   start.writeUInt32BE(size, 4);
   return start;
-}
-
-/**
- * The reply-to address for a 1.0 receiver. In a message from MQTT, `replyTo` is a routing key on `amq.topic`, so it is
- * turned into an address on that exchange.
- */
-function replyAddressOf({ replyTo, headers }: Properties): string | undefined {
-  const key = headers?.get(REPLY_TOPIC_HEADER);
-  if (replyTo === undefined || key?.type !== 'S' || Buffer.from(key.value).toString() !== replyTo) return replyTo;
-  return `/exchanges/${TOPIC_EXCHANGE}/${encodeURIComponent(replyTo)}`;
 }
 
 function propertiesOf(properties: Properties): TypedValue {

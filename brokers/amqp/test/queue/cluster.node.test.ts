@@ -168,3 +168,17 @@ test("relayed messages use the connection of their queue's instance, since they 
   expect(await remote.put('relayed body')).toBe('stored');
   expect(instances).toEqual(['bucket']);
 });
+
+test.each([
+  ['on the log', {}],
+  ['in memory', { node: 1 }],
+])('a queue %s counts failures and adds headers for a consumer on another node', async (_, where) => {
+  const { declare, move } = await start([1, 2]);
+  const [, remote] = await declare('q', {}, where);
+  if (where.node === undefined) await move('q', 1);
+  await remote.put('a');
+  const headers = new Map([['x-opt-try', { type: 'I', value: 1 }]]);
+  for (const details of [{ isReleased: true }, { isReleased: false, headers }, undefined])
+    (await remote.get()).settle('requeue', details);
+  expect(await remote.get()).toMatchObject({ failures: 2, message: { properties: { headers } } });
+});

@@ -425,3 +425,16 @@ test.each([{ 'x-max-length': 2 }, { 'x-max-length-bytes': 2 }])(
     expect([await dead.drain(), await overflow.drain()]).toEqual([[...'ab'], [...'cde']]);
   },
 );
+
+test('headers that consumers add use queue memory until their messages are acknowledged', async () => {
+  const { declare } = await openTestNode({ config: { maxQueueMemoryBytes: 100_000 } });
+  const queue = await declare('q', {}, { node: 1 });
+  const headers = new Map([['x-opt-trace', { type: 'S', value: Buffer.alloc(60_000) }]]);
+  for (let round = 0; round < 2; round++) {
+    await queue.putAll('ab');
+    for (const got of [await queue.get(), await queue.get()]) got.settle('requeue', { isReleased: false, headers });
+    const again = [await queue.get(), await queue.get()];
+    expect(again.map(({ message }) => message.properties.headers?.size)).toEqual([1, undefined]);
+    for (const got of again) got.settle('ack');
+  }
+});

@@ -1,0 +1,25 @@
+import { unpooledCopy } from '@robustmq/core/internal';
+import { type FieldTable, tableSizeInMemory } from '../model/message.ts';
+import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';
+import type { Backing } from './backing.ts';
+import type { Item } from './ready-list.ts';
+
+/** Keeps a message's headers within one 0-9-1 frame, however often consumers add to them. */
+const MAX_HEADERS_WEIGHT = 65_536;
+
+/**
+ * Sets a consumer's headers on a delivered message. They are kept in memory, and stored only with a dead letter.
+ * @returns false if there is no room for them
+ */
+export function addHeaders(item: Item, added: FieldTable, backing: Backing): boolean {
+  const { properties } = item.message;
+  const headers = new Map([...(properties.headers ?? []), ...added]);
+  const weight = tableSizeInMemory(headers);
+  const growth = weight - tableSizeInMemory(properties.headers);
+  if (weight > MAX_HEADERS_WEIGHT || !backing.resize(item, growth)) return false;
+  item.weight += growth;
+  // the values are views, which would pin larger buffers
+  const copy = decodeTable(unpooledCopy(encodeTable(headers)));
+  item.message = { ...item.message, properties: { ...properties, headers: copy } };
+  return true;
+}
