@@ -151,6 +151,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands mosquitto', 'rabbitmq', 'kafka'],
     run: 'node test/differential/run.ts',
   },
+  qpid: { what: 'Qpid Proton and Qpid JMS, over AMQP 1.0', needs: ['qpid'], run: 'vitest run --project qpid' },
+  'amqp-versions': {
+    what: 'generated scenarios between AMQP 1.0 and 0-9-1 clients give the same results as on RabbitMQ 4.2',
+    needs: ['rabbitmq-4'],
+    run: 'node test/differential/run.ts --protocols amqp-versions --modes original,cluster',
+  },
   'amqp-fuzz': { what: 'a million mutated frames of AMQP 0-9-1', run: 'node test/amqp-fuzz/run.ts' },
   'amqp-suites': {
     what: 'the test suites of two AMQP clients for Go',

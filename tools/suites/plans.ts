@@ -94,6 +94,8 @@ export const ALL: readonly Step[] = [
   { suite: 'lag-monitors', minutes: 10 },
   { suite: 'amqp-management', minutes: 8 },
   { suite: 'rabbit-hole', minutes: 8 },
+  { suite: 'amqp-versions', minutes: 10 },
+  { suite: 'qpid', minutes: 8 },
   { suite: 'mqtt-clients', minutes: 10 },
   { suite: 'quic', minutes: 8 },
   { suite: 'quic-flowsdk', minutes: 4 },
