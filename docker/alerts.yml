@@ -101,6 +101,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} is not connected' }
+      - alert: RobustMqttBridgeStalled
+        expr: robust_mqtt_bridge_stalled > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The bridge {{ $labels.bridge }} on {{ $labels.instance }} passes no messages on' }
       # The lag has not once fallen back to where it was: this also catches a slow producer whose messages are all refused.
       - alert: RobustMqttBridgeFallingBehind
         expr: min_over_time(robust_mqtt_bridge_lag[15m]) > 0 and min_over_time(robust_mqtt_bridge_lag[15m]) >= max_over_time(robust_mqtt_bridge_lag[15m] offset 15m)

@@ -220,9 +220,9 @@ export interface BridgeInfo {
   readonly name: string;
   /**
    * `standby`: the node has the bridge in its configuration and does not run it. `removed`: no live node has it, but
-   * its position is still stored.
+   * its position is still stored. `stalled`: it is connected, and passes nothing on in a direction that has messages.
    */
-  readonly state: 'connected' | 'disconnected' | 'standby' | 'removed';
+  readonly state: 'connected' | 'stalled' | 'disconnected' | 'standby' | 'removed';
   /** `host:port` of the other broker. */
   readonly address?: string;
   /** Differs between nodes whose settings for the bridge differ. Secrets do not affect it. */
@@ -235,6 +235,8 @@ export interface BridgeInfo {
   readonly sent?: number;
   readonly received?: number;
   readonly dropped?: number;
+  /** The dropped messages that it kept as dead letters. */
+  readonly deadLetters?: number;
   /** Offsets that retention removed before it had read them. */
   readonly skipped?: number;
   readonly lastError?: { readonly message: string; readonly at: number };

@@ -8,7 +8,7 @@ import { CONNECTION_COLUMNS, disconnectButton, expiryOf, filtersOf, stateOf } fr
 import { useCursor } from './cursor.ts';
 import { Field } from './form.ts';
 import { count, duration } from './format.ts';
-import { card, link, row, table, type View, whenLoaded } from './layout.ts';
+import { badge, card, link, row, table, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
 import { useMay } from './permissions.ts';
 
@@ -87,9 +87,14 @@ function Bridges(): View {
         table(bridges, {
           Bridge: ({ name }) => name,
           To: ({ address, node }) => (node === undefined ? address : `${address} from node ${node}`),
-          State: ({ state, since }) => (since === undefined ? state : `${state} for ${duration(now - since)}`),
+          State: ({ state, since }) => [
+            state === 'stalled' ? badge(state, 'bad') : state,
+            since !== undefined && ` for ${duration(now - since)}`,
+          ],
           '#Lag': ({ lag }) => lag !== undefined && count(lag),
           '#Dropped': ({ dropped }) => dropped !== undefined && count(dropped),
+          '#Dead letters': ({ deadLetters = 0, deadLetterTopic }) =>
+            deadLetterTopic && link(count(deadLetters), 'dead-letters', deadLetterTopic),
           'Last error': ({ lastError }) => lastError && `${duration(now - lastError.at)} ago: ${lastError.message}`,
         }),
       ),

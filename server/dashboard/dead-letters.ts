@@ -47,9 +47,10 @@ export function DeadLetterTopics(): View {
   ];
 }
 
-function sourcesOf({ of, sourceCount = 0, rocketmqGroup }: DeadLetterTopicJson): View {
+function sourcesOf({ of, sourceCount = 0, rocketmqGroup, bridge }: DeadLetterTopicJson): View {
   return [
     rocketmqGroup && h('div', null, `RocketMQ group ${rocketmqGroup}`),
+    bridge && h('div', null, `MQTT bridge ${bridge}`),
     of.map((name, at) => [at > 0 && ', ', link(name, 'topics', name)]),
     sourceCount > of.length && ` and ${count(sourceCount - of.length)} more`,
   ];

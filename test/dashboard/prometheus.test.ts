@@ -42,6 +42,7 @@ const CASES = {
   RobustDelayedMessagesHeld: ['robust_later_held', '0+0', '3+0'],
   RobustDeadLettersFailing: ['robust_dead_letter_failures_total', '5+0', '0+1'],
   RobustMqttBridgeDown: ['robust_mqtt_bridge_disconnected', '0+0', '1+0'],
+  RobustMqttBridgeStalled: ['robust_mqtt_bridge_stalled', '0+0', '1+0'],
   RobustMqttBridgeFallingBehind: ['robust_mqtt_bridge_lag', '9000-100', '0+1'],
   RobustMqttBridgeLosingMessages: ['robust_mqtt_bridge_skipped_total', '5+0', '0+1'],
   RobustOverloaded: ['nodejs_eventloop_lag_p99_seconds', '0.02+0', '0.3+0'],

@@ -31,6 +31,8 @@ export async function scriptedBroker({ tls = undefined, connack = () => ({}), on
       const reasonCode = onPublish(`${packet.payload}`);
       if (reasonCode === 0) broker.accepted.push(`${packet.payload}`);
       if (reasonCode === 'close') socket.end();
+      // mosquitto sends this code, which MQTT does not allow in a PUBACK
+      else if (reasonCode === 0x95) socket.write(Uint8Array.of(0x40, 3, messageId >> 8, messageId & 0xff, reasonCode));
       else if (reasonCode !== 'ignore' && packet.qos > 0) send({ cmd: 'puback', messageId, reasonCode });
     });
     socket.on('error', () => {}).on('data', (chunk) => reader.parse(chunk));

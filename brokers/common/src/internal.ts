@@ -33,6 +33,7 @@ export {
   type OnSkipped,
 } from './mqtt/bridge.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
+export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { mayNameTopic } from './mqtt/mapping/names.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';

@@ -233,7 +233,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Called by the publisher once per token. For QoS 0 it is called only if the message is refused. */
   published(token: number, error: StorageError | undefined, topic: string): void {
-    this.#onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
+    this.onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }
 
   subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
@@ -329,7 +329,7 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */
-  protected messageRefused(refusal: RobustError, topic: string, _token: number): number {
+  #messageRefused(refusal: RobustError, topic: string): number {
     this.#log.warn({ peer: this.#address, topic: topic.slice(0, 200), why: refusal.message }, 'a message was refused');
     return publishReason(refusal);
   }
@@ -428,7 +428,7 @@ export class Connection implements SessionPort, TransportOwner {
   /** Handles a QoS 2 message of a persistent session. Resolves when the next packet may be processed. */
   #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
     this.#qos2 ??= new Qos2Receiver(persistent, this.#services, {
-      answered: (answeredToken, refusal, topic) => this.#onPublishResult(answeredToken, refusal, topic, REASON.success),
+      answered: (answeredToken, refusal, topic) => this.onPublishResult(answeredToken, refusal, topic, REASON.success),
       failed: (failure) => this.#lostSession(failure),
     });
     return this.#qos2.receive(message, token, packetId, this.#sender);
@@ -440,8 +440,8 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** Called when a message is stored or refused. */
-  #onPublishResult(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
-    const reason = refusal === undefined ? success : this.messageRefused(refusal, topic, token);
+  protected onPublishResult(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
+    const reason = refusal === undefined ? success : this.#messageRefused(refusal, topic);
     if (reason === REASON.notAuthorized) this.#services.traffic.denied.value++;
     if (token === 0) return;
     try {

@@ -57,6 +57,9 @@ const REJECT_TIMEOUT_MS = 60_000;
 /** All subscriptions of one client, whatever their source: the log, shared groups, retained messages or `$SYS`. */
 export class Subscriber implements DeliverySink, GroupMember {
   readonly inbox: Inbox;
+  /** Only a bridge sets these. `onRetained` is called when a message from the log is queued with the retain flag. */
+  declare needsAck: DeliverySink['needsAck'];
+  declare onRetained: ((name: string) => void) | undefined;
   readonly #session: Session;
   readonly #services: MqttServices;
   /** By the filter as the client wrote it. */
@@ -126,7 +129,9 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   take(delivery: Delivery | Outbound): void {
     if (this.#sentBeforeCrash.size > 0 && this.#wasSentBeforeCrash(delivery)) return;
-    if (this.#takeIfAllowed(delivery)) return;
+    if (delivery.retain) this.onRetained?.(delivery.message.topic);
+    const isRaised = delivery.qos === 0 && this.needsAck?.(delivery.message) === true;
+    if (this.#takeIfAllowed(isRaised ? { ...delivery, qos: 1 } : delivery)) return;
     // a wildcard subscription skips a forbidden message; a subscription to this exact name ends the connection
     if (this.#readCheck.checksEachName || !this.inbox.subscriptions.has(delivery.message.topic)) return;
     this.#readCheck.refuse(delivery);

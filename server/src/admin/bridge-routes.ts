@@ -1,3 +1,4 @@
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal';
 import type { BridgeInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
@@ -9,6 +10,8 @@ import { BRIDGES } from './paths.ts';
 export interface BridgeJson extends Omit<BridgeInfo, 'settingsHash'> {
   /** In a cluster, the node that runs it. */
   readonly node?: number;
+  /** Set if `deadLetters` is above 0. */
+  readonly deadLetterTopic?: string;
   /** In a cluster, the nodes that can take it over. */
   readonly standby: readonly number[];
   /** Those of them whose settings for it differ. */
@@ -24,7 +27,7 @@ export interface BridgesJson {
 type Report = BridgeInfo & { readonly node?: number };
 
 /** A bridge is described by the report with the first of these states. */
-const STATES: readonly BridgeInfo['state'][] = ['connected', 'disconnected', 'standby', 'removed'];
+const STATES: readonly BridgeInfo['state'][] = ['connected', 'stalled', 'disconnected', 'standby', 'removed'];
 
 /** Lists the bridges to other MQTT brokers across all nodes of the cluster. */
 export function bridgeRoutes(app: FastifyInstance, { reports, readiness }: AdminContext): void {
@@ -49,10 +52,11 @@ export function bridgeRoutes(app: FastifyInstance, { reports, readiness }: Admin
 function describe({ settingsHash, node, ...bridge }: Report, all: readonly Report[]): BridgeJson {
   const standby = all.filter(({ name, state }) => name === bridge.name && state === 'standby');
   const nodesOf = (some: readonly Report[]): number[] => some.flatMap((one) => one.node ?? []).sort((a, b) => a - b);
-  const isRunning = bridge.state === 'connected' || bridge.state === 'disconnected';
+  const isRunning = bridge.state !== 'standby' && bridge.state !== 'removed';
   return {
     ...bridge,
     ...(isRunning && node !== undefined && { node }),
+    ...(Boolean(bridge.deadLetters) && { deadLetterTopic: BRIDGE_DEAD_LETTER_PREFIX + bridge.name }),
     standby: nodesOf(standby),
     differing: nodesOf(standby.filter((other) => other.settingsHash !== settingsHash)),
   };

@@ -1,4 +1,5 @@
 import { deadLetterTopicOf } from '@robustmq/broker-common';
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { mayDo } from './allow.ts';
@@ -22,6 +23,8 @@ export interface DeadLetterTopicJson {
   readonly of: readonly string[];
   /** The RocketMQ consumer group whose dead letters it receives. */
   readonly rocketmqGroup?: string;
+  /** The MQTT bridge whose dead letters it receives. */
+  readonly bridge?: string;
   /** The number of source topics. This and the following fields are set only in a page. */
   readonly sourceCount?: number;
   /** A dead-letter topic is created when its first dead letter arrives. */
@@ -48,7 +51,10 @@ export async function listDeadLetterTopics(
   const names = [...sources.keys()].filter((name) => name.toLowerCase().includes(part)).sort();
   const topics = names.slice(from, end).map((name): DeadLetterTopicJson => {
     const group = name.startsWith(ROCKETMQ_PREFIX) && { rocketmqGroup: name.slice(ROCKETMQ_PREFIX.length) };
-    return { name, of: sources.get(name)?.sort() ?? [], ...group };
+    const bridge = name.startsWith(BRIDGE_DEAD_LETTER_PREFIX) && {
+      bridge: name.slice(BRIDGE_DEAD_LETTER_PREFIX.length),
+    };
+    return { name, of: sources.get(name)?.sort() ?? [], ...group, ...bridge };
   });
   if (end === undefined) return { topics };
   const page = topics.map(({ of, ...topic }) => ({
@@ -68,10 +74,10 @@ async function sourcesByTopic(context: AdminContext, request: FastifyRequest): P
     const turn = pace.step();
     if (turn !== undefined) await turn;
     const target = topic.internal ? undefined : deadLetterTopicOf(topic);
-    const isOfGroup = topic.name.startsWith(ROCKETMQ_PREFIX);
-    if (target === undefined && !isOfGroup) continue;
+    const isOfReader = topic.name.startsWith(ROCKETMQ_PREFIX) || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX);
+    if (target === undefined && !isOfReader) continue;
     if (!mayDo(request, 'describe', { type: 'topic', name: topic.name })) continue;
-    if (isOfGroup && !sources.has(topic.name)) sources.set(topic.name, []);
+    if (isOfReader && !sources.has(topic.name)) sources.set(topic.name, []);
     if (target !== undefined && sources.get(target)?.push(topic.name) === undefined) sources.set(target, [topic.name]);
   }
   return sources;

@@ -13,6 +13,7 @@ const PASSWORD = 's3cr3t-bridge';
 const pem = (name) => join(import.meta.dirname, `../../../test/certificates/${name}.pem`);
 const [cert, key, ca] = ['server', 'server-key', 'authority'].map((name) => readFileSync(pem(name)));
 let isFull = true;
+let isForbidden = true;
 
 const brokers = {
   secure: await scriptedBroker({ tls: { cert, key, ca, requestCert: true } }),
@@ -29,6 +30,7 @@ const brokers = {
   sending: await scriptedBroker(),
   forgetful: await scriptedBroker(),
   impatient: await scriptedBroker({ onPublish: () => 0x87 }),
+  strict: await scriptedBroker({ onPublish: () => (isForbidden ? 0x87 : 0) }),
   odd: await scriptedBroker(),
   queued: await scriptedBroker(),
   plain: await scriptedBroker(),
@@ -103,6 +105,22 @@ test('with dropRefusedAfterMs, a message that the other broker keeps refusing or
   await site.until('impatient', { state: 'connected', dropped: 1, lag: 0 });
 });
 
+test('a dead letter is listed, is hidden from MQTT subscribers, and crosses the bridge when it is retried', async () => {
+  const run = async (...words) => (await command([...words, '--admin', `http://127.0.0.1:${site.server.ports.admin}`])).out;
+  // the second is too large to be copied with its history
+  const payloads = ['x', 'y'.repeat(99_750)];
+  await here.publish('strict/a', payloads);
+  await site.until('strict', { deadLetters: 2, lag: 0 });
+  expect(await run('bridge', 'ls')).toContain('dead ls .bridge-dead.strict');
+  expect(await run('dead', 'ls')).toContain('those of the MQTT bridge strict');
+  expect(await run('dead', 'ls', '.bridge-dead.strict')).toMatch(/mqtt\s+bridge strict \(out\)\s+not authorized/);
+  expect(await run('dead', 'show', '.bridge-dead.strict', '0:1')).toContain('stored only in the source topic');
+  isForbidden = false;
+  await run('dead', 'retry', '.bridge-dead.strict', '--all');
+  await expect.poll(() => brokers.strict.accepted).toEqual(payloads);
+  expect(here.got.filter((one) => one.startsWith('.'))).toEqual([]);
+});
+
 test('nothing is dropped while the other broker can store nothing', async () => {
   await here.publish('full/a', numbered(3));
   await expect.poll(() => brokers.full.received('publish').length).toBeGreaterThan(9);
@@ -135,13 +153,13 @@ test('incoming messages that cannot be stored are acknowledged in order and coun
     .poll(() => here.got.filter((one) => /^(send|unasked)/.test(one)))
     .toEqual(['sending/a first', 'sending/a last']);
   for (const reason of ['too_large', 'refused', 'no_rule']) expect(await dropped('sending', 'in', reason)).toBe(1);
-  expect(await site.bridge('sending')).toMatchObject({ received: 2 });
+  expect(await site.bridge('sending')).toMatchObject({ received: 2, deadLetters: 1 });
 });
 
 test('a packet id of a session that the other broker has lost does not hide a new message', async () => {
   const { forgetful } = brokers;
   for (const [at, payload] of ['old', 'new'].entries()) {
-    await expect.poll(() => forgetful.received('subscribe').length).toBe(at + 1);
+    await expect.poll(() => forgetful.received('connect').length).toBe(at + 1);
     forgetful.send({ cmd: 'publish', topic: 'forgetful/a', payload, qos: 2, messageId: 7 });
     await expect.poll(() => forgetful.received('pubrec').length).toBe(at + 1);
     forgetful.socket.destroy();

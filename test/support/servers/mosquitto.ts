@@ -17,8 +17,8 @@ export interface Mosquitto {
 const START_MS = 30_000;
 
 /** Starts a real mosquitto. `lines` are added to its configuration file, for example to define bridges. */
-export async function startMosquitto(lines: readonly string[] = []): Promise<Mosquitto> {
-  const port = await freePort();
+export async function startMosquitto(lines: readonly string[] = [], atPort?: number): Promise<Mosquitto> {
+  const port = atPort ?? (await freePort());
   const directory = await mkdtemp(join(tmpdir(), 'robust-mosquitto-'));
   const config = join(directory, 'mosquitto.conf');
   await writeFile(config, [`listener ${port} 127.0.0.1`, 'allow_anonymous true', ...lines, ''].join('\n'));

@@ -15,7 +15,7 @@ export interface History {
   readonly shard: number;
   readonly offset: number;
   readonly timestamp: number;
-  /** The reader that gave up on it: `queue`, `group` or `subscription`, and its name. */
+  /** The reader that gave up on it: `queue`, `group`, `subscription` or `bridge`, and its name. */
   readonly kind: string;
   readonly consumer: string;
   readonly reason: string;

@@ -13,6 +13,9 @@ export interface BacklogOptions {
 export class Backlog {
   /** Offsets from the oldest unacknowledged message to the end, over all shards that the bridge reads. */
   lag = 0;
+  /** Whether the position in a shard that is behind or unavailable has not moved since the previous measurement. */
+  isStuck = false;
+  #behind = new Map<Shard, number>();
   readonly #options: BacklogOptions;
   /** The range of each shard that was last counted. A measurement and the reader may both find it. */
   readonly #counted = new WeakMap<Shard, { readonly from: number; readonly to: number }>();
@@ -31,9 +34,11 @@ export class Backlog {
     this.#measured = local;
     const oldest = this.#byShard(local.pending());
     const logStarts = new Map<Shard, number>();
+    const behind = new Map<Shard, number>();
     let lag = 0;
     for (const [shard, offset] of oldest) {
       const offsets = await shard.offsets().catch(() => undefined);
+      if (offsets === undefined || offset < offsets.lastStable) behind.set(shard, offset);
       if (offsets === undefined) continue;
       lag += lagFrom(offset, offsets);
       logStarts.set(shard, offsets.logStart);
@@ -45,6 +50,8 @@ export class Backlog {
       this.#resumedAt.delete(shard);
     }
     this.lag = lag;
+    this.isStuck = [...behind].some(([shard, offset]) => this.#behind.get(shard) === offset);
+    this.#behind = behind;
     return oldest.size;
   }
 

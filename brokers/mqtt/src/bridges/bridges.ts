@@ -108,12 +108,13 @@ export class Bridges {
       if (running === undefined) return { ...known, state: 'standby' };
       return {
         ...known,
-        state: running.isConnected ? 'connected' : 'disconnected',
+        state: running.state,
         since: running.since,
         lag: running.lag,
         sent: counters.forwarded.out.value,
         received: counters.forwarded.in.value,
         dropped: counters.dropped,
+        deadLetters: counters.deadLetters.value,
         skipped: counters.skipped.value,
         ...(running.lastError && { lastError: running.lastError }),
       };
@@ -171,14 +172,20 @@ export class Bridges {
     this.#configured.set(settings.name, bridge);
     metrics.gauge(
       'robust_mqtt_bridge_connected',
-      '1 if this node runs a bridge to another MQTT broker and it is connected',
-      () => Number(bridge.running?.isConnected === true),
+      '1 if this node runs a bridge to another MQTT broker and it is connected and not stalled',
+      () => Number(bridge.running?.state === 'connected'),
       labels,
     );
     metrics.gauge(
       'robust_mqtt_bridge_disconnected',
       '1 if this node runs a bridge to another MQTT broker and it is not connected',
       () => Number(bridge.running?.isConnected === false),
+      labels,
+    );
+    metrics.gauge(
+      'robust_mqtt_bridge_stalled',
+      '1 if this node runs a bridge to another MQTT broker that has passed nothing on for 30 s in a direction with messages',
+      () => Number(bridge.running?.isStalled === true),
       labels,
     );
     metrics.gauge(

@@ -49,12 +49,20 @@ export function encodeConnect(request: ConnectRequest): Buffer {
   return frame(0x10, writer.take());
 }
 
-/** No Local, Retain As Published, and retained messages only for a subscription that is new. */
-const BRIDGE_OPTIONS = 0x04 | 0x08 | 0x10;
+/** No Local and Retain As Published. */
+const BRIDGE_OPTIONS = 0x04 | 0x08;
+const RETAIN_HANDLING = { always: 0x00, ifNew: 0x10, never: 0x20 } as const;
 
-export function encodeSubscribe(packetId: number, filters: Filters, version: Version): Buffer {
+/** `retained`: when a filter brings its retained messages. With MQTT 3.1.1 it always does. */
+export function encodeSubscribe(
+  packetId: number,
+  filters: Filters,
+  version: Version,
+  retained: (filter: string) => keyof typeof RETAIN_HANDLING = () => 'ifNew',
+): Buffer {
   const writer = withoutProperties(packetId, version);
-  for (const [filter, qos] of filters) writer.string(filter).u8(version === 5 ? qos | BRIDGE_OPTIONS : qos);
+  for (const [filter, qos] of filters)
+    writer.string(filter).u8(version === 5 ? qos | BRIDGE_OPTIONS | RETAIN_HANDLING[retained(filter)] : qos);
   return frame(0x82, writer.take());
 }
 
@@ -64,12 +72,20 @@ export function encodeUnsubscribe(packetId: number, filters: readonly string[], 
   return frame(0xa2, writer.take());
 }
 
+const ACKS = ['puback', 'pubrec', 'pubrel', 'pubcomp'] as const;
+
 /** @throws MqttError */
 export function decodeServerPacket(firstByte: number, body: Uint8Array, version: Version): ServerPacket {
   const type = firstByte >> 4;
-  // the five types from PUBLISH to PUBCOMP
-  if (type >= 3 && type <= 7) return decodePacket(firstByte, body, version) as MessagePacket;
+  if (type === 3) return decodePacket(firstByte, body, version) as Publish; // its type is PUBLISH
   const reader = new ByteReader(body);
+  const ack = ACKS[type - 4];
+  if (ack !== undefined) {
+    // any reason code is accepted: mosquitto answers a large message with 0x95, which MQTT does not allow here
+    const packetId = reader.u16();
+    if (packetId === 0) throw protocolError(`packet id 0 in a ${ack.toUpperCase()} [MQTT-2.2.1-3]`);
+    return { type: ack, packetId, reason: version === 5 && reader.remaining > 0 ? reader.u8() : REASON.success };
+  }
   // a broker without MQTT 5 refuses it with a CONNACK of 3.1.1, which has no properties
   const properties = (): Properties =>
     version === 5 && reader.remaining > 0 ? readProperties(reader, ANY_PROPERTY) : {};

@@ -10,6 +10,11 @@ export class BridgeCounters {
   readonly forwarded: Readonly<Record<Direction, Counter>>;
   readonly skipped: Counter;
   readonly failures: Counter;
+  readonly deadLetters: Counter;
+  /** Messages that were dropped because the receiving side does not take them. */
+  readonly refused: Record<Direction, number> = { in: 0, out: 0 };
+  /** Incoming messages that count both as passed on and as refused. */
+  refusedQos0 = 0;
   readonly #dropped = new Map<string, Counter>();
   readonly #logger: Logger;
   readonly #limit: LogLimit;
@@ -33,6 +38,11 @@ export class BridgeCounters {
       'Times a bridge to another MQTT broker failed to connect or lost its connection',
       { bridge },
     );
+    this.deadLetters = metrics.counter(
+      'robust_mqtt_bridge_dead_letters_total',
+      'Refused messages that a bridge to another MQTT broker wrote to its dead-letter topic',
+      { bridge },
+    );
     for (const direction of ['in', 'out'])
       for (const reason of DROP_REASONS) {
         const counter = metrics.counter(
@@ -52,6 +62,7 @@ export class BridgeCounters {
     const kind = `${direction} ${reason}`;
     const counter = this.#dropped.get(kind);
     if (counter !== undefined) counter.value++;
+    if (reason !== 'loop' && reason !== 'no_rule') this.refused[direction]++;
     const fields = this.#limit.admit(kind, '');
     if (fields !== undefined)
       this.#logger.warn(

@@ -39,6 +39,10 @@ export class IncomingQueue {
     this.#options = options;
   }
 
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
   add(packet: Publish): void {
     if (this.#entries.has(packet.packetId)) return; // some brokers resend after a timeout
     const entry = { packet, bytes: estimatedBytes(packet), isWaiting: true };

@@ -1,6 +1,7 @@
 import { Duplex } from 'node:stream';
 import { ANONYMOUS, type ClientLog, type LiveFeed, type Message } from '@robustmq/broker-common';
-import { isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
+import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
+import { Condition, isShardLimitError } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import { REASON } from '../codec/reason-codes.ts';
@@ -10,9 +11,11 @@ import type { ResumedSession } from '../session/commands.ts';
 import type { SessionEnd } from '../session/port.ts';
 import type { Positions, StoredShardOffset } from '../session/records.ts';
 import { FAILURE } from '../session/session.ts';
+import { SysTopics } from '../sys-topics.ts';
 import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
 import { keptFilters } from './edited-filters.ts';
 import { limitedToMqtt } from './mqtt-only.ts';
+import { setRecent } from './recent.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
@@ -36,11 +39,17 @@ const PERMANENT = [
   'INVALID_ARGUMENT',
   'PRIORITY_MISMATCH',
 ] as const;
+/** How long an error that concerns only some names may hold back the incoming messages of all. */
+const NAME_TIMEOUT_MS = 60_000;
+/** Retained messages that are resent wait in the session's queue up to this size. */
+const MAX_RESENT_BYTES = 262_144;
 
 export interface LocalEvents {
   packet(packet: MessagePacket): void;
-  /** An incoming message was refused for good. It is still acknowledged. */
-  refused(name: string, why: string): void;
+  /** An incoming message was refused for good. It is acknowledged when the promise resolves. */
+  refused(message: Message, why: string): Promise<void>;
+  /** The same for a message that cannot be kept. It is acknowledged at once. */
+  dropped(name: string, why: string): void;
   /** A problem with an incoming message that is not dropped. */
   problem(text: string): void;
   /** The session reads again after {@link LocalClient.isBehind}. */
@@ -55,13 +64,22 @@ export interface LocalEvents {
 export class LocalClient extends Connection {
   /** Resolves to the reason when the connection has ended. */
   readonly ended: Promise<string>;
+  readonly retained: ConnectionServices['retained'];
   /** Whether the session existed before. */
   isResumed = false;
   /** The {@link pending} positions that the session was resumed with. */
   resumedAt: readonly StoredShardOffset[] = [];
   readonly #stream: Duplex;
   readonly #feed: LiveFeed;
-  readonly #retained: ConnectionServices['retained'];
+  readonly #clock: Clock;
+  /** The incoming messages that are being stored, by token. Token 0 has the latest of QoS 0. */
+  readonly #storing = new Map<number, Message>();
+  /** By name: when an error began that concerns only some names. */
+  readonly #refusedSince = new Map<string, number>();
+  #refusedAt = 0;
+  /** While retained messages are resent: the names that have had a newer one in either direction. */
+  #changed: Set<string> | undefined;
+  readonly #resent = new Condition();
   /** The filters that the session had when it was resumed, and those that it is to have. */
   #storedFilters: readonly string[] = [];
   #filters: Filters = new Map();
@@ -85,7 +103,8 @@ export class LocalClient extends Connection {
     super(stream, mqttOnly ? limitedToMqtt(own) : own, log, { ...address, endpoint: address, listener: 'bridge' });
     this.#stream = stream;
     this.#feed = services.feed;
-    this.#retained = services.retained;
+    this.retained = services.retained;
+    this.#clock = services.clock;
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
   }
 
@@ -131,9 +150,48 @@ export class LocalClient extends Connection {
     this.#push(encodePacket(packet, 5));
   }
 
+  /** Sends the messages of QoS 0 that `isWanted` selects with QoS 1, which also keeps them during an outage. */
+  raiseQos(isWanted: (message: Message) => boolean): void {
+    this.subscriber.needsAck = isWanted;
+  }
+
+  /**
+   * Lets `job` queue the retained messages that it reads, unless a newer one has passed meanwhile. They get QoS 1, so
+   * that one which ends the connection is identified. The job must await what `resend` returns.
+   */
+  async resendingRetained(
+    job: (resend: (message: Message) => Promise<void> | undefined) => Promise<void>,
+  ): Promise<void> {
+    const changed = new Set<string>();
+    let queuedBytes = 0;
+    const sent = async (): Promise<void> => {
+      while (queuedBytes > 0 && !this.hasEnded) await this.#resent.wait();
+    };
+    this.#changed = changed;
+    this.subscriber.onRetained = (name) => changed.add(name);
+    await job((message) => {
+      if (changed.has(message.topic) || !this.mayRead(message.topic)) return undefined;
+      const bytes = 1024 + message.payload.length;
+      const onSent = (): void => {
+        queuedBytes -= bytes;
+        if (queuedBytes === 0) this.#resent.notifyAll();
+      };
+      queuedBytes += bytes;
+      this.session.take({ message, qos: 1, retain: true, identifiers: [], onSent });
+      return queuedBytes < MAX_RESENT_BYTES ? undefined : sent();
+    }).finally(() => {
+      this.#changed = undefined;
+      this.subscriber.onRetained = undefined;
+    });
+  }
+
+  positions(): Positions {
+    return this.subscriber.currentPositions();
+  }
+
   /** The first unsent message of each shard, and the unacknowledged ones. */
   pending(): StoredShardOffset[] {
-    return placesIn(this.subscriber.currentPositions());
+    return placesIn(this.positions());
   }
 
   /** The first offset of each shard that is not in the session's queue either. */
@@ -188,7 +246,11 @@ export class LocalClient extends Connection {
   override publish(message: Message, token: number, packetId: number): void {
     if (message.topic === DISCARDED) {
       if (token !== 0) onStored(this.session, token, REASON.success);
-    } else if (message.retain && !this.#retained.hasRoomFor(message)) {
+      return;
+    }
+    if (!SysTopics.isIn(message.topic)) this.#storing.set(token, message);
+    if (message.retain) this.#changed?.add(message.topic);
+    if (message.retain && !this.retained.hasRoomFor(message)) {
       // waiting for room could take for ever, and would hold back every later message
       this.#events?.problem('an incoming message was stored without its retain flag: too many names have one');
       super.publish({ ...message, retain: false }, token, packetId);
@@ -196,7 +258,7 @@ export class LocalClient extends Connection {
   }
 
   override publishDenied(topic: string): void {
-    this.#events?.refused(
+    this.#events?.dropped(
       topic,
       isServerOnly(topic) ? 'the name is reserved' : 'a topic or queue has this name, and mqttOnly is set',
     );
@@ -205,20 +267,47 @@ export class LocalClient extends Connection {
   override close(end: SessionEnd): void {
     super.close(end);
     this.#stream.destroy();
+    this.#resent.notifyAll();
     this.#onEnded?.(end.why);
   }
 
-  protected override messageRefused(error: RobustError, topic: string, token: number): number {
-    if (token === 0 || isStorageError(error, ...PERMANENT)) {
-      this.#events?.refused(topic, error.message);
-      return REASON.unspecifiedError;
+  protected override onPublishResult(
+    token: number,
+    error: RobustError | undefined,
+    topic: string,
+    success: number,
+  ): void {
+    const message = this.#storing.get(token);
+    const answer = (reason: number): void => super.onPublishResult(token, undefined, topic, reason);
+    this.#storing.delete(token);
+    if (error === undefined) {
+      if (this.#refusedSince.has(topic)) this.#refusedSince.clear();
+      answer(success);
+    } else if (token !== 0 && !this.#isFinal(error, topic)) {
+      this.#events?.problem(`an incoming message for ${topic.slice(0, 200)} cannot be stored now: ${error.message}`);
+      answer(TRY_AGAIN);
+    } else if (message?.topic === topic)
+      void this.#events?.refused(message, error.message).then(() => answer(REASON.unspecifiedError));
+    else {
+      this.#events?.dropped(topic, error.message);
+      answer(REASON.unspecifiedError);
     }
-    this.#events?.problem(`an incoming message for ${topic.slice(0, 200)} cannot be stored now: ${error.message}`);
-    return TRY_AGAIN;
   }
 
   /** A bridge that ends has moved to another node or reconnects at once, so nothing is indexed for it. */
   protected override holdFeed(): void {}
+
+  /** A full queue or a missing topic has many names, so they share one timeout until one of them is stored. */
+  #isFinal(error: RobustError, topic: string): boolean {
+    if (isStorageError(error, ...PERMANENT)) return true;
+    if (!isStorageError(error, 'TOPIC_UNKNOWN', 'QUEUE_FULL') && !isShardLimitError(error)) return false;
+    const now = this.#clock.monotonic();
+    if (now - this.#refusedAt > 5 * NAME_TIMEOUT_MS) this.#refusedSince.clear();
+    const [since = now] = this.#refusedSince.values();
+    setRecent(this.#refusedSince, topic, since);
+    this.#refusedAt = now;
+    return now - since >= NAME_TIMEOUT_MS;
+  }
 
   async #request(packet: Uint8Array): Promise<void> {
     const reply = new Promise<Outgoing>((resolve) => (this.#onReply = resolve));
@@ -251,7 +340,7 @@ export class LocalClient extends Connection {
 
 /** A substitute for an incoming message, which the session acknowledges without storing it. */
 export function discarded(packet: Publish): Publish {
-  return { ...packet, topic: DISCARDED, properties: {}, payload: new Uint8Array(0) };
+  return { ...packet, topic: DISCARDED, retain: false, properties: {}, payload: new Uint8Array(0) };
 }
 
 function placesIn({ next, sent }: Positions): StoredShardOffset[] {

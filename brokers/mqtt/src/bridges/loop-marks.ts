@@ -43,6 +43,10 @@ export class LoopMarks {
   }
 }
 
+export function isLoopMark([name]: UserProperty): boolean {
+  return name === PROPERTY;
+}
+
 /** Eight characters that stand for a cluster's id. */
 export function shortId(clusterId: string): string {
   return hex(crc32(clusterId));

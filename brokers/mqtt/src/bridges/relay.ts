@@ -6,14 +6,18 @@ import type { Puback } from '../codec/packet/puback.ts';
 import type { Publish } from '../codec/packet/publish.ts';
 import type { Pubrec } from '../codec/packet/pubrec.ts';
 import { REASON } from '../codec/reason-codes.ts';
+import { toMessage } from '../session/message-packets.ts';
 import { FAILURE } from '../session/session.ts';
 import { type MessagePacket, reasonText } from './client-codec.ts';
 import type { BridgeCounters, DropReason } from './counters.ts';
+import type { BridgeDeadLetters } from './dead-letters.ts';
 import { IncomingQueue } from './incoming-queue.ts';
 import { discarded, type LocalClient, TRY_AGAIN } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
-import type { RemoteLink } from './remote-link.ts';
-import { SendWindow, type Suspects } from './send-window.ts';
+import type { Refusals } from './refusals.ts';
+import { MIN_BYTES_PER_MS, type RemoteLink } from './remote-link.ts';
+import type { RetainedLedger } from './retained-ledger.ts';
+import { SendWindow } from './send-window.ts';
 import { MAX_WINDOW } from './settings.ts';
 import type { TopicRules } from './topic-rules.ts';
 
@@ -21,6 +25,11 @@ import type { TopicRules } from './topic-rules.ts';
 const MQTT_3_WINDOW = 20;
 /** The first delay before a message is tried again. */
 const RETRY_MS = 1000;
+/** A message without an answer keeps its place in the window, and MQTT allows a resend only on a new connection. */
+const ACK_TIMEOUT_MS = 120_000;
+/** A message of QoS 0 may be the cause if the connection ends within this time. */
+const QOS_0_BLAME_MS = 2000;
+const CLOSES = 'the other broker closes the connection or does not answer';
 
 /** The parts of a bridge that outlive a connection. */
 export interface RelayOptions {
@@ -28,10 +37,10 @@ export interface RelayOptions {
   readonly version: Version;
   readonly maxInflight: number | undefined;
   readonly maxRetryMs: number;
-  readonly dropRefusedAfterMs: number | undefined;
   readonly rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly marks: LoopMarks | undefined;
-  readonly suspects: Suspects;
+  readonly refusals: Refusals;
+  readonly deadLetters: BridgeDeadLetters;
   readonly counters: BridgeCounters;
   /** Shows a problem that does not end the connection. */
   report(problem: string): void;
@@ -44,6 +53,12 @@ export interface RelayOptions {
 export class Relay {
   /** Whether the other broker has settled an outgoing message. */
   hasProgressed = false;
+  /** The number of incoming messages of QoS 1 and 2. */
+  arrivals = 0;
+  /** The packet id of the latest outgoing message. */
+  lastPacketId = 0;
+  /** Set until the retained messages of both sides are up to date. */
+  ledger: RetainedLedger | undefined;
   readonly #options: RelayOptions;
   readonly #local: LocalClient;
   readonly #remote: RemoteLink;
@@ -54,18 +69,29 @@ export class Relay {
   readonly #discarded = new Set<number>();
   /** Packet ids that the relay itself has released in the local session. */
   readonly #released = new Set<number>();
+  /** The messages in the window as the local session sent them, by packet id. */
+  readonly #originals = new Map<number, Publish>();
+  #oldest: { readonly packet: Publish; readonly since: number } | undefined;
+  #sentQos0At = Number.NEGATIVE_INFINITY;
   #isSending = false;
   #timer: Timer | undefined;
 
   constructor(
     options: RelayOptions,
-    ends: { local: LocalClient; remote: RemoteLink; connack: Connack; fail: (why: string) => void },
+    ends: {
+      local: LocalClient;
+      remote: RemoteLink;
+      connack: Connack;
+      ledger: RetainedLedger;
+      fail: (why: string) => void;
+    },
   ) {
     const { local, connack } = ends;
     this.#options = options;
     this.#local = local;
     this.#remote = ends.remote;
     this.#connack = connack;
+    this.ledger = ends.ledger;
     this.#queue = new IncomingQueue({
       clock: options.clock,
       retryMs: Math.min(RETRY_MS, options.maxRetryMs),
@@ -77,7 +103,7 @@ export class Relay {
     const { maxInflight = options.version === 5 ? MAX_WINDOW : MQTT_3_WINDOW } = options;
     this.#window = new SendWindow(
       Math.min(maxInflight, connack.properties.receiveMaximum ?? Infinity),
-      options.suspects,
+      options.refusals,
     );
     // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
     // messages would be taken for duplicates.
@@ -87,10 +113,37 @@ export class Relay {
     }
     local.forwardTo({
       packet: (packet) => this.#fromLocal(packet),
-      refused: (name, why) => options.counters.drop('in', 'refused', name, why),
+      refused: (message, why) => {
+        options.counters.drop('in', 'refused', message.topic, why);
+        // it was counted when it was handed over
+        if (message.qos === 0) options.counters.refusedQos0++;
+        return options.deadLetters.keep({ direction: 'in', message, why }, local);
+      },
+      dropped: (name, why) => options.counters.drop('in', 'refused', name, why),
       problem: options.report,
       drained: () => this.#remote.setPaused(local.isBehind),
     });
+  }
+
+  /** Whether an incoming message waits to be stored. */
+  get isStoring(): boolean {
+    return !this.#queue.isEmpty;
+  }
+
+  /** Whether an outgoing message waits for the other broker. */
+  get isWaiting(): boolean {
+    return this.#originals.size > 0;
+  }
+
+  isSetAside(packetId: number): boolean {
+    return this.#window.setAside.some((packet) => packet.packetId === packetId);
+  }
+
+  /** Whether the other broker has left a message unanswered for too long. Call it at intervals. */
+  isIgnored(now: number): boolean {
+    const packet = this.#local.isBehind ? undefined : this.#window.oldest;
+    if (packet !== this.#oldest?.packet) this.#oldest = packet && { packet, since: now };
+    return now - (this.#oldest?.since ?? now) > ACK_TIMEOUT_MS + (packet?.payload.length ?? 0) / MIN_BYTES_PER_MS;
   }
 
   /** Starts the outgoing messages. Until then, the bridge's own requests may use any free packet id. */
@@ -107,13 +160,15 @@ export class Relay {
       const packet = window.next();
       if (packet === undefined) break;
       this.#remote.send(packet);
-      if (packet.qos === 0) this.#options.counters.forwarded.out.value++;
+      if (packet.qos > 0) continue;
+      this.#options.counters.forwarded.out.value++;
+      this.#sentQos0At = this.#options.clock.monotonic();
     }
     this.#local.setWritable(window.hasRoom && this.#remote.isWritable);
     if (window.setAside.length === 0 || this.#timer !== undefined) return;
     // waiting as long as the refusal has lasted doubles the delay each time
-    const { clock, suspects, maxRetryMs } = this.#options;
-    const refusedForMs = Math.min(...window.setAside.map(({ packetId }) => suspects.refusedForMs(packetId)));
+    const { clock, refusals, maxRetryMs } = this.#options;
+    const refusedForMs = Math.min(...window.setAside.map((packet) => refusals.refusedForMs(packet)));
     this.#timer = clock.timer(Math.min(Math.max(RETRY_MS, refusedForMs), maxRetryMs), () => {
       this.#timer = undefined;
       window.retrySetAside();
@@ -125,16 +180,14 @@ export class Relay {
     if (packet.type === 'publish') this.#incoming(packet);
     else if (packet.type === 'puback' || packet.type === 'pubrec') this.#acknowledged(packet);
     else {
-      this.#local.receive(packet);
+      this.#local.receive({ ...packet, reason: REASON.success });
       if (packet.type === 'pubcomp') this.#settled(packet.packetId);
     }
   }
 
   dropIncoming(packet: Publish, reason: DropReason, why?: string): void {
     this.#options.counters.drop('in', reason, packet.topic, why);
-    if (packet.qos === 0) return;
-    this.#discarded.add(packet.packetId);
-    this.#queue.add(discarded(packet));
+    this.#discard(packet);
   }
 
   /** `isByPeer`: the other broker ended the connection, possibly because of a message. */
@@ -142,17 +195,37 @@ export class Relay {
     this.#isSending = false;
     this.#timer?.cancel();
     this.#queue.close();
-    if (isByPeer) this.#window.failed(this.#options.clock.monotonic());
+    if (!isByPeer) return;
+    const now = this.#options.clock.monotonic();
+    if (now - this.#sentQos0At < QOS_0_BLAME_MS) this.#options.refusals.closedOnQos0(now);
+    this.#window.failed(now);
+  }
+
+  #discard(packet: Publish): void {
+    if (packet.qos === 0) return;
+    this.#discarded.add(packet.packetId);
+    this.#queue.add(discarded(packet));
   }
 
   #incoming(packet: Publish): void {
     const { rules, marks, counters } = this.#options;
+    if (packet.qos > 0) this.arrivals++;
     const topic = rules.in.rename(packet.topic);
-    const user = topic && marks?.hasReturned(topic, packet) === false ? marks.add(topic, packet) : undefined;
-    if (topic === undefined) this.dropIncoming(packet, 'no_rule');
-    else if (marks !== undefined && user === undefined) this.dropIncoming(packet, 'loop');
+    if (topic === undefined) {
+      this.dropIncoming(packet, 'no_rule');
+      return;
+    }
+    const hasReturned = marks?.hasReturned(topic, packet) === true;
+    const isNews = packet.retain ? this.ledger?.received(topic, packet, hasReturned) : undefined;
+    const user = marks?.add(topic, packet);
+    if (isNews === false) this.#discard(packet);
+    else if (marks !== undefined && (user === undefined || (hasReturned && !isNews))) this.dropIncoming(packet, 'loop');
     else {
-      const renamed = { ...packet, topic, properties: { ...packet.properties, ...(user && { user }) } };
+      // a retained message of ours that waits will replace this one at the other broker
+      const retain =
+        packet.retain &&
+        !(this.ledger?.replay && this.#window.setAside.some((own) => own.retain && own.topic === packet.topic));
+      const renamed = { ...packet, topic, retain, properties: { ...packet.properties, ...(user && { user }) } };
       if (packet.qos > 0) this.#queue.add(renamed);
       else {
         this.#local.receive(renamed);
@@ -178,11 +251,19 @@ export class Relay {
   }
 
   #outgoing(packet: Publish): void {
+    const { clock, refusals } = this.#options;
+    const now = clock.monotonic();
     const prepared = this.#forRemote(packet);
-    if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
-    else if (packet.dup && this.#isGivenUp(packet))
-      this.#dropOutgoing(packet, 'refused', 'the other broker has failed on it for longer than dropRefusedAfterMs');
-    else this.#window.add(prepared);
+    if (!packet.dup) refusals.forget(packet.packetId);
+    if (packet.qos > 0) this.lastPacketId = packet.packetId;
+    if (packet.retain) this.ledger?.sent(packet);
+    if (prepared === 'too_large') this.#deadLetter(packet, prepared, "above the other broker's maximum packet size");
+    else if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
+    else if (prepared.qos > 0 && refusals.isFinal(prepared, now)) this.#deadLetter(packet, 'refused', CLOSES);
+    else {
+      if (prepared.qos > 0) this.#originals.set(packet.packetId, packet);
+      this.#window.add(prepared, now);
+    }
     this.send();
   }
 
@@ -212,45 +293,63 @@ export class Relay {
     const { packetId, reason } = ack;
     const sent = this.#window.get(packetId);
     if (sent === undefined) return;
-    if (reason >= FAILURE && this.#keepsRefused(sent, reason)) return;
-    if (reason >= FAILURE) this.#dropOutgoing(sent, 'refused', reasonText(reason));
-    else {
-      this.#options.counters.forwarded.out.value++;
-      if (ack.type === 'pubrec') {
-        this.#local.receive(ack);
-        return; // it stays in the window until its PUBCOMP
-      }
-      this.#finishLocally(packetId);
+    if (reason >= FAILURE) {
+      this.#refused(sent, reason);
+      return;
     }
-    this.#settled(packetId);
+    this.#options.counters.forwarded.out.value++;
+    this.#window.accepted(sent);
+    // with QoS 2, it stays in the window until its PUBCOMP
+    if (ack.type === 'pubrec') this.#local.receive({ ...ack, reason: REASON.success });
+    else {
+      this.#finishLocally(packetId);
+      this.#settled(packetId);
+    }
   }
 
-  /** Sets a refused message aside. @returns false if it is to be dropped instead */
-  #keepsRefused(sent: Publish, reason: number): boolean {
-    const { clock, suspects, report } = this.#options;
-    suspects.refused(sent.packetId, clock.monotonic());
-    // the only refusal that concerns nothing but the message itself
-    if (reason === REASON.payloadFormatInvalid || this.#isGivenUp(sent)) return false;
+  #refused(sent: Publish, reason: number): void {
+    const { clock, refusals, report } = this.#options;
+    const now = clock.monotonic();
+    const original = this.#originals.get(sent.packetId);
+    refusals.refused(sent, reason, now);
+    if (original !== undefined && refusals.isFinal(sent, now)) {
+      this.#deadLetter(original, reason === REASON.packetTooLarge ? 'too_large' : 'refused', reasonText(reason));
+      this.#settled(sent.packetId);
+      return;
+    }
     report(`the other broker did not accept a message for ${sent.topic.slice(0, 200)}: ${reasonText(reason)}`);
-    this.#window.setAsideRefused(sent);
+    this.#window.putAside(sent, now);
     this.send();
-    return true;
-  }
-
-  #isGivenUp({ packetId }: Publish): boolean {
-    const { suspects, dropRefusedAfterMs = Number.POSITIVE_INFINITY } = this.#options;
-    return suspects.refusedForMs(packetId) >= dropRefusedAfterMs;
   }
 
   #settled(packetId: number): void {
     this.hasProgressed = true;
+    this.#originals.delete(packetId);
     this.#window.settled(packetId);
     this.send();
   }
 
+  /** The local session keeps the message until its dead letter is stored. */
+  #deadLetter(packet: Publish, reason: DropReason, why: string): void {
+    const { clock, deadLetters, report } = this.#options;
+    const local = this.#local;
+    const { shard, offset = 0 } = local.session.outbox.get(packet.packetId) ?? {};
+    const message = toMessage(packet, packet.topic, clock.wall());
+    const refused = {
+      direction: 'out',
+      message,
+      why,
+      place: shard && { shard, offset },
+      closes: why === CLOSES,
+    } as const;
+    this.hasProgressed = true;
+    report(`a message for ${packet.topic.slice(0, 200)} was refused for good: ${why}`);
+    void deadLetters.keep(refused, local).then(() => local.hasEnded || this.#dropOutgoing(packet, reason, why));
+  }
+
   #dropOutgoing({ topic, qos, packetId }: Publish, reason: DropReason, why?: string): void {
     this.#options.counters.drop('out', reason, topic, why);
-    this.#options.suspects.forget(packetId);
+    this.#options.refusals.forget(packetId);
     if (qos > 0) this.#finishLocally(packetId);
   }
 

@@ -22,7 +22,7 @@ const MAX_HEAD_BYTES = 2 + 65_535 + 2;
 /** No further message is sent while more than this waits for the socket. */
 const MAX_BACKLOG_BYTES = 262_144;
 /** The slowest link on which a large message is not mistaken for silence: 64 kbit/s. */
-const MIN_BYTES_PER_MS = 8;
+export const MIN_BYTES_PER_MS = 8;
 
 export interface LinkEvents {
   packet(packet: ServerPacket): void;

@@ -1,12 +1,22 @@
 import type { Duplex } from 'node:stream';
-import type { Timer } from '@robustmq/core';
+import { type StorageAdapter, sleep, type Timer } from '@robustmq/core';
+import { Condition, errorMessage } from '@robustmq/core/internal';
 import type { Connack } from '../codec/packet/connack.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { FAILURE } from '../session/session.ts';
-import { encodeConnect, encodeSubscribe, encodeUnsubscribe, reasonText, type ServerPacket } from './client-codec.ts';
+import {
+  encodeConnect,
+  encodeSubscribe,
+  encodeUnsubscribe,
+  PINGREQ,
+  reasonText,
+  type ServerPacket,
+} from './client-codec.ts';
 import type { LocalClient } from './local-client.ts';
 import { Relay, type RelayOptions } from './relay.ts';
 import { RemoteLink } from './remote-link.ts';
+import { RetainedLedger } from './retained-ledger.ts';
+import { RetainedSync, type RetainedSyncOptions } from './retained-sync.ts';
 import type { BridgeSettings } from './settings.ts';
 import type { Filters } from './topic-rules.ts';
 
@@ -15,12 +25,15 @@ const REPLY_TIMEOUT_MS = 30_000;
 
 export interface RemoteSessionOptions extends RelayOptions {
   readonly settings: BridgeSettings;
+  readonly storage: StorageAdapter;
   readonly clientId: string;
   readonly maxPacketBytes: number;
   /** The subscriptions that the session at the other broker was last known to have. */
   readonly subscribed: Filters;
-  /** Whether the session that the other broker has, if any, is certain to be the one with those subscriptions. */
+  /** Whether the session that the other broker has, if any, is the one with those subscriptions. */
   readonly isSubscribed: boolean;
+  /** Called when the other broker has begun a new session. */
+  sessionLost(): void;
   /** Called when messages begin to flow. `refused`: the filters that the other broker did not grant. */
   established(subscribed: Filters, refused: readonly string[]): void;
 }
@@ -36,7 +49,8 @@ export class RemoteSession {
   #relay: Relay | undefined;
   #awaited: { readonly type: ServerPacket['type']; onReply(packet: ServerPacket): void } | undefined;
   #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #closed = new AbortController();
+  readonly #pinged = new Condition();
 
   constructor(stream: Duplex, local: LocalClient, options: RemoteSessionOptions) {
     const { settings, version, clientId } = options;
@@ -62,18 +76,15 @@ export class RemoteSession {
     this.#request(connect, 'connack', (connack) => this.#onConnack(connack));
   }
 
-  /** Whether the local session took part. It must then be reopened, so that it sends its in-flight messages again. */
-  get hasRelayed(): boolean {
-    return this.#relay !== undefined;
-  }
-
-  get hasProgressed(): boolean {
-    return this.#relay?.hasProgressed === true;
+  /** Set if the local session took part. That must then be reopened, so that it sends its in-flight messages again. */
+  get relay(): Relay | undefined {
+    return this.#relay;
   }
 
   close(why: string, isByPeer = false): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
+    if (this.#closed.signal.aborted) return;
+    this.#closed.abort();
+    this.#pinged.notifyAll();
     this.#timer?.cancel();
     this.#relay?.close(isByPeer);
     this.#link.close();
@@ -89,7 +100,8 @@ export class RemoteSession {
     } else if (packet.type === 'disconnect') {
       const advice = packet.reason === REASON.sessionTakenOver ? '. Another client uses its remoteClientId' : '';
       this.close(`the other broker disconnected the bridge: ${reasonText(packet.reason)}${advice}`, true);
-    } else if ('packetId' in packet) this.#relay?.fromRemote(packet);
+    } else if (packet.type === 'pingresp') this.#pinged.notifyAll();
+    else if ('packetId' in packet) this.#relay?.fromRemote(packet);
   }
 
   #onConnack(connack: Connack): void {
@@ -101,7 +113,9 @@ export class RemoteSession {
     const { serverKeepAlive = 0 } = connack.properties;
     this.#link.keepAlive(serverKeepAlive * 1000 || settings.keepAliveMs);
     const fail = (why: string): void => this.close(why);
-    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, fail });
+    if (!connack.sessionPresent) this.#options.sessionLost();
+    const ledger = new RetainedLedger(this.#options.version);
+    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, ledger, fail });
     const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
     if (obsolete.length === 0 || !connack.sessionPresent) this.#subscribe(connack);
     else {
@@ -112,21 +126,68 @@ export class RemoteSession {
 
   #subscribe({ sessionPresent }: Connack): void {
     const { rules, subscribed, isSubscribed, version, established } = this.#options;
-    // In MQTT 3.1.1, subscribing again would bring the retained messages again, and they may be older than ours.
-    const isKept = (filter: string, qos: number): boolean =>
-      version < 5 && sessionPresent && isSubscribed && subscribed.get(filter) === qos;
-    const requested = new Map([...rules.in.filters].filter(([filter, qos]) => !isKept(filter, qos)));
+    const isKept = (filter: string): boolean =>
+      sessionPresent && isSubscribed && subscribed.get(filter) === rules.in.filters.get(filter);
+    // Retained messages are requested later if they may be known or older than ours. MQTT 3.1.1 always sends them.
+    const requested = new Map([...rules.in.filters].filter(([filter]) => version === 5 || !isKept(filter)));
+    const twoWay = rules.in.filtersMeeting(rules.out);
+    const replayed = new Set(
+      [...requested.keys()].filter((filter) => version < 5 || !(isKept(filter) || twoWay.has(filter))),
+    );
     const finish = (codes: readonly number[]): void => {
       const refused = [...requested.keys()].filter((_, at) => (codes[at] ?? FAILURE) >= FAILURE);
-      established(new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter))), refused);
+      const granted = new Map([...rules.in.filters].filter(([filter]) => !refused.includes(filter)));
+      established(granted, refused);
       this.#relay?.start();
+      void this.#syncRetained({ subscribed: granted, replayed, sessionPresent });
     };
+    const subscribe = encodeSubscribe(this.#freePacketId(), requested, version, (filter) =>
+      replayed.has(filter) ? 'always' : 'never',
+    );
     if (requested.size === 0) finish([]);
-    else this.#request(encodeSubscribe(this.#freePacketId(), requested, version), 'suback', (ack) => finish(ack.codes));
+    else this.#request(subscribe, 'suback', (ack) => finish(ack.codes));
   }
 
+  async #syncRetained(session: Pick<RetainedSyncOptions, 'subscribed' | 'replayed' | 'sessionPresent'>): Promise<void> {
+    const { clock, storage, rules, version, deadLetters, maxRetryMs, report } = this.#options;
+    const { signal } = this.#closed;
+    const relay = this.#relay;
+    if (relay?.ledger === undefined) return;
+    const sync = new RetainedSync({
+      ...session,
+      clock,
+      storage,
+      signal,
+      rules,
+      relay,
+      local: this.#local,
+      ledger: relay.ledger,
+      closes: (message) => deadLetters.closes(message),
+      subscribe: (filters) => {
+        signal.throwIfAborted();
+        const subscribe = encodeSubscribe(this.#freePacketId(), filters, version, () => 'always');
+        return new Promise((resolve) => this.#request(subscribe, 'suback', () => resolve()));
+      },
+      ping: () => {
+        this.#link.write(PINGREQ);
+        return this.#pinged.wait();
+      },
+    });
+    while (!signal.aborted)
+      try {
+        await sync.run();
+        break;
+      } catch (error) {
+        if (!signal.aborted) report(`retained messages cannot be brought up to date now: ${errorMessage(error)}`);
+        await sleep({ clock, signal }, maxRetryMs);
+      }
+    relay.ledger = undefined;
+  }
+
+  /** An id that outgoing messages will not reach soon. */
   #freePacketId(): number {
-    let packetId = 65_535;
+    const last = this.#relay?.lastPacketId ?? 0;
+    let packetId = last < 49_152 ? 65_535 : 32_768;
     while (this.#local.session.outbox.get(packetId) !== undefined) packetId--;
     return packetId;
   }

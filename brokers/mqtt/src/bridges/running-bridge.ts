@@ -1,14 +1,17 @@
 import { LogLimit } from '@robustmq/broker-common';
 import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
-import { Backoff, errorMessage } from '@robustmq/core/internal';
+import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
+import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';
 import type { BridgeCounters } from './counters.ts';
+import { BridgeDeadLetters } from './dead-letters.ts';
 import { dial } from './dial.ts';
 import type { LocalClient } from './local-client.ts';
 import { type LoopMarks, shortId } from './loop-marks.ts';
+import { Progress } from './progress.ts';
+import { Refusals } from './refusals.ts';
 import { RemoteSession } from './remote-session.ts';
 import type { BridgeRows, StoredRow } from './rows.ts';
-import { Suspects } from './send-window.ts';
 import type { BridgeSettings } from './settings.ts';
 import { type Filters, TopicRules } from './topic-rules.ts';
 
@@ -16,11 +19,13 @@ const FIRST_RESTART_DELAY_MS = 1000;
 /** A connection that lasted this long was healthy, and the delay between attempts starts again. */
 const STABLE_MS = 30_000;
 const MEASURE_INTERVAL_MS = 1000;
+/** How long the end of a connection waits for its dead letters, which the next one would write again. */
+const DEAD_LETTER_TIMEOUT_MS = 2000;
 /** Stretches the interval for a bridge that reads many shards. */
 const MEASURE_MS_PER_SHARD = 10;
 
 export interface RunningBridgeOptions {
-  readonly ctx: BrokerContext<{ readonly maxPacketBytes: number }>;
+  readonly ctx: BrokerContext<MqttSettings>;
   readonly settings: BridgeSettings;
   readonly logger: Logger;
   readonly counters: BridgeCounters;
@@ -33,7 +38,9 @@ export interface RunningBridgeOptions {
 /** A bridge on the node that runs it. It connects again and again until it is stopped. */
 export class RunningBridge {
   isConnected = false;
-  /** Wall time at which it last connected, lost its connection or started. */
+  /** Whether it reaches the other broker, at least at times, and passes nothing on in a direction that has messages. */
+  isStalled = false;
+  /** Wall time at which it last connected, lost its connection, stalled, recovered or started. */
   since: number;
   lastError: { readonly message: string; readonly at: number } | undefined;
   /** Resolves when the local session is open for the first time, or the first attempt has failed. */
@@ -41,7 +48,8 @@ export class RunningBridge {
   #onStarted: (() => void) | undefined;
   readonly #options: RunningBridgeOptions;
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
-  readonly #suspects = new Suspects();
+  readonly #refusals: Refusals;
+  readonly #deadLetters: BridgeDeadLetters;
   readonly #backlog: Backlog;
   readonly #logLimit: LogLimit;
   readonly #stop = new AbortController();
@@ -49,19 +57,29 @@ export class RunningBridge {
   /** Whether the local session has its subscriptions, so that its positions can be measured. */
   #isOpen = false;
   #remote: RemoteSession | undefined;
-  /** Whether the last connection that reached the other broker got as far as its subscriptions. */
-  #isSubscribed = false;
+  /** False from when the other broker begins a new session until that has its subscriptions. */
+  #isSubscribed = true;
+  #hasRefusedFilters = false;
 
   constructor(options: RunningBridgeOptions) {
     const { ctx, settings, logger, counters } = options;
     this.#options = options;
     this.#rules = { in: new TopicRules(settings.topics, 'in'), out: new TopicRules(settings.topics, 'out') };
     this.#backlog = new Backlog({ storage: ctx.storage, logger, skipped: counters.skipped });
+    this.#refusals = new Refusals(settings.dropRefusedAfterMs);
+    const report = (problem: string): void => this.#reportAboutMessage(problem);
+    this.#deadLetters = new BridgeDeadLetters({ ctx, name: settings.name, counters, report });
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
     void this.#run();
     void this.#measure();
+    void this.#watchProgress();
+  }
+
+  get state(): 'connected' | 'stalled' | 'disconnected' {
+    if (!this.isConnected) return 'disconnected';
+    return this.isStalled ? 'stalled' : 'connected';
   }
 
   get lag(): number {
@@ -88,7 +106,7 @@ export class RunningBridge {
       this.#onStarted?.();
       if (signal.aborted) return;
       const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
-      if (wasStable || this.#remote?.hasProgressed) backoff.reset();
+      if (wasStable || this.#remote?.relay?.hasProgressed) backoff.reset();
       this.#failed(why);
       // the jitter keeps many sites from reconnecting to their hub at the same moment
       await this.#sleep(backoff.next() * (0.75 + ctx.random.next() / 4));
@@ -104,29 +122,33 @@ export class RunningBridge {
     const local = await this.#openLocal();
     this.#onStarted?.();
     this.#stop.signal.throwIfAborted();
-    // this connection may create an empty session at the other broker, and end before it has subscribed
-    const socket = dial(settings).once('connect', () => (this.#isSubscribed = false));
-    const remote = new RemoteSession(socket, local, {
+    const remote = new RemoteSession(dial(settings), local, {
       clock: ctx.clock,
+      storage: ctx.storage,
       settings,
       version: settings.protocolVersion === 'mqttv50' ? 5 : 4,
       clientId: settings.remoteClientId ?? `robustmq.${shortId(ctx.node.clusterId)}.${settings.name}`,
       maxPacketBytes: ctx.config.maxPacketBytes,
       maxInflight: settings.maxInflight,
       maxRetryMs: settings.maxRestartDelayMs,
-      dropRefusedAfterMs: settings.dropRefusedAfterMs,
       report: (problem) => this.#reportAboutMessage(problem),
       rules: this.#rules,
       marks: settings.loopDetection ? marks : undefined,
-      suspects: this.#suspects,
+      refusals: this.#refusals,
+      deadLetters: this.#deadLetters,
       counters,
       subscribed: new Map(row.subscribed),
       isSubscribed: this.#isSubscribed,
+      sessionLost: () => (this.#isSubscribed = false),
       established: (subscribed, refused) => this.#established(row, subscribed, refused),
     });
     this.#remote = remote;
     const why = await remote.ended;
-    if (remote.hasRelayed) this.#closeLocal();
+    if (remote.relay === undefined) return why;
+    local.setWritable(false);
+    await settlesWithin(ctx.clock, DEAD_LETTER_TIMEOUT_MS, this.#deadLetters.idle());
+    await this.#sleep(0); // lets the session read the last acknowledgements
+    this.#closeLocal();
     return why;
   }
 
@@ -144,10 +166,15 @@ export class RunningBridge {
     this.#stop.signal.throwIfAborted();
     const local = this.#options.newLocalClient();
     this.#local = local;
+    local.raiseQos(({ topic, retain }) => {
+      // if this change were lost in an outage, the other broker's older value would replace it here
+      if (retain && this.#rules.in.delivers(topic)) return true;
+      return this.#refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', this.#options.ctx.clock.monotonic());
+    });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));
     void local.ended.then((why) => this.#local === local && this.#remote?.close(why));
     await local.resume(this.#options.localClientId, this.#rules.out.filters);
-    if (!local.isResumed) this.#suspects.clear();
+    if (!local.isResumed) this.#refusals.clear();
     await local.storeFilters();
     if (local.hasEnded) throw new Error(await local.ended);
     this.#isOpen = true;
@@ -164,6 +191,7 @@ export class RunningBridge {
     const { ctx, settings, logger, rows } = this.#options;
     this.isConnected = true;
     this.#isSubscribed = true;
+    this.#hasRefusedFilters = refused.length > 0;
     this.since = ctx.clock.wall();
     logger.info({ address: settings.address }, 'a bridge is connected');
     if (refused.length > 0) this.#report(`the other broker refused the subscription to ${refused.join(', ')}`);
@@ -200,6 +228,37 @@ export class RunningBridge {
       const local = this.#isOpen && this.#local?.hasEnded === false ? this.#local : undefined;
       const shards = local === undefined ? 0 : await this.#backlog.measure(local);
       await this.#sleep(Math.max(MEASURE_INTERVAL_MS, shards * MEASURE_MS_PER_SHARD));
+    }
+  }
+
+  /** Separate from the measurement, which waits for shards. */
+  async #watchProgress(): Promise<void> {
+    const { ctx, counters, logger } = this.#options;
+    const progress = { in: new Progress(), out: new Progress() };
+    while (!this.#stop.signal.aborted) {
+      await this.#sleep(MEASURE_INTERVAL_MS);
+      // a connection's relay stays until the next attempt, so a link that keeps breaking is checked too
+      const relay = this.#remote?.relay;
+      if (relay === undefined) continue;
+      if (relay.isIgnored(ctx.clock.monotonic()))
+        this.#remote?.close('the other broker did not answer a message', true);
+      const { forwarded, refused, refusedQos0 } = counters;
+      progress.in.check({
+        forwarded: forwarded.in.value - refusedQos0,
+        refused: refused.in,
+        isWaiting: relay.isStoring || this.#hasRefusedFilters,
+      });
+      progress.out.check({
+        forwarded: forwarded.out.value,
+        refused: refused.out,
+        isWaiting: relay.isWaiting || this.#backlog.isStuck,
+      });
+      if (this.isStalled === (progress.in.isStalled || progress.out.isStalled)) continue;
+      this.isStalled = !this.isStalled;
+      if (this.isConnected) this.since = ctx.clock.wall();
+      const direction = progress.out.isStalled ? 'out' : 'in';
+      if (this.isStalled) logger.warn({ direction, why: this.lastError?.message }, 'a bridge is stalled');
+      else logger.info({}, 'a bridge is no longer stalled');
     }
   }
 

@@ -1,58 +1,22 @@
 import type { Publish } from '../codec/packet/publish.ts';
-
-/** After this many lost connections with only one message in flight, that message is set aside. */
-const MAX_STRIKES = 2;
+import type { Refusals } from './refusals.ts';
 
 /**
- * What a bridge remembers between connections about outgoing messages that the other broker does not accept. They are
- * identified by their packet ids, which the local session keeps until they are acknowledged.
- */
-export class Suspects {
-  /** The last connection failed with messages in flight, so repeated messages are sent one at a time. */
-  isProbing = false;
-  readonly strikes: Map<number, number> = new Map();
-  /** The monotonic times of the first and the latest refusal of each message that was set aside. */
-  readonly #refusals = new Map<number, { readonly first: number; readonly last: number }>();
-
-  refused(packetId: number, now: number): void {
-    this.#refusals.set(packetId, { first: this.#refusals.get(packetId)?.first ?? now, last: now });
-  }
-
-  /** The time from a message's first refusal to its latest. */
-  refusedForMs(packetId: number): number {
-    const { first = 0, last = 0 } = this.#refusals.get(packetId) ?? {};
-    return last - first;
-  }
-
-  forget(packetId: number): void {
-    this.strikes.delete(packetId);
-    this.#refusals.delete(packetId);
-  }
-
-  clear(): void {
-    this.isProbing = false;
-    this.strikes.clear();
-    this.#refusals.clear();
-  }
-}
-
-/**
- * Decides which outgoing message is sent next on one connection. It does no I/O.
- *
- * A refusal or a closed connection does not tell whether the message will ever be accepted: a full queue, a rate limit
- * or a revoked permission affects only some messages, and passes. So the message is set aside and tried again later,
- * and the messages after it continue.
+ * Decides which outgoing message is sent next on one connection. It does no I/O. A message that the other broker may
+ * yet accept is set aside and tried again later, and the messages after it continue.
  */
 export class SendWindow {
   readonly #size: number;
-  readonly #suspects: Suspects;
+  readonly #refusals: Refusals;
   #waiting: Publish[] = [];
   readonly #setAside: Publish[] = [];
   readonly #inFlight = new Map<number, Publish>();
+  /** The retained messages that are not accepted yet, by packet id, in the order of the log. */
+  readonly #retained = new Map<number, Publish>();
 
-  constructor(size: number, suspects: Suspects) {
+  constructor(size: number, refusals: Refusals) {
     this.#size = size;
-    this.#suspects = suspects;
+    this.#refusals = refusals;
   }
 
   /** Whether a further message would be sent at once. */
@@ -64,59 +28,79 @@ export class SendWindow {
     return this.#setAside;
   }
 
+  /** The message that has been in flight longest. */
+  get oldest(): Publish | undefined {
+    return this.#inFlight.values().next().value;
+  }
+
   get(packetId: number): Publish | undefined {
     return this.#inFlight.get(packetId);
   }
 
-  add(packet: Publish): void {
-    if (!packet.dup) this.#suspects.forget(packet.packetId);
-    (this.#strikesOf(packet) >= MAX_STRIKES ? this.#setAside : this.#waiting).push(packet);
+  add(packet: Publish, now: number): void {
+    if (packet.retain && packet.qos > 0) this.#retained.set(packet.packetId, packet);
+    if (packet.qos > 0 && this.#refusals.mayClose(packet)) this.putAside(packet, now);
+    else this.#waiting.push(packet);
   }
 
   /** Takes the next message to send, if one may be sent now. */
   next(): Publish | undefined {
     const [packet] = this.#waiting;
     if (packet === undefined) return undefined;
-    const [oldest] = this.#inFlight.values();
+    const { oldest } = this;
     const isFull = packet.qos > 0 && this.#inFlight.size >= this.#size;
     if (oldest !== undefined && (isFull || this.#goesAlone(oldest) || this.#goesAlone(packet))) return undefined;
     this.#waiting.shift();
     if (packet.qos > 0) this.#inFlight.set(packet.packetId, packet);
-    return packet;
+    else if (packet.retain) this.#supersedeBefore(packet, [...this.#setAside, ...this.#inFlight.values()]);
+    return packet.retain && this.#refusals.isSuperseded(packet) ? { ...packet, retain: false } : packet;
+  }
+
+  accepted(packet: Publish): void {
+    this.#refusals.accepted(packet);
+    if (!this.#retained.has(packet.packetId)) return;
+    this.#supersedeBefore(packet, this.#retained.values());
+    this.#retained.delete(packet.packetId);
   }
 
   /** The exchange of a message has ended. */
   settled(packetId: number): void {
-    if (this.#inFlight.delete(packetId)) this.#suspects.forget(packetId);
+    this.#retained.delete(packetId);
+    if (this.#inFlight.delete(packetId)) this.#refusals.forget(packetId);
   }
 
-  /** The other broker answered with an error that may pass. */
-  setAsideRefused(packet: Publish): void {
+  putAside(packet: Publish, now: number): void {
     this.#inFlight.delete(packet.packetId);
+    this.#refusals.setAside(packet, now);
     this.#setAside.push(packet);
   }
 
-  /** Those that ended the fewest connections go first, so that one that always does cannot keep the others back. */
+  /**
+   * Those that were overtaken go first, because their next refusal is conclusive. Then come those that ended the fewest
+   * connections, so that one that always does cannot keep the others back.
+   */
   retrySetAside(): void {
-    const retried = this.#setAside.splice(0).sort((a, b) => this.#strikesOf(a) - this.#strikesOf(b));
-    this.#waiting = [...retried, ...this.#waiting];
+    const rank = (packet: Publish): number =>
+      this.#refusals.isOvertaken(packet) ? 0 : this.#refusals.strikesOf(packet);
+    this.#waiting = [...this.#setAside.splice(0).sort((a, b) => rank(a) - rank(b)), ...this.#waiting];
   }
 
   /** The other side ended the connection. */
   failed(now: number): void {
-    const [packet, second] = this.#inFlight.values();
-    if (packet === undefined) return;
-    this.#suspects.isProbing = true;
-    if (second !== undefined) return;
-    this.#suspects.strikes.set(packet.packetId, this.#strikesOf(packet) + 1);
-    if (this.#strikesOf(packet) >= MAX_STRIKES) this.#suspects.refused(packet.packetId, now);
+    const { oldest } = this;
+    if (oldest === undefined) return;
+    this.#refusals.isProbing = true;
+    if (this.#inFlight.size === 1) this.#refusals.refused(oldest, 'closed', now);
   }
 
-  #strikesOf({ packetId }: Publish): number {
-    return this.#suspects.strikes.get(packetId) ?? 0;
+  #supersedeBefore(packet: Publish, others: Iterable<Publish>): void {
+    for (const other of others) {
+      if (other === packet) return;
+      if (other.retain && other.topic === packet.topic) this.#refusals.supersede(other);
+    }
   }
 
-  #goesAlone({ dup, qos }: Publish): boolean {
-    return qos > 0 && dup && this.#suspects.isProbing;
+  #goesAlone(packet: Publish): boolean {
+    return packet.qos > 0 && this.#refusals.isProbing && (packet.dup || this.#refusals.mayClose(packet));
   }
 }

@@ -166,7 +166,7 @@ export const bridgesSchema: JsonSchema = {
         type: 'integer',
         minimum: 1000,
         description:
-          'Drop an outgoing message that the other broker has refused for this long. If unset, it is kept and tried again.',
+          'Retry an outgoing message that the other broker refuses for this long before it becomes a dead letter. If unset, the kind of refusal decides.',
       },
       tryPrivate: {
         type: 'boolean',

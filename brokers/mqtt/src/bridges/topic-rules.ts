@@ -1,4 +1,4 @@
-import { filterCovers, filterMatches, type QoS, topicNameProblem } from '@robustmq/broker-common';
+import { filterCovers, filterMatches, filtersMeet, type QoS, topicNameProblem } from '@robustmq/broker-common';
 import type { BridgeTopic } from './settings.ts';
 
 /** The QoS of each subscription, by its filter. */
@@ -6,6 +6,8 @@ export type Filters = ReadonlyMap<string, QoS>;
 
 interface Rule {
   readonly filter: string;
+  /** The same filter on the side that receives. */
+  readonly target: string;
   readonly qos: QoS;
   /** The prefixes on the side that sends and on the side that receives. */
   readonly from: string;
@@ -22,9 +24,25 @@ export class TopicRules {
       .filter((topic) => topic.direction === direction || topic.direction === 'both')
       .map(({ pattern, qos, localPrefix, remotePrefix }) => {
         const [from, to] = direction === 'out' ? [localPrefix, remotePrefix] : [remotePrefix, localPrefix];
-        return { filter: from + pattern, qos, from, to };
+        return { filter: from + pattern, target: to + pattern, qos, from, to };
       });
     this.filters = filtersOf(this.#rules);
+  }
+
+  /** The filters that match the names on the receiving side. */
+  get targets(): Set<string> {
+    return new Set(this.#rules.map(({ target }) => target));
+  }
+
+  /** Whether a message that these rules pass on can arrive under this name. */
+  delivers(name: string): boolean {
+    return this.#rules.some(({ target }) => filterMatches(target, name));
+  }
+
+  /** The filters that bring names which the rules of the other direction also match. */
+  filtersMeeting(back: TopicRules): Set<string> {
+    const meeting = this.#rules.filter(({ target }) => back.#rules.some(({ filter }) => filtersMeet(filter, target)));
+    return new Set([...this.filters.keys()].filter((own) => meeting.some(({ filter }) => filtersMeet(own, filter))));
   }
 
   /** The name on the receiving side. `undefined` if no rule matches, or the result is not a valid name. */

@@ -31,16 +31,16 @@ test.each([
   expect(broker.clients.bridges()).toMatchObject([{ dropped: 0 }]);
 });
 
-test.each([0x80, 0x83, 0x87, 0x90, 0x97, 'close'])(
-  'a message refused with %s is kept while others pass',
-  async (code) => {
+test.each([[0x80, undefined], [0x83, undefined], [0x97, undefined], [0x87, 3_600_000], [0x90, 3_600_000], ['close', 3_600_000]])(
+  'a message refused with %s is kept while others pass, with dropRefusedAfterMs %s',
+  async (code, dropRefusedAfterMs) => {
     const { storage } = (await new World().host()).node;
     let refusals = 0;
     let isRefusing = true;
     const hub = await openHub({ onPublish: (text) => (isRefusing && text === 'kept' && ++refusals ? code : 0) });
     const { broker, port } = await startOn(
       storage,
-      { bridges: [bridgeTo(hub.address, 'out')] },
+      { bridges: [{ ...bridgeTo(hub.address, 'out'), dropRefusedAfterMs }] },
       { meta: new MemoryMeta() },
     );
     const client = await openClient(port);
@@ -70,7 +70,7 @@ test('incoming messages wait unacknowledged for a full shard, while outgoing one
   const settings = { bridges: [bridgeTo(hub.address, 'both')], publishRetryMs: 0, mappings };
   const { broker, port } = await startOn(storage, settings, { meta: new MemoryMeta() });
   const client = await openClient(port, 'full/#');
-  await expect.poll(() => hub.received('subscribe')).toHaveLength(1);
+  await expect.poll(() => broker.clients.bridges()).toMatchObject([{ state: 'connected' }]);
   const send = (messageId) => hub.send({ cmd: 'publish', topic: 'full/a', payload: `${messageId}`, qos: 1, messageId });
   send(1);
   await expect.poll(() => broker.clients.bridges()[0].lastError?.message).toContain('the disk is full');

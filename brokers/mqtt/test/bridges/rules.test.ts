@@ -5,7 +5,9 @@ import { checkBridges } from '../../src/bridges/check-settings.ts';
 import { decodeServerPacket } from '../../src/bridges/client-codec.ts';
 import { keptFilters } from '../../src/bridges/edited-filters.ts';
 import { LoopMarks } from '../../src/bridges/loop-marks.ts';
-import { SendWindow, Suspects } from '../../src/bridges/send-window.ts';
+import { Progress } from '../../src/bridges/progress.ts';
+import { Refusals } from '../../src/bridges/refusals.ts';
+import { SendWindow } from '../../src/bridges/send-window.ts';
 import { TopicRules } from '../../src/bridges/topic-rules.ts';
 import { MqttError } from '../../src/errors.ts';
 
@@ -77,11 +79,11 @@ describe('loop marks', () => {
 describe('the send window', () => {
   /** Plays connections to a broker that closes the connection when `fails` says so. @returns what is not delivered */
   function play(count, fails, connections) {
-    const suspects = new Suspects();
+    const refusals = new Refusals();
     const pending = new Set(Array.from({ length: count }, (_, at) => at + 1));
     for (let connection = 0; connection < connections && pending.size > 0; connection++) {
-      const window = new SendWindow(4, suspects);
-      for (const packetId of pending) window.add({ packetId, qos: 1, dup: connection > 0 });
+      const window = new SendWindow(4, refusals);
+      for (const packetId of pending) window.add({ packetId, qos: 1, dup: connection > 0, topic: `${packetId}`, payload: [] }, connection);
       const sent = [];
       for (let isRetried = false; ; ) {
         for (let packet = window.next(); packet !== undefined; packet = window.next()) sent.push(packet.packetId);
@@ -111,6 +113,28 @@ describe('the send window', () => {
       }),
     );
   });
+});
+
+test('a broker that fails on every message gets none blamed for five minutes', () => {
+  const refusals = new Refusals();
+  const packet = { packetId: 1, topic: 'a', payload: [] };
+  const isFinalAt = (now) => {
+    refusals.refused(packet, 'closed', now);
+    return refusals.isFinal(packet, now);
+  };
+  expect([0, 0, 1000, 299_000, 300_000].map(isFinalAt)).toEqual([false, false, false, false, true]);
+});
+
+test.each([
+  ['is idle', () => ({}), false],
+  ['had one refusal', () => ({ refused: 1 }), false],
+  ['is slow', (at) => ({ isWaiting: true, forwarded: at >> 4, refused: at }), false],
+  ['only waits', () => ({ isWaiting: true }), true],
+  ['has every message refused', (at) => ({ refused: at >> 4 }), true],
+])('whether a direction that %s is stalled', (_, observe, isStalled) => {
+  const progress = new Progress();
+  for (let at = 0; at < 100; at++) progress.check({ forwarded: 0, refused: 0, isWaiting: false, ...observe(at) });
+  expect(progress.isStalled).toBe(isStalled);
 });
 
 test('after an edit, the kept filters match exactly the names that an old and a new filter match', () => {

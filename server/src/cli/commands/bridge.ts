@@ -26,8 +26,18 @@ export const bridgeLs: Command = {
   },
 };
 
-function notesOf({ name, state, lastError, skipped = 0, differing }: BridgeJson): string[] {
+function notesOf({
+  name,
+  state,
+  lastError,
+  skipped = 0,
+  differing,
+  deadLetters,
+  deadLetterTopic,
+}: BridgeJson): string[] {
   return [
+    state === 'stalled' && 'it is connected, but its messages wait or are all refused',
+    deadLetterTopic && `dead letters: ${deadLetters}. List them with: robust-server dead ls ${deadLetterTopic}`,
     lastError && `last error at ${new Date(lastError.at).toISOString()}: ${printable(lastError.message)}`,
     skipped > 0 && `retention removed ${skipped} offsets before they were sent`,
     differing.length > 0 && `its settings differ on node ${differing.join(', ')}, and would change in a failover`,

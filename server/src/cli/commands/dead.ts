@@ -121,8 +121,9 @@ async function* allIds(call: Call): AsyncGenerator<readonly string[]> {
 
 async function listTopics(call: Call): Promise<number> {
   const { topics } = await new AdminClient(call).json<DeadLetterTopicsJson>('GET', DEAD_LETTERS);
-  const rows = topics.map(({ name, of, rocketmqGroup }) => {
-    const sources = of.length > 5 ? [`${of.length} topics`] : of;
+  const rows = topics.map(({ name, of, rocketmqGroup, bridge }) => {
+    const sources = of.length > 5 ? [`${of.length} topics`] : [...of];
+    if (bridge !== undefined) sources.push(`those of the MQTT bridge ${bridge}`);
     return [name, [...sources, ...(rocketmqGroup ? [`those of the RocketMQ group ${rocketmqGroup}`] : [])].join(', ')];
   });
   return printResult(call, topics, () =>

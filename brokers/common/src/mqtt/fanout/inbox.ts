@@ -23,6 +23,8 @@ export interface DeliverySink {
   /** Whether the queue has capacity. Called before each {@link take}, with the shard of the message. */
   hasRoom(shard?: Shard): boolean;
   take(delivery: Delivery): void;
+  /** Whether the sink sends this message of QoS 0 with QoS 1, so that it must not be dropped. */
+  readonly needsAck?: ((message: Message) => boolean) | undefined;
 }
 
 /** The part of the live feed that an inbox uses. */

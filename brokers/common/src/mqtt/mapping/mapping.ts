@@ -8,6 +8,9 @@ import {
   topicNameProblem,
 } from './names.ts';
 
+/** Begins the names of the bridges' dead-letter topics. They have no MQTT name, or a bridge of `#` would send them. */
+export const BRIDGE_DEAD_LETTER_PREFIX = '.bridge-dead.';
+
 /** A mapping rule from the configuration: MQTT names that match it go to one topic. The first matching rule wins. */
 export interface MappingRule {
   /** A topic filter: `sensors/#`. */
@@ -59,14 +62,14 @@ export class TopicMapping {
       if (key !== undefined)
         return { topic: rule.topic, key, shards: rule.shards, ...(name === rule.topic && { isMapped: true }) };
     }
-    if (name !== this.catchAll && isTopicName(name) && exists(name))
+    if (name !== this.catchAll && isTopicName(name) && !name.startsWith(BRIDGE_DEAD_LETTER_PREFIX) && exists(name))
       return { topic: name, key: name, shards: undefined };
     return { topic: this.catchAll, key: name, shards: undefined, ...(name === this.catchAll && { isMapped: true }) };
   }
 
   /** The MQTT name of a record with this key. If it is `undefined`, MQTT subscribers don't get the record. */
   nameOf(topic: NamedTopic, key: string | undefined): string | undefined {
-    if (topic.internal) return undefined;
+    if (topic.internal || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX)) return undefined;
     let hasRule = false;
     for (const [at, rule] of this.rules.entries()) {
       if (rule.topic !== topic.name) continue;
@@ -85,7 +88,7 @@ export class TopicMapping {
 
   /** Whether this topic can contain records whose MQTT names match `filter`. */
   mayHold(topic: NamedTopic, filter: string): boolean {
-    if (topic.internal) return false;
+    if (topic.internal || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX)) return false;
     const rules = this.rules.filter((rule) => rule.topic === topic.name);
     if (rules.length > 0) return rules.some((rule) => filtersMeet(rule.match, filter));
     if (topic.name === this.catchAll)

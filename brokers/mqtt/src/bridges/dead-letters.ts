@@ -1,0 +1,164 @@
+import { hash } from 'node:crypto';
+import {
+  type Message,
+  recordsAt,
+  type ShardOffset,
+  TopicMapping,
+  TopicRouter,
+  toDeadLetter,
+  toRecord,
+} from '@robustmq/broker-common';
+import { BRIDGE_DEAD_LETTER_PREFIX, validateRecord } from '@robustmq/broker-common/internal';
+import {
+  type BrokerContext,
+  encodeBatch,
+  isStorageError,
+  type RecordToWrite,
+  type Shard,
+  sleep,
+  type Topic,
+} from '@robustmq/core';
+import { Condition, errorMessage, isShardLimitError } from '@robustmq/core/internal';
+import { isServerOnly } from '../handlers/publish.ts';
+import type { MqttSettings } from '../settings.ts';
+import type { BridgeCounters, Direction } from './counters.ts';
+import { setRecent } from './recent.ts';
+import { bridgeSessionId } from './session-id.ts';
+
+const MIB = 1024 * 1024;
+const OVERRIDES = {
+  shards: 1,
+  cleanup: 'delete',
+  retention: { bytes: 256 * MIB },
+  segment: { bytes: 32 * MIB },
+} as const;
+/** No window limits messages of QoS 0, so they get no dead letter while this much is being written. */
+const MAX_PENDING_BYTES = 16 * MIB;
+const LETTER_OVERHEAD_BYTES = 1024;
+const RETRY_MS = 1000;
+
+export interface Refused {
+  readonly direction: Direction;
+  /** With its name on this broker. */
+  readonly message: Message;
+  readonly why: string;
+  /** Where an outgoing message is stored. */
+  readonly place?: ShardOffset | undefined;
+  /** The other broker ends the connection when it gets this message. */
+  readonly closes?: boolean;
+}
+
+export interface DeadLetterOptions {
+  readonly ctx: BrokerContext<MqttSettings>;
+  readonly name: string;
+  readonly counters: BridgeCounters;
+  report(problem: string): void;
+}
+
+/** Writes the messages that one bridge gives up to its dead-letter topic. */
+export class BridgeDeadLetters {
+  readonly #options: DeadLetterOptions;
+  readonly #mapping: TopicMapping;
+  readonly #router: TopicRouter;
+  /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
+  readonly #retained = new Map<string, boolean>();
+  #creating: Promise<Topic> | undefined;
+  #pendingBytes = 0;
+  readonly #written = new Condition();
+
+  constructor(options: DeadLetterOptions) {
+    const { config, storage } = options.ctx;
+    this.#options = options;
+    this.#mapping = new TopicMapping(config.mappings, config.catchAll);
+    this.#router = new TopicRouter(storage, this.#mapping);
+  }
+
+  /** Whether this retained message was given up because it ends the connection. */
+  closes(message: Message): boolean {
+    return this.#retained.size > 0 && this.#retained.get(keyOf(message)) === true;
+  }
+
+  /** Resolves when the message may be acknowledged, or its connection has ended. Never rejects. */
+  async keep(refused: Refused, connection: { readonly hasEnded: boolean }): Promise<void> {
+    const { message, place, closes = false } = refused;
+    const key = message.retain ? keyOf(message) : undefined;
+    if (message.qos === 0 && this.#pendingBytes > MAX_PENDING_BYTES) return;
+    const isKept = key !== undefined && place === undefined && this.#retained.has(key);
+    const bytes = LETTER_OVERHEAD_BYTES + message.topic.length + message.payload.length;
+    this.#pendingBytes += bytes;
+    let isDone = isKept || (await this.#write(refused));
+    while (!isDone && !connection.hasEnded) {
+      await sleep({ clock: this.#options.ctx.clock }, RETRY_MS);
+      isDone = !connection.hasEnded && (await this.#write(refused));
+    }
+    this.#pendingBytes -= bytes;
+    if (isDone && key !== undefined) setRecent(this.#retained, key, closes);
+    if (this.#pendingBytes === 0) this.#written.notifyAll();
+  }
+
+  /** Resolves when no dead letter is being written. */
+  async idle(): Promise<void> {
+    if (this.#pendingBytes > 0) await this.#written.wait();
+  }
+
+  /** @returns false if it is to be tried again */
+  async #write(refused: Refused): Promise<boolean> {
+    const { ctx, counters, report } = this.#options;
+    try {
+      const shard = ctx.storage.shard(await this.#topic(), 0);
+      const batch = encodeBatch([await this.#letterFor(refused, shard)]);
+      for (let credit = shard.ready(batch.length); credit !== undefined; credit = shard.ready(batch.length))
+        await credit;
+      await shard.append([batch]);
+      counters.deadLetters.value++;
+      return true;
+    } catch (error) {
+      report(`a dead letter cannot be stored: ${errorMessage(error)}`);
+      return isShardLimitError(error) || isStorageError(error, 'BATCH_TOO_LARGE', 'TOPIC_INVALID', 'INVALID_ARGUMENT');
+    }
+  }
+
+  /** The topic is created even if clients may not create topics. */
+  #topic(): Topic | Promise<Topic> {
+    const { storage } = this.#options.ctx;
+    const name = BRIDGE_DEAD_LETTER_PREFIX + this.#options.name;
+    const found = this.#creating ?? storage.topic(name);
+    if (found !== undefined) return found;
+    this.#creating = storage.createTopic(name, { overrides: OVERRIDES }).finally(() => (this.#creating = undefined));
+    return this.#creating;
+  }
+
+  async #letterFor({ direction, message, why, place }: Refused, shard: Shard): Promise<RecordToWrite> {
+    const { ctx, name } = this.#options;
+    const destination = this.#mapping.destination(
+      message.topic,
+      (topic) => ctx.storage.topic(topic)?.internal === false,
+    );
+    // with the bridge as its publisher, an incoming message that is retried does not go back to the other broker
+    const record = toRecord(message, destination, direction === 'in' ? bridgeSessionId(ctx.instance, name) : undefined);
+    const topic = ctx.storage.topic(destination.topic);
+    const history = {
+      // no topic has this name, so a retry cannot publish under a reserved name
+      topic: isServerOnly(message.topic) ? '$SYS' : destination.topic,
+      shard: (place?.shard ?? (topic && this.#router.shard({ destination, topic }, record)))?.index ?? 0,
+      offset: place?.offset ?? 0,
+      timestamp: message.timestamp,
+      kind: 'bridge',
+      consumer: `${name} (${direction})`,
+      reason: why.slice(0, 200),
+      deliveries: 1,
+    };
+    const stored = { headers: [], ...record, offset: history.offset };
+    const whole = toDeadLetter(stored, history, ctx.clock.wall());
+    if (validateRecord({ shard, record: whole }) === undefined) return whole;
+    // a retry reads the original, and recognizes it by its timestamp
+    if (place !== undefined)
+      for await (const [original] of recordsAt(place.shard, [place.offset], { clock: ctx.clock, gone() {} }))
+        history.timestamp = original?.timestamp ?? history.timestamp;
+    return toDeadLetter(stored, { ...history, omitted: true }, ctx.clock.wall());
+  }
+}
+
+function keyOf({ topic, payload }: Message): string {
+  return hash('sha1', topic, 'base64') + hash('sha1', payload, 'base64');
+}

@@ -1,0 +1,105 @@
+import { createHash } from 'node:crypto';
+import { filterMatches, type Message } from '@robustmq/broker-common';
+import type { Version } from '../codec/packet/connect.ts';
+import type { Publish } from '../codec/packet/publish.ts';
+import { isLoopMark } from './loop-marks.ts';
+
+/** The limit on retained names. Further names are not tracked, and their messages may be repeated. */
+const MAX_NAMES = 1_000_000;
+
+interface Entry {
+  /** Digests of the value on this broker, and of the last one sent on this connection. */
+  here?: number | undefined;
+  sent?: number | undefined;
+  wasReceived?: boolean;
+  /** The other broker has sent its value, and nothing of ours has crossed it. */
+  isSettled?: boolean;
+  wasReplayed?: boolean;
+}
+
+/** A subscription that was repeated to get the other broker's retained messages. */
+export interface Replay {
+  readonly filters: readonly string[];
+  /** Whether the first message of a name is taken for the replayed one even if the name is new on this connection. */
+  readonly isExpected: boolean;
+}
+
+/**
+ * What one connection knows about each retained name while the two sides are brought up to date, so that neither gets
+ * a value twice or an older one. Names are those on this broker. It does no I/O.
+ */
+export class RetainedLedger {
+  replay: Replay | undefined;
+  /** Rises with the first message of each name, so it stands still once a replay has ended. */
+  arrivals = 0;
+  hasSent = false;
+  readonly #version: Version;
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(version: Version) {
+    this.#version = version;
+  }
+
+  /** This broker had the message when the connection began. */
+  found(message: Message): void {
+    this.#entryOf(message.topic).here ??= this.#digestOf(message);
+  }
+
+  sent(packet: Publish): void {
+    const entry = this.#entryOf(packet.topic);
+    this.hasSent = true;
+    entry.sent = this.#digestOf(packet);
+    entry.isSettled = false;
+    // a replay that is under way still brings the previous value
+    if (this.replay === undefined && !entry.wasReceived) entry.here = entry.sent;
+  }
+
+  /**
+   * `hasReturned`: the message has this cluster's loop mark.
+   * @returns whether to store it
+   */
+  received(name: string, packet: Publish, hasReturned: boolean): boolean {
+    const entry = this.#entryOf(name);
+    const digest = this.#digestOf(packet);
+    const isReplayed =
+      !entry.wasReplayed && this.replay?.filters.some((one) => filterMatches(one, packet.topic)) === true;
+    if (isReplayed || !entry.wasReceived) this.arrivals++;
+    entry.wasReplayed ||= isReplayed;
+    const isKnown = this.replay?.isExpected || entry.wasReceived || entry.sent !== undefined;
+    const isRepeated = isReplayed && isKnown && packet.properties.messageExpiry === undefined;
+    if (digest === entry.here && (hasReturned || isRepeated)) {
+      entry.isSettled = true;
+      return false;
+    }
+    // A value of our own that differs is outdated, unless it has crossed one from the other broker or we have none.
+    const hasCrossed = entry.wasReceived === true && digest === entry.sent;
+    if (hasReturned && !(isReplayed && (hasCrossed || entry.here === undefined))) return false;
+    entry.here = digest;
+    entry.wasReceived = true;
+    entry.isSettled = entry.wasReplayed || entry.sent === undefined;
+    return true;
+  }
+
+  /** Whether the other broker may lack this retained message. */
+  isMissing(message: Message): boolean {
+    const entry = this.#entries.get(message.topic);
+    return entry === undefined || (!entry.isSettled && entry.sent !== this.#digestOf(message));
+  }
+
+  #entryOf(name: string): Entry {
+    const entry = this.#entries.get(name) ?? {};
+    if (this.#entries.size < MAX_NAMES) this.#entries.set(name, entry);
+    return entry;
+  }
+
+  /** Covers what the link carries unchanged. */
+  #digestOf({ payload, properties }: Message | Publish): number {
+    const { contentType, responseTopic, correlationData = '', user = [] } = properties;
+    const digest = createHash('sha1').update(payload);
+    if (this.#version === 5)
+      digest
+        .update(JSON.stringify([contentType, responseTopic, user.filter((one) => !isLoopMark(one))]))
+        .update(correlationData);
+    return digest.digest().readUIntBE(0, 6);
+  }
+}

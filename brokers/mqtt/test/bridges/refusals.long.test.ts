@@ -1,0 +1,142 @@
+import { recordsAt } from '@robustmq/broker-common';
+import { StorageError, systemClock } from '@robustmq/core';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { afterEach, expect, test, vi } from 'vitest';
+import { numbered } from '../../../../test/support/bridge-site.ts';
+import { closeWorlds, World } from '../../../common/test/state/world.ts';
+import { startOn } from '../start-broker.ts';
+import { bridgeTo, openClient, openHub } from './helpers.ts';
+
+afterEach(closeWorlds);
+
+const DEAD = '.bridge-dead.hub';
+const refusing = (answer) => ({ onPublish: (text) => (text.startsWith('bad') ? answer : 0) });
+
+/** The bridge's checks, one each second, run every 10 ms. `skip` moves its time forward. */
+async function open(script, own = {}, direction = 'out') {
+  const { storage } = (await new World().host()).node;
+  const hub = await openHub(script);
+  let skippedMs = 0;
+  const clock = {
+    ...systemClock,
+    monotonic: () => systemClock.monotonic() + skippedMs,
+    timer: (ms, run) => systemClock.timer(ms === 1000 ? 10 : ms, run),
+  };
+  const bridges = [{ ...bridgeTo(hub.address, direction), maxRestartDelayMs: 20, keepAliveMs: 65_535_000, ...own }];
+  const settings = { bridges, publishRetryMs: 0, mappings: [{ match: 'full/#', topic: 'full' }] };
+  const { broker, port, metric } = await startOn(storage, settings, { meta: new MemoryMeta(), clock });
+  const info = () => broker.clients.bridges()[0];
+  await expect.poll(info).toMatchObject({ state: 'connected' });
+  const letters = async () => {
+    if (storage.topic(DEAD) === undefined) return [];
+    const shard = storage.shard(storage.topic(DEAD), 0);
+    const offsets = numbered((await shard.offsets()).committed).map(Number);
+    const found = [];
+    for await (const some of recordsAt(shard, offsets, { clock, gone() {} })) found.push(...some);
+    return found.map(({ value }) => `${Buffer.from(value)}`);
+  };
+  const client = await openClient(port);
+  const retain = (name, text, qos = 1) => client.client.publishAsync(name, text, { qos, retain: true });
+  return { storage, hub, port, info, metric, letters, client, retain, skip: (ms) => (skippedMs += ms) };
+}
+
+test.each([
+  [0x87, 'mqttv50'],
+  [0x90, 'mqttv50'],
+  [0x95, 'mqttv50'],
+  ['close', 'mqttv50'],
+  ['close', 'mqttv311'],
+])('a name refused with %s over %s becomes dead letters, and the rest flows', async (answer, protocolVersion) => {
+  const { hub, client, letters, info } = await open(refusing(answer), { protocolVersion });
+  for (const n of numbered(300)) await Promise.all([client.publish('no', `bad${n}`), client.publish('yes', n)]);
+  await expect.poll(() => [...new Set(hub.accepted)]).toEqual(numbered(300));
+  await expect.poll(async () => (await letters()).sort()).toEqual(numbered(300).map((n) => `bad${n}`).sort());
+  await expect.poll(info).toMatchObject({ lag: 0, dropped: 300, deadLetters: 300 });
+  expect(hub.received('connect').length).toBeLessThan(100);
+});
+
+test('a name of QoS 0 on which the other broker disconnects is identified', async () => {
+  const { client, letters } = await open(refusing('close'));
+  const round = async () => {
+    await client.publish('no', 'bad', 0);
+    await client.publish('yes', 'fine', 0);
+    return letters();
+  };
+  await expect.poll(round).toContain('bad');
+  expect(await letters()).not.toContain('fine');
+});
+
+test('a bridge whose window is full of one refused name is stalled, until it gives those messages up', async () => {
+  const { hub, client, info, metric, skip } = await open(refusing(0x97));
+  await client.publish('no', Array(256).fill('bad'));
+  await expect.poll(() => new Set(hub.received('publish').map(({ messageId }) => messageId)).size).toBe(256);
+  await client.publish('yes', 'fine');
+  await expect.poll(info).toMatchObject({ state: 'stalled', dropped: 0 });
+  expect([metric('robust_mqtt_bridge_stalled'), metric('robust_mqtt_bridge_connected')]).toEqual([1, 0]);
+  skip(60_000);
+  await expect.poll(() => hub.accepted).toEqual(['fine']);
+  expect(info().deadLetters).toBeGreaterThan(0);
+});
+
+test('a message that gets no answer is sent again on a new connection', async () => {
+  let count = 0;
+  const { client, info, skip } = await open({ onPublish: () => (count++ === 0 ? 'ignore' : 0) });
+  await client.publish('a', 'x');
+  await expect.poll(() => count).toBe(1);
+  await expect.poll(info).toMatchObject({ state: 'stalled' });
+  await client.close();
+  skip(121_000);
+  await expect.poll(info).toMatchObject({ state: 'connected', sent: 1, dropped: 0 });
+});
+
+test('a refused message stays in the log until its dead letter is stored', async () => {
+  const { storage, client, info, letters } = await open(refusing(0x87));
+  const create = vi.spyOn(storage, 'createTopic');
+  await client.publish('yes', 'fine');
+  create.mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
+  await client.publish('no', 'bad');
+  await expect.poll(info).toMatchObject({ state: 'stalled', lag: 1, dropped: 0, lastError: { message: expect.stringMatching(/disk is full/) } });
+  create.mockRestore();
+  await expect.poll(info).toMatchObject({ state: 'connected', lag: 0, dropped: 1 });
+  expect(await letters()).toEqual(['bad']);
+  expect(storage.topic(DEAD).settings.retention.bytes).toBe(256 * 1024 * 1024);
+});
+
+test('an incoming name whose queue stays full holds the others back for a minute only', async () => {
+  const { storage, hub, info, letters, skip } = await open({}, {}, 'in');
+  for (const shard of storage.shards(await storage.ensureTopic('full')))
+    vi.spyOn(shard, 'append').mockRejectedValue(new StorageError('QUEUE_FULL', 'the queue is full'));
+  const send = (messageId, topic) => hub.send({ cmd: 'publish', topic, payload: topic, qos: 1, messageId });
+  send(1, 'full/a');
+  await expect.poll(info).toMatchObject({ state: 'stalled', lastError: { message: expect.stringMatching(/is full/) } });
+  send(2, 'full/b');
+  send(3, 'other');
+  skip(60_000);
+  await expect.poll(() => hub.received('puback')).toHaveLength(3);
+  expect(await letters()).toEqual(['full/a', 'full/b']);
+  await expect.poll(info).toMatchObject({ state: 'connected', received: 1 });
+});
+
+test('a retained message that was set aside does not replace a later one', async () => {
+  const { hub, retain } = await open({ onPublish: (text) => (text === 'old' && !hub.accepted.includes('more') ? 0x97 : 0) });
+  await retain('a', 'old');
+  await retain('a', 'new');
+  await expect.poll(() => hub.received('publish').at(-1)).toMatchObject({ payload: Buffer.from('old'), retain: false });
+  await retain('b', 'more');
+  await expect.poll(() => hub.accepted).toContain('old');
+});
+
+test.each([0x87, 'close'])('each connection resends the retained messages, and one refused with %s is kept once', async (answer) => {
+  const { hub, client, retain, letters, info } = await open(refusing(answer));
+  await retain('a', 'bad');
+  await retain('b', 'value', 0);
+  await expect.poll(() => client.publish('c', 'x').then(letters)).toEqual(['bad']);
+  await expect.poll(() => hub.accepted).toContain('value');
+  await expect.poll(info).toMatchObject({ state: 'connected', lag: 0 });
+  hub.socket.destroy();
+  hub.accepted.length = 0;
+  await expect.poll(() => hub.accepted).toContain('value');
+  await client.publish('c', 'last');
+  await expect.poll(() => hub.accepted).toContain('last');
+  expect(await letters()).toEqual(['bad']);
+});

@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { RetainedLedger } from '../../src/bridges/retained-ledger.ts';
+
+const value = (text) => ({ topic: 'a', payload: Buffer.from(text), properties: {} });
+
+test.each([
+  ['an unchanged value is not repeated', 'found x, replay, in x', '', false],
+  ['a live message with the same value passes', 'found x, replay, in x, in x', 'x', false],
+  ['a queued change is stored once', 'found x, in y, replay, in y', 'y', false],
+  ['a change that was not queued arrives', 'found x, replay, in y', 'y', false],
+  ['a value that the other broker lacks is sent', 'found x, replay', '', true],
+  ['the replay does not undo a change made during it', 'found x, replay, out y, in x', '', false],
+  ['our change wins if both sides have changed', 'found x, out x, in y, replay, back x', 'yx', false],
+  ['their change wins over our deletion', 'out , in y, replay', 'y', true],
+  ['an outdated value of ours is replaced', 'found y, replay, back x', '', true],
+])('%s', (_, steps, expected, isSent) => {
+  const ledger = new RetainedLedger(5);
+  let [stored, here] = ['', ''];
+  for (const [step, text] of steps.split(', ').map((one) => one.split(' '))) {
+    if (step === 'replay') ledger.replay = { filters: ['#'], isExpected: true };
+    else if (step === 'found') ledger.found(value(text));
+    else if (step === 'out') ledger.sent(value(text));
+    else if (ledger.received('a', value(text), step === 'back')) stored += text;
+    else continue;
+    here = text ?? here;
+  }
+  expect([stored, ledger.isMissing(value(here))]).toEqual([expected, isSent]);
+});
