@@ -23,20 +23,29 @@ const ROUNDS = fc.tuple(
   fc.array(fc.array(WRITE, { minLength: 6, maxLength: 12 }), { minLength: 10, maxLength: 10 }),
 );
 
-test.each(['mqttv50', 'mqttv311'])('retained values after outages are those of mosquitto with %s', { timeout: 280_000 }, async (version) => {
-  const [ours, theirs] = [await openPair(version, ourEdge), await openPair(version, mosquittoEdge)];
-  const [[outages, rounds]] = fc.sample(ROUNDS, { seed, numRuns: 1, unbiased: true });
-  // mosquitto swaps the two values of a name that goes both ways, so those are compared with the latest write
-  const latest = {};
-  for (const [round, outage] of outages.entries()) {
-    const writes = writesOf(rounds[round], round);
-    for (const { topic, payload } of writes) if (topic.startsWith('both/')) latest[topic] = payload || undefined;
-    await Promise.all([ours, theirs].map((pair) => play(pair, outage, writes)));
-    const expected = { edge: { ...latest, ...(await retainedAt(theirs.edge, ['in/#', 'out/#'])) }, hub: { ...latest, ...(await retainedAt(theirs.hub, ['in/#', 'out/#'])) } };
-    const actual = async () => ({ edge: await retainedAt(ours.edge), hub: await retainedAt(ours.hub) });
-    await expect.poll(actual, { message: `seed ${seed}, round ${round}, ${outage}`, interval: 300 }).toEqual(expected);
-  }
-});
+test.each(['mqttv50', 'mqttv311'])(
+  'retained values after outages are those of mosquitto with %s',
+  { timeout: 280_000 },
+  async (version) => {
+    const [ours, theirs] = [await openPair(version, ourEdge), await openPair(version, mosquittoEdge)];
+    const [[outages, rounds]] = fc.sample(ROUNDS, { seed, numRuns: 1, unbiased: true });
+    // mosquitto swaps the two values of a name that goes both ways, so those are compared with the latest write
+    const latest = {};
+    for (const [round, outage] of outages.entries()) {
+      const writes = writesOf(rounds[round], round);
+      for (const { topic, payload } of writes) if (topic.startsWith('both/')) latest[topic] = payload || undefined;
+      await Promise.all([ours, theirs].map((pair) => play(pair, outage, writes)));
+      const expected = {
+        edge: { ...latest, ...(await retainedAt(theirs.edge, ['in/#', 'out/#'])) },
+        hub: { ...latest, ...(await retainedAt(theirs.hub, ['in/#', 'out/#'])) },
+      };
+      const actual = async () => ({ edge: await retainedAt(ours.edge), hub: await retainedAt(ours.hub) });
+      await expect
+        .poll(actual, { message: `seed ${seed}, round ${round}, ${outage}`, interval: 300 })
+        .toEqual(expected);
+    }
+  },
+);
 
 function writesOf(drawn, round) {
   const sides = new Map();
@@ -46,7 +55,9 @@ function writesOf(drawn, round) {
     sides.set(topic, side);
     const isLarge = kind === 'large' && direction === 'out' && side === 'edge';
     const payload = kind === 'delete' ? '' : `${round}.${at}`.padEnd(isLarge ? 2000 : 0);
-    return [{ topic, payload, side, qos: kind === 'delete' || direction === 'out' && name === 'open/a' ? qos || 1 : qos }];
+    return [
+      { topic, payload, side, qos: kind === 'delete' || (direction === 'out' && name === 'open/a') ? qos || 1 : qos },
+    ];
   });
   // Only a bridge that has brought both sides up to date repairs these.
   const marks = [
@@ -95,17 +106,32 @@ async function ourEdge(address, protocolVersion) {
   return { port: site.port, stopAndStart };
 }
 
-/** It always uses MQTT 3.1.1: with MQTT 5, mosquitto 2.0 asks for no session and fails on a hub's reason code 0x95. */
+/** It uses mosquitto's default, MQTT 3.1.1. */
 async function mosquittoEdge(address) {
-  const bridge = ['connection hub', `address ${address}`, 'remote_username edge', 'restart_timeout 1', 'notifications false'];
-  const { port, restart } = await openMosquitto(() => [...bridge, ...DIRECTIONS.map((one) => `topic ${one}/# ${one} 1`)]);
+  const bridge = [
+    'connection hub',
+    `address ${address}`,
+    'remote_username edge',
+    'restart_timeout 1',
+    'notifications false',
+  ];
+  const { port, restart } = await openMosquitto(() => [
+    ...bridge,
+    ...DIRECTIONS.map((one) => `topic ${one}/# ${one} 1`),
+  ]);
   // it would lose acknowledged messages in a crash
   return { port, stopAndStart: () => restart(false) };
 }
 
 async function openMosquitto(linesFor) {
   const folder = await mkdtemp(join(tmpdir(), 'robust-retained-'));
-  const lines = [`user ${userInfo().username}`, 'persistence true', `persistence_location ${folder}/`, 'set_tcp_nodelay true', ...(await linesFor(folder))];
+  const lines = [
+    `user ${userInfo().username}`,
+    'persistence true',
+    `persistence_location ${folder}/`,
+    'set_tcp_nodelay true',
+    ...(await linesFor(folder)),
+  ];
   let server = await startMosquitto(lines);
   onTestFinished(() => server.stop().then(() => rm(folder, { recursive: true })));
   const restart = async (losesData) => {
@@ -139,5 +165,7 @@ async function retainedAt({ port }, filters = ['#']) {
   await watcher.publish('end', '');
   await ended;
   await watcher.close();
-  return Object.fromEntries(watcher.packets.filter((one) => one.retain).map(({ topic, payload }) => [topic, `${payload}`.trim()]));
+  return Object.fromEntries(
+    watcher.packets.filter((one) => one.retain).map(({ topic, payload }) => [topic, `${payload}`.trim()]),
+  );
 }

@@ -71,11 +71,11 @@ describe.each(['mqttv50', 'mqttv311'])('a bridge to mosquitto with %s', (protoco
     const port = await mosquittoWith('max_packet_size 1000');
     const there = closing(await Watcher.open(port, '#'));
     const topics = [{ pattern: '#' }];
-    const bridge = { name: 'hub', address: `127.0.0.1:${port}`, protocolVersion, topics, dropRefusedAfterMs: 1000 };
+    const bridge = { name: 'hub', address: `127.0.0.1:${port}`, protocolVersion, topics };
     const site = await closing(new BridgeSite()).start([bridgesSetting([bridge])]);
     const here = closing(await Watcher.open(site.port));
     await here.publish('a', ['first', 'x'.repeat(2000), 'last']);
-    await site.until('hub', { state: 'connected', dropped: 1, lag: 0 });
+    await site.until('hub', { state: 'connected', dropped: 1, deadLetters: 1, lag: 0 });
     await expect.poll(() => [...new Set(there.got)]).toEqual(['a first', 'a last']);
   });
 });

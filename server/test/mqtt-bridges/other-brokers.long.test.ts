@@ -106,7 +106,8 @@ test('with dropRefusedAfterMs, a message that the other broker keeps refusing or
 });
 
 test('a dead letter is listed, is hidden from MQTT subscribers, and crosses the bridge when it is retried', async () => {
-  const run = async (...words) => (await command([...words, '--admin', `http://127.0.0.1:${site.server.ports.admin}`])).out;
+  const run = async (...words) =>
+    (await command([...words, '--admin', `http://127.0.0.1:${site.server.ports.admin}`])).out;
   // the second is too large to be copied with its history
   const payloads = ['x', 'y'.repeat(99_750)];
   await here.publish('strict/a', payloads);

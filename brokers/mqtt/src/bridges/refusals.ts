@@ -30,6 +30,8 @@ interface Suspect {
   last?: number;
   /** The number of accepted messages at its latest refusal. */
   accepted: number;
+  /** Another message with its name was accepted since its latest refusal, as happens under a rate limit. */
+  hasNamePassed?: boolean;
   isFinal?: boolean;
   isSuperseded?: boolean;
 }
@@ -67,6 +69,7 @@ export class Refusals {
 
   accepted({ topic, payload }: Publish): void {
     this.#accepted++;
+    for (const suspect of this.#suspects.values()) suspect.hasNamePassed ||= suspect.name === topic;
     if (this.#names.size > 0 && payload.length >= (this.#names.get(topic)?.bytes ?? 0)) this.#names.delete(topic);
   }
 
@@ -79,15 +82,18 @@ export class Refusals {
       suspect.last = now;
     }
     const forMs = this.refusedForMs(packet);
-    const fillsWindow = forMs >= NAME_TIMEOUT_MS && this.#countOf(packet.topic) >= CROWD;
+    const isLate = forMs >= NAME_TIMEOUT_MS;
+    const isOfCrowd = !suspect.hasNamePassed && this.#countOf(packet.topic) >= CROWD;
+    const fillsWindow = isLate && isOfCrowd;
+    const isInTheWay = isSingledOut && (isOfCrowd || (isLate && this.#suspects.size >= CROWD));
+    suspect.hasNamePassed = false;
     if (ABOUT_PAYLOAD.includes(answer)) suspect.isFinal = true;
     else if (this.#limitMs !== undefined) suspect.isFinal = forMs >= this.#limitMs;
     else if (answer === 'closed') {
       suspect.isFinal = isSingledOut || fillsWindow || forMs >= CLOSING_TIMEOUT_MS;
       this.#strikeName(packet, isSingledOut, now);
       if (fillsWindow) for (const other of this.#suspects.values()) other.isFinal ||= other.name === packet.topic;
-    } else
-      suspect.isFinal = ABOUT_NAME.includes(answer) || fillsWindow || (isSingledOut && this.#suspects.size >= CROWD);
+    } else suspect.isFinal = ABOUT_NAME.includes(answer) || fillsWindow || isInTheWay;
   }
 
   /** A connection ended just after a message of QoS 0. If that recurs, only acknowledgements can identify the cause. */

@@ -31,7 +31,14 @@ test.each([
   expect(broker.clients.bridges()).toMatchObject([{ dropped: 0 }]);
 });
 
-test.each([[0x80, undefined], [0x83, undefined], [0x97, undefined], [0x87, 3_600_000], [0x90, 3_600_000], ['close', 3_600_000]])(
+test.each([
+  [0x80, undefined],
+  [0x83, undefined],
+  [0x97, undefined],
+  [0x87, 3_600_000],
+  [0x90, 3_600_000],
+  ['close', 3_600_000],
+])(
   'a message refused with %s is kept while others pass, with dropRefusedAfterMs %s',
   async (code, dropRefusedAfterMs) => {
     const { storage } = (await new World().host()).node;

@@ -50,7 +50,13 @@ test.each([
   const { hub, client, letters, info } = await open(refusing(answer), { protocolVersion });
   for (const n of numbered(300)) await Promise.all([client.publish('no', `bad${n}`), client.publish('yes', n)]);
   await expect.poll(() => [...new Set(hub.accepted)]).toEqual(numbered(300));
-  await expect.poll(async () => (await letters()).sort()).toEqual(numbered(300).map((n) => `bad${n}`).sort());
+  await expect
+    .poll(async () => (await letters()).sort())
+    .toEqual(
+      numbered(300)
+        .map((n) => `bad${n}`)
+        .sort(),
+    );
   await expect.poll(info).toMatchObject({ lag: 0, dropped: 300, deadLetters: 300 });
   expect(hub.received('connect').length).toBeLessThan(100);
 });
@@ -95,7 +101,14 @@ test('a refused message stays in the log until its dead letter is stored', async
   await client.publish('yes', 'fine');
   create.mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
   await client.publish('no', 'bad');
-  await expect.poll(info).toMatchObject({ state: 'stalled', lag: 1, dropped: 0, lastError: { message: expect.stringMatching(/disk is full/) } });
+  await expect
+    .poll(info)
+    .toMatchObject({
+      state: 'stalled',
+      lag: 1,
+      dropped: 0,
+      lastError: { message: expect.stringMatching(/disk is full/) },
+    });
   create.mockRestore();
   await expect.poll(info).toMatchObject({ state: 'connected', lag: 0, dropped: 1 });
   expect(await letters()).toEqual(['bad']);
@@ -118,7 +131,9 @@ test('an incoming name whose queue stays full holds the others back for a minute
 });
 
 test('a retained message that was set aside does not replace a later one', async () => {
-  const { hub, retain } = await open({ onPublish: (text) => (text === 'old' && !hub.accepted.includes('more') ? 0x97 : 0) });
+  const { hub, retain } = await open({
+    onPublish: (text) => (text === 'old' && !hub.accepted.includes('more') ? 0x97 : 0),
+  });
   await retain('a', 'old');
   await retain('a', 'new');
   await expect.poll(() => hub.received('publish').at(-1)).toMatchObject({ payload: Buffer.from('old'), retain: false });
@@ -126,17 +141,20 @@ test('a retained message that was set aside does not replace a later one', async
   await expect.poll(() => hub.accepted).toContain('old');
 });
 
-test.each([0x87, 'close'])('each connection resends the retained messages, and one refused with %s is kept once', async (answer) => {
-  const { hub, client, retain, letters, info } = await open(refusing(answer));
-  await retain('a', 'bad');
-  await retain('b', 'value', 0);
-  await expect.poll(() => client.publish('c', 'x').then(letters)).toEqual(['bad']);
-  await expect.poll(() => hub.accepted).toContain('value');
-  await expect.poll(info).toMatchObject({ state: 'connected', lag: 0 });
-  hub.socket.destroy();
-  hub.accepted.length = 0;
-  await expect.poll(() => hub.accepted).toContain('value');
-  await client.publish('c', 'last');
-  await expect.poll(() => hub.accepted).toContain('last');
-  expect(await letters()).toEqual(['bad']);
-});
+test.each([0x87, 'close'])(
+  'each connection resends the retained messages, and one refused with %s is kept once',
+  async (answer) => {
+    const { hub, client, retain, letters, info } = await open(refusing(answer));
+    await retain('a', 'bad');
+    await retain('b', 'value', 0);
+    await expect.poll(() => client.publish('c', 'x').then(letters)).toEqual(['bad']);
+    await expect.poll(() => hub.accepted).toContain('value');
+    await expect.poll(info).toMatchObject({ state: 'connected', lag: 0 });
+    hub.socket.destroy();
+    hub.accepted.length = 0;
+    await expect.poll(() => hub.accepted).toContain('value');
+    await client.publish('c', 'last');
+    await expect.poll(() => hub.accepted).toContain('last');
+    expect(await letters()).toEqual(['bad']);
+  },
+);

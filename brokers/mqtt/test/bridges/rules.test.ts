@@ -83,7 +83,8 @@ describe('the send window', () => {
     const pending = new Set(Array.from({ length: count }, (_, at) => at + 1));
     for (let connection = 0; connection < connections && pending.size > 0; connection++) {
       const window = new SendWindow(4, refusals);
-      for (const packetId of pending) window.add({ packetId, qos: 1, dup: connection > 0, topic: `${packetId}`, payload: [] }, connection);
+      for (const packetId of pending)
+        window.add({ packetId, qos: 1, dup: connection > 0, topic: `${packetId}`, payload: [] }, connection);
       const sent = [];
       for (let isRetried = false; ; ) {
         for (let packet = window.next(); packet !== undefined; packet = window.next()) sent.push(packet.packetId);
@@ -113,6 +114,18 @@ describe('the send window', () => {
       }),
     );
   });
+});
+
+test.each([
+  ['kept while their name passes at a limited rate', 'a', false],
+  ['given up while only other names pass', 'b', true],
+])('many messages that exceed a quota are %s', (_, passing, isFinal) => {
+  const refusals = new Refusals();
+  const packets = Array.from({ length: 200 }, (_, at) => ({ packetId: at + 1, topic: 'a', payload: [] }));
+  for (const packet of packets) refusals.refused(packet, 0x97, 0);
+  refusals.accepted({ topic: passing, payload: [] });
+  refusals.refused(packets[0], 0x97, 1000);
+  expect(refusals.isFinal(packets[0], 1000)).toBe(isFinal);
 });
 
 test('a broker that fails on every message gets none blamed for five minutes', () => {
