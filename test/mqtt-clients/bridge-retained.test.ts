@@ -1,4 +1,4 @@
-/** The same seeded outages and retained messages for our bridge and for mosquitto's, each with a mosquitto as its hub. */
+/** The same seeded outages and retained messages for our bridge and for mosquitto's, each to a mosquitto hub. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
