@@ -220,9 +220,11 @@ export interface BridgeInfo {
   readonly name: string;
   /**
    * `standby`: the node has the bridge in its configuration and does not run it. `removed`: no live node has it, but
-   * its position is still stored. `stalled`: it is connected, and passes nothing on in a direction that has messages.
+   * its position is still stored.
    */
-  readonly state: 'connected' | 'stalled' | 'disconnected' | 'standby' | 'removed';
+  readonly state: 'connected' | 'disconnected' | 'standby' | 'removed';
+  /** It passes nothing on in a direction that has messages. */
+  readonly isStalled?: boolean;
   /** `host:port` of the other broker. */
   readonly address?: string;
   /** Differs between nodes whose settings for the bridge differ. Secrets do not affect it. */

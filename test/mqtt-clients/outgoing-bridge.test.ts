@@ -80,6 +80,18 @@ describe.each(['mqttv50', 'mqttv311'])('a bridge to mosquitto with %s', (protoco
   });
 });
 
+test('a bridge whose messages are all refused is listed as stalled, until one passes', async () => {
+  const port = await mosquittoWith('message_size_limit 10');
+  const bridge = { name: 'hub', address: `127.0.0.1:${port}`, topics: [{ pattern: '#' }] };
+  const site = await closing(new BridgeSite()).start([bridgesSetting([bridge])]);
+  const here = closing(await Watcher.open(site.port));
+  const refuseOne = () => here.publish('a', 'x'.repeat(20)).then(() => site.bridge('hub'));
+  await expect.poll(refuseOne, { interval: 500, timeout: 90_000 }).toMatchObject({ state: 'stalled' });
+  expect(await site.metric('robust_mqtt_bridge_stalled')).toBe(1);
+  await here.publish('a', 'small');
+  await site.until('hub', { state: 'connected', sent: 1 });
+});
+
 test('a message does not loop through a mosquitto that bridges back with MQTT 5', async () => {
   const site = await closing(new BridgeSite()).start();
   const back = [`address 127.0.0.1:${site.port}`, 'bridge_protocol_version mqttv50', 'topic house/# out 1'];

@@ -7,7 +7,8 @@ import { visibleReport } from './hidden-topics.ts';
 import { documented } from './openapi.ts';
 import { BRIDGES } from './paths.ts';
 
-export interface BridgeJson extends Omit<BridgeInfo, 'settingsHash'> {
+export interface BridgeJson extends Omit<BridgeInfo, 'settingsHash' | 'state' | 'isStalled'> {
+  readonly state: BridgeInfo['state'] | 'stalled';
   /** In a cluster, the node that runs it. */
   readonly node?: number;
   /** Set if `deadLetters` is above 0. */
@@ -27,7 +28,7 @@ export interface BridgesJson {
 type Report = BridgeInfo & { readonly node?: number };
 
 /** A bridge is described by the report with the first of these states. */
-const STATES: readonly BridgeInfo['state'][] = ['connected', 'stalled', 'disconnected', 'standby', 'removed'];
+const STATES: readonly BridgeInfo['state'][] = ['connected', 'disconnected', 'standby', 'removed'];
 
 /** Lists the bridges to other MQTT brokers across all nodes of the cluster. */
 export function bridgeRoutes(app: FastifyInstance, { reports, readiness }: AdminContext): void {
@@ -49,12 +50,13 @@ export function bridgeRoutes(app: FastifyInstance, { reports, readiness }: Admin
   );
 }
 
-function describe({ settingsHash, node, ...bridge }: Report, all: readonly Report[]): BridgeJson {
+function describe({ settingsHash, node, isStalled, ...bridge }: Report, all: readonly Report[]): BridgeJson {
   const standby = all.filter(({ name, state }) => name === bridge.name && state === 'standby');
   const nodesOf = (some: readonly Report[]): number[] => some.flatMap((one) => one.node ?? []).sort((a, b) => a - b);
-  const isRunning = bridge.state !== 'standby' && bridge.state !== 'removed';
+  const isRunning = bridge.state === 'connected' || bridge.state === 'disconnected';
   return {
     ...bridge,
+    state: isStalled && bridge.state === 'connected' ? 'stalled' : bridge.state,
     ...(isRunning && node !== undefined && { node }),
     ...(Boolean(bridge.deadLetters) && { deadLetterTopic: BRIDGE_DEAD_LETTER_PREFIX + bridge.name }),
     standby: nodesOf(standby),

@@ -108,7 +108,8 @@ export class Bridges {
       if (running === undefined) return { ...known, state: 'standby' };
       return {
         ...known,
-        state: running.state,
+        state: running.isConnected ? 'connected' : 'disconnected',
+        isStalled: running.isStalled,
         since: running.since,
         lag: running.lag,
         sent: counters.forwarded.out.value,
@@ -173,7 +174,7 @@ export class Bridges {
     metrics.gauge(
       'robust_mqtt_bridge_connected',
       '1 if this node runs a bridge to another MQTT broker and it is connected and not stalled',
-      () => Number(bridge.running?.state === 'connected'),
+      () => Number(bridge.running?.isConnected === true && !bridge.running.isStalled),
       labels,
     );
     metrics.gauge(

@@ -77,11 +77,6 @@ export class RunningBridge {
     void this.#watchProgress();
   }
 
-  get state(): 'connected' | 'stalled' | 'disconnected' {
-    if (!this.isConnected) return 'disconnected';
-    return this.isStalled ? 'stalled' : 'connected';
-  }
-
   get lag(): number {
     return this.#backlog.lag;
   }

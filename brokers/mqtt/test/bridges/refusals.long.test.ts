@@ -77,7 +77,7 @@ test('a bridge whose window is full of one refused name is stalled, until it giv
   await client.publish('no', Array(256).fill('bad'));
   await expect.poll(() => new Set(hub.received('publish').map(({ messageId }) => messageId)).size).toBe(256);
   await client.publish('yes', 'fine');
-  await expect.poll(info).toMatchObject({ state: 'stalled', dropped: 0 });
+  await expect.poll(info).toMatchObject({ isStalled: true, dropped: 0 });
   expect([metric('robust_mqtt_bridge_stalled'), metric('robust_mqtt_bridge_connected')]).toEqual([1, 0]);
   skip(60_000);
   await expect.poll(() => hub.accepted).toEqual(['fine']);
@@ -89,10 +89,10 @@ test('a message that gets no answer is sent again on a new connection', async ()
   const { client, info, skip } = await open({ onPublish: () => (count++ === 0 ? 'ignore' : 0) });
   await client.publish('a', 'x');
   await expect.poll(() => count).toBe(1);
-  await expect.poll(info).toMatchObject({ state: 'stalled' });
+  await expect.poll(info).toMatchObject({ isStalled: true });
   await client.close();
   skip(121_000);
-  await expect.poll(info).toMatchObject({ state: 'connected', sent: 1, dropped: 0 });
+  await expect.poll(info).toMatchObject({ isStalled: false, sent: 1, dropped: 0 });
 });
 
 test('a refused message stays in the log until its dead letter is stored', async () => {
@@ -101,16 +101,14 @@ test('a refused message stays in the log until its dead letter is stored', async
   await client.publish('yes', 'fine');
   create.mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
   await client.publish('no', 'bad');
-  await expect
-    .poll(info)
-    .toMatchObject({
-      state: 'stalled',
-      lag: 1,
-      dropped: 0,
-      lastError: { message: expect.stringMatching(/disk is full/) },
-    });
+  await expect.poll(info).toMatchObject({
+    isStalled: true,
+    lag: 1,
+    dropped: 0,
+    lastError: { message: expect.stringMatching(/disk is full/) },
+  });
   create.mockRestore();
-  await expect.poll(info).toMatchObject({ state: 'connected', lag: 0, dropped: 1 });
+  await expect.poll(info).toMatchObject({ isStalled: false, lag: 0, dropped: 1 });
   expect(await letters()).toEqual(['bad']);
   expect(storage.topic(DEAD).settings.retention.bytes).toBe(256 * 1024 * 1024);
 });
@@ -121,13 +119,13 @@ test('an incoming name whose queue stays full holds the others back for a minute
     vi.spyOn(shard, 'append').mockRejectedValue(new StorageError('QUEUE_FULL', 'the queue is full'));
   const send = (messageId, topic) => hub.send({ cmd: 'publish', topic, payload: topic, qos: 1, messageId });
   send(1, 'full/a');
-  await expect.poll(info).toMatchObject({ state: 'stalled', lastError: { message: expect.stringMatching(/is full/) } });
+  await expect.poll(info).toMatchObject({ isStalled: true, lastError: { message: expect.stringMatching(/is full/) } });
   send(2, 'full/b');
   send(3, 'other');
   skip(60_000);
   await expect.poll(() => hub.received('puback')).toHaveLength(3);
   expect(await letters()).toEqual(['full/a', 'full/b']);
-  await expect.poll(info).toMatchObject({ state: 'connected', received: 1 });
+  await expect.poll(info).toMatchObject({ isStalled: false, received: 1 });
 });
 
 test('a retained message that was set aside does not replace a later one', async () => {
