@@ -50,6 +50,10 @@ test('a cycle of exchanges, an alternate exchange and CC reach each queue once; 
   expect(await drainQueue(b, 'stored')).toEqual(['bound', 'copied']);
   expect(`${(await c.get(queue)).content}`).toBe('not bound');
   expect((await c.get(queue)).properties.headers).toEqual({ CC: ['stored'] });
+  const returned = [];
+  a.on('return', ({ properties }) => returned.push(properties.headers));
+  await send(a, '', 'nobody', 'returned', { mandatory: true, CC: ['absent'], BCC: ['hidden'] });
+  expect(returned).toEqual([{ CC: ['absent'] }]);
 });
 
 test("a redeclared queue has neither the deleted queue's messages nor its bindings", async () => {

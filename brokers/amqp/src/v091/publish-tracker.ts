@@ -2,6 +2,7 @@ import { Condition } from '@robustmq/core/internal';
 import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
+import { withoutBcc } from '../topology/bcc.ts';
 import type { ChannelHandle, ChannelPort } from './channel-port.ts';
 import type { Method, MethodName } from './codec/method.ts';
 
@@ -61,7 +62,7 @@ export class PublishTracker implements PublishSink {
       const { exchange, routingKey } = returned;
       channel.send(
         { name: 'basic.return', replyCode: REPLY.NO_ROUTE, replyText: 'NO_ROUTE', exchange, routingKey },
-        returned,
+        withoutBcc(returned, []),
       );
     }
     if (outcome instanceof AmqpError) channel.fail(outcome, 'basic.publish');
