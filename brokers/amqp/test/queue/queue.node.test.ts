@@ -114,6 +114,19 @@ describe.each([
     expect([(await q.drain()).join(''), (await dead.drain()).join('')]).toEqual([kept, dropped]);
   });
 
+  test('dead-letters messages in the order of their rejection', async () => {
+    const { q, dead } = await open(deadLetterTo('dead'));
+    await q.putAll(numbers(400));
+    const { got } = await q.consume();
+    await expect.poll(() => got.length, { timeout: 20_000 }).toBe(400);
+    const shuffled = got.map((_, at) => got[(at * 77) % 400]);
+    const bodies = shuffled.map(bodyOf);
+    for (const delivery of shuffled) delivery.settle('reject');
+    const letters = await dead.consume();
+    await expect.poll(() => letters.got.length, { timeout: 20_000 }).toBe(400);
+    expect(letters.bodies()).toEqual(bodies);
+  });
+
   test('breaks a dead-letter cycle, unless it includes a rejection by a consumer', async () => {
     const { q, declare, dead } = await open(deadLetterTo('wait'));
     await declare('wait', { 'x-message-ttl': 0, ...deadLetterTo('q') }, where);

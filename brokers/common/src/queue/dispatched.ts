@@ -71,7 +71,8 @@ export class DispatchedQueue {
 
   /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
   async advance(shard: Shard, { from, next, changes }: Advance): Promise<number | null> {
-    const pieces = splitByPages(changes, ([offset]) => offset, MAX_ADVANCE_PAGES);
+    const sorted = changes.toSorted(([a], [b]) => a - b);
+    const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES);
     let floor: number | null = null;
     let reported = from;
     for (const [at, piece] of pieces.entries()) {
@@ -119,23 +120,18 @@ export class DispatchedQueue {
   }
 }
 
-/**
- * Sorts the items by offset and splits them into groups that each span at most `pages` pages. Returns at least one
- * group.
- */
+/** Splits the items, in their order, into groups that each touch at most `pages` pages. Returns at least one group. */
 function splitByPages<T>(all: readonly T[], offsetOf: (one: T) => number, pages: number): T[][] {
   const pieces: T[][] = [];
   let piece: T[] = [];
-  let count = 0;
-  let last = -1;
-  for (const one of all.toSorted((a, b) => offsetOf(a) - offsetOf(b))) {
+  let touched = new Set<number>();
+  for (const one of all) {
     const page = Math.floor(offsetOf(one) / PAGE);
-    if (page !== last && ++count > pages) {
+    if (touched.add(page).size > pages) {
       pieces.push(piece);
       piece = [];
-      count = 1;
+      touched = new Set([page]);
     }
-    last = page;
     piece.push(one);
   }
   return [...pieces, piece];
