@@ -121,6 +121,8 @@ export interface Queue {
   counts(options?: {
     readonly isUse?: boolean;
     readonly flush?: boolean;
+    /** Waits briefly for open transactions. A write of dead letters succeeds before its transaction has ended. */
+    readonly afterTransactions?: boolean;
     readonly withTotals?: boolean;
   }): Promise<QueueCounts>;
   /** @returns the number of ready messages removed */

@@ -15,6 +15,7 @@ import { InFlight } from './in-flight.ts';
 import { LogBacking } from './log-backing.ts';
 import { LogWriter } from './log-writer.ts';
 import { MemoryBacking } from './memory-backing.ts';
+import { waitForOpenTransactions } from './open-transactions.ts';
 import { QueueGuard } from './queue-guard.ts';
 import { Relay } from './relay.ts';
 import { countsAt } from './remote-counts.ts';
@@ -151,6 +152,7 @@ export class QueueHandle implements StoredQueue {
   counts(options?: Parameters<StoredQueue['counts']>[0]): Promise<QueueCounts> {
     return this.#call(async (server) => {
       if (options?.isUse !== false) server.renew();
+      if (options?.afterTransactions && this.#topic) await waitForOpenTransactions(this.#shared.storage, this.#topic);
       const { totals, ...counts } = await server.counts(options?.flush);
       return options?.withTotals && totals ? { ...counts, totals } : counts;
     });

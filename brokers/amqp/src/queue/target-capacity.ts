@@ -43,7 +43,7 @@ export class TargetCapacity {
     if (!this.#capacities.has(identity.id)) {
       const rules = rulesOf(identity);
       if (!refusesWhenFull(rules)) return undefined;
-      yield queue.counts({ isUse: false }).then(
+      yield queue.counts({ isUse: false, afterTransactions: true }).then(
         ({ messages, bytes = 0 }) =>
           this.#capacities.set(identity.id, {
             count: rules.maxLength - messages,
