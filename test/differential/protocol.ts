@@ -9,7 +9,9 @@ export interface Protocol<Step> {
   readonly sets: readonly string[];
   /** How many scenarios run against a broker at once. A batch shares one fault. */
   readonly batchSize: number;
-  startOriginal(): Promise<OriginalBroker>;
+  /** The versions of the original broker, if scenarios are compared with several. */
+  readonly versions?: readonly string[];
+  startOriginal(version?: string): Promise<OriginalBroker>;
   /** Steps are plain JSON. The player must accept any subsequence of them, so that a failure can be shrunk. */
   generate(random: SeededRandom): Step[];
   /** Plays the steps and closes its connections. If it throws, the scenario counts as failed. */
@@ -23,6 +25,7 @@ export interface Protocol<Step> {
 
 export interface OriginalBroker {
   readonly port: number;
+  readonly managementPort?: number;
   stop(): Promise<void>;
 }
 
@@ -37,6 +40,8 @@ export interface Broker {
   readonly isOriginal: boolean;
   /** The port on 127.0.0.1 for a new connection. On a cluster, each call returns the next running node's. */
   port(): number;
+  /** Likewise for the HTTP API. */
+  httpPort?(): number | undefined;
   /** Resolves after the run's fault has happened, or at once in a run without a fault. */
   interrupt(): Promise<void>;
 }

@@ -17,6 +17,7 @@ const { values: flags } = parseArgs({
     scenarios: { type: 'string', default: '200' },
     seed: { type: 'string', default: String(defaultSeed) },
     shrink: { type: 'string', default: '1' },
+    original: { type: 'string' },
     steps: { type: 'string' },
   },
 });
@@ -26,21 +27,34 @@ let [passed, failed] = [0, 0];
 
 for (const name of flags.protocols.split(',')) {
   const { protocol }: { protocol: Protocol<unknown> } = await import(`./${name}/index.ts`);
-  for (const mode of modes) {
-    const targets: Target[] = [];
-    try {
-      await runMode(protocol, mode, await prepare(protocol, mode, targets));
-    } finally {
-      await Promise.all(targets.map((target) => target.stop()));
+  for (const mode of modes)
+    for (const version of versionsOf(protocol, mode)) {
+      const targets: Target[] = [];
+      try {
+        await runMode(protocol, mode, await prepare(protocol, mode, targets, version), version);
+      } finally {
+        await Promise.all(targets.map((target) => target.stop()));
+      }
     }
-  }
 }
 console.log(`${passed} passed, ${failed} failed`);
 // a play that timed out may still hold connections
 process.exit(failed === 0 ? 0 : 1);
 
+function versionsOf({ versions }: Protocol<unknown>, mode: string): readonly (string | undefined)[] {
+  if (versions === undefined || FAULTS.includes(mode)) return [undefined];
+  if (flags.original === undefined) return versions;
+  if (!versions.includes(flags.original)) throw new Error(`--original must be ${versions.join(' or ')}.`);
+  return [flags.original];
+}
+
 /** Starts the brokers of a mode, and adds them to `targets`. */
-async function prepare(protocol: Protocol<unknown>, mode: string, targets: Target[]): Promise<Comparison> {
+async function prepare(
+  protocol: Protocol<unknown>,
+  mode: string,
+  targets: Target[],
+  version?: string,
+): Promise<Comparison> {
   const started = async <T extends Target>(start: Promise<T>): Promise<T> => {
     targets.push(await start);
     return await start;
@@ -49,13 +63,18 @@ async function prepare(protocol: Protocol<unknown>, mode: string, targets: Targe
   if (mode === 'kill') return throughFault(protocol, await started(startNode(protocol, 'kill')));
   if (mode === 'failover') return throughFault(protocol, await started(startCluster(protocol)));
   if (!['original', 'cluster', 'self'].includes(mode)) throw new Error(`Unknown mode ${mode}: see README.md.`);
-  const original = await started(startOriginal(protocol));
+  const original = await started(startOriginal(protocol, version));
   if (mode === 'self') return againstOriginal(protocol, original, original);
   const ours = await started(mode === 'cluster' ? startCluster(protocol) : startNode(protocol, 'kill'));
   return againstOriginal(protocol, original, ours);
 }
 
-async function runMode(protocol: Protocol<unknown>, mode: string, compare: Comparison): Promise<void> {
+async function runMode(
+  protocol: Protocol<unknown>,
+  mode: string,
+  compare: Comparison,
+  version?: string,
+): Promise<void> {
   const began = performance.now();
   const chosen = FAULTS.includes(mode) ? seedsOfFault(mode) : seeds;
   const failures: { seed: number; steps: Steps; lines: string[] }[] = [];
@@ -68,7 +87,8 @@ async function runMode(protocol: Protocol<unknown>, mode: string, compare: Compa
   passed += chosen.length - failures.length;
   failed += failures.length;
   const seconds = Math.round((performance.now() - began) / 1000);
-  console.log(`${protocol.name}, ${mode}: ${failures.length} of ${chosen.length} scenarios differ (${seconds} s)`);
+  const title = [protocol.name, mode, version].filter(Boolean).join(', ');
+  console.log(`${title}: ${failures.length} of ${chosen.length} scenarios differ (${seconds} s)`);
   for (const [at, failure] of failures.entries()) {
     const shrunk = at < Number(flags.shrink) ? await shrink(failure.steps, compare) : undefined;
     console.log(`seed ${failure.seed}:`);

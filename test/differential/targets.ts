@@ -10,6 +10,7 @@ import type { Protocol } from './protocol.ts';
 export interface Target {
   readonly isOriginal: boolean;
   port(): number;
+  httpPort(): number | undefined;
   stop(): Promise<void>;
 }
 
@@ -20,9 +21,14 @@ export interface FaultTarget extends Target {
   repair(): Promise<void>;
 }
 
-export async function startOriginal(protocol: Protocol<unknown>): Promise<Target> {
-  const broker = await protocol.startOriginal();
-  return { isOriginal: true, port: () => broker.port, stop: () => broker.stop() };
+export async function startOriginal(protocol: Protocol<unknown>, version?: string): Promise<Target> {
+  const broker = await protocol.startOriginal(version);
+  return {
+    isOriginal: true,
+    port: () => broker.port,
+    httpPort: () => broker.managementPort,
+    stop: () => broker.stop(),
+  };
 }
 
 /** One node, whose fault is a clean restart or a kill -9 and a start. */
@@ -36,6 +42,7 @@ export async function startNode({ name, sets }: Protocol<unknown>, ending: 'stop
   return {
     isOriginal: false,
     port: () => ports[name],
+    httpPort: () => admin,
     async fault() {
       await node[ending]();
       node = new ServerProcess(options);
@@ -56,12 +63,14 @@ export async function startCluster({ name, sets }: Protocol<unknown>): Promise<F
   const nodes = new ClusterNodes({ folder, sets: onJournal, amqp: name === 'amqp' });
   await nodes.begin();
   let [down, faults, connections] = [0, 0, 0];
+  const nextNode = (): number => {
+    const running = nodes.others(down);
+    return running[connections++ % running.length];
+  };
   return {
     isOriginal: false,
-    port() {
-      const running = nodes.others(down);
-      return nodes.portsOf(running[connections++ % running.length])[name];
-    },
+    port: () => nodes.portsOf(nextNode())[name],
+    httpPort: () => nodes.portsOf(nextNode()).admin,
     async fault() {
       down = nodes.ids[faults++ % nodes.ids.length];
       await nodes.node(down).kill();

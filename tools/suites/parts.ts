@@ -148,7 +148,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   differential: {
     what: 'generated scenarios give the same results as on the original brokers, also under faults',
-    needs: ['commands mosquitto', 'rabbitmq', 'kafka'],
+    needs: ['commands mosquitto', 'rabbitmq', 'rabbitmq-4', 'kafka'],
     run: 'node test/differential/run.ts',
   },
   qpid: { what: 'Qpid Proton and Qpid JMS, over AMQP 1.0', needs: ['qpid'], run: 'vitest run --project qpid' },

@@ -44,7 +44,7 @@ export const CI: readonly Step[] = [
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'quick', maySkip: true, minutes: 16 },
   { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], alone: true, minutes: 16 },
-  { suite: 'differential', flags: ['--modes', 'original,kill', '--scenarios', '30'], minutes: 20 },
+  { suite: 'differential', flags: ['--modes', 'original,kill', '--original', '4.2', '--scenarios', '30'], minutes: 20 },
   { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables', minutes: 20 },
   { suite: 'amqp-suites', minutes: 16 },

@@ -2,10 +2,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp, { type Channel, type ChannelModel, type Message } from 'amqplib';
 import type { Broker } from '../protocol.ts';
+import { request } from './management.ts';
 import { type Prediction, priorityOf } from './model.ts';
-import { type Binding, type ChannelOptions, isQueue, type Publish, type QueueOptions, type Step } from './steps.ts';
+import {
+  type Binding,
+  type ChannelOptions,
+  type Definition,
+  isQueue,
+  type Publish,
+  type QueueOptions,
+  type Step,
+} from './steps.ts';
 
 const IDLE_MS = 150;
+/** See {@link Client.waitForQuorumLog}. */
+const BARRIER = 'q9';
 /**
  * The ids of the transaction methods, for which amqplib has no API. The id of each reply is the method's id plus one.
  */
@@ -22,17 +33,20 @@ export class Inbox {
 export class Client {
   readonly #broker: Broker;
   readonly #inbox: Inbox;
+  readonly #vhost: string;
   #connection!: ChannelModel;
   #channel!: Channel;
   #options: ChannelOptions = {};
 
-  constructor(broker: Broker, inbox: Inbox) {
+  constructor(broker: Broker, inbox: Inbox, vhost: string) {
+    this.#vhost = vhost;
     this.#broker = broker;
     this.#inbox = inbox;
   }
 
   async connect(options: ChannelOptions = {}): Promise<void> {
-    this.#connection = await amqp.connect(`amqp://127.0.0.1:${this.#broker.port()}?heartbeat=0`, { noDelay: true });
+    const url = `amqp://127.0.0.1:${this.#broker.port()}/${this.#vhost}?heartbeat=0`;
+    this.#connection = await amqp.connect(url, { noDelay: true });
     // errors can be ignored here, because the next call fails too
     this.#connection.on('error', () => {});
     await this.#open(options);
@@ -77,24 +91,40 @@ export class Client {
     return false;
   }
 
+  /**
+   * RabbitMQ counts a quorum queue without waiting for the commands that are being written. All its quorum queues share
+   * one write-ahead log, so those commands are written once another queue has completed a later one.
+   */
+  async waitForQuorumLog(): Promise<void> {
+    await this.#channel.assertQueue(this.#name(BARRIER), { arguments: { 'x-queue-type': 'quorum' } });
+    await this.#channel.purgeQueue(this.#name(BARRIER));
+  }
+
   async #send(step: Step, { flow, subjects }: Prediction): Promise<unknown> {
     const channel = this.#channel;
     const name = this.#name('queue' in step ? step.queue : 'exchange' in step ? step.exchange : '');
     switch (step.do) {
       case 'declareExchange': {
-        const options = { autoDelete: step.autoDelete, alternateExchange: this.#name(step.alternate) };
+        const options = {
+          autoDelete: step.autoDelete,
+          internal: step.internal,
+          alternateExchange: this.#name(step.alternate),
+        };
         return void (await channel.assertExchange(name, step.type, options));
       }
       case 'deleteExchange':
         return await channel.deleteExchange(name, step);
       case 'declareQueue':
         // an existing queue is redeclared with its current options
-        return await channel.assertQueue(name, this.#queueOptions(flow.state.queues.get(step.queue) ?? step));
+        return await channel.assertQueue(name, this.#queueOptions(flow.state.queues.get(step.queue)?.declared ?? step));
       case 'deleteQueue':
         return await channel.deleteQueue(name, step);
       case 'bind':
       case 'unbind':
         return await this.#bind(step.do, step);
+      case 'setPolicy':
+      case 'deletePolicy':
+        return await this.#changePolicy(step);
       case 'publish':
         return await Promise.all(step.bodies.map((body) => this.#publish(step, body)));
       case 'get': {
@@ -150,8 +180,20 @@ export class Client {
     return this.#channel[method](this.#name(destination), this.#name(source), key, { key });
   }
 
-  async #publish({ exchange, key, mandatory, priority, expires }: Publish, body: string): Promise<string> {
-    const options = { mandatory, priority, expiration: expires ? 0 : undefined, headers: { key } };
+  #changePolicy(step: Step & { do: 'setPolicy' | 'deletePolicy' }): Promise<number> {
+    const path = `${step.operator ? 'operator-policies' : 'policies'}/${this.#vhost}/p${step.priority}`;
+    if (step.do === 'deletePolicy') return request(this.#broker, 'DELETE', path);
+    return request(this.#broker, 'PUT', path, {
+      pattern: `${step.pattern}$`,
+      priority: step.priority,
+      'apply-to': step.operator ? 'queues' : 'all',
+      definition: this.#definition(step.definition),
+    });
+  }
+
+  async #publish({ exchange, key, cc, bcc, mandatory, priority, expires }: Publish, body: string): Promise<string> {
+    const [CC, BCC] = [this.#name(cc), this.#name(bcc)];
+    const options = { mandatory, priority, expiration: expires ? 0 : undefined, headers: { key }, CC, BCC };
     const confirm = Promise.withResolvers<string>();
     const channel = this.#channel as amqp.ConfirmChannel; // a channel without confirms ignores the callback
     channel.publish(this.#name(exchange), this.#name(key), Buffer.from(body), options, (error) =>
@@ -185,15 +227,26 @@ export class Client {
   }
 
   #queueOptions(options: QueueOptions): amqp.Options.AssertQueue {
-    const { durable = false, exclusive, autoDelete, maxLength, maxPriority } = options;
+    const { durable = false, exclusive, autoDelete, maxPriority } = options;
     const extensions = {
-      'x-max-length-bytes': options.maxBytes,
-      'x-overflow': options.overflow,
-      'x-dead-letter-exchange': this.#name(options.deadLetterExchange),
-      'x-dead-letter-routing-key': this.#name(options.deadLetterKey),
+      ...Object.fromEntries(Object.entries(this.#definition(options)).map(([key, value]) => [`x-${key}`, value])),
+      'x-queue-type': options.quorum && 'quorum',
       'x-single-active-consumer': options.singleActiveConsumer,
     };
-    return { durable, exclusive, autoDelete, maxLength, maxPriority, arguments: extensions };
+    return { durable, exclusive, autoDelete, maxPriority, arguments: extensions };
+  }
+
+  #definition(definition: Definition): object {
+    return {
+      'max-length': definition.maxLength,
+      'max-length-bytes': definition.maxBytes,
+      overflow: definition.overflow,
+      'dead-letter-exchange': this.#name(definition.deadLetterExchange),
+      'dead-letter-routing-key': this.#name(definition.deadLetterKey),
+      'delivery-limit': definition.deliveryLimit,
+      'message-ttl': definition.messageTtl,
+      'alternate-exchange': this.#name(definition.alternate),
+    };
   }
 
   /** Adds the prefix to the name of a queue or an exchange. */

@@ -28,7 +28,10 @@ export class Flow {
   }
 
   /** @returns false if the queue refuses the message */
-  enqueue(queue: Queue, message: Message, cause: Cause): boolean {
+  enqueue(queue: Queue, arrived: Message, cause: Cause): boolean {
+    const message = { ...arrived, expires: arrived.expires || queue.messageTtl === 0 };
+    // a message that is about to expire may still count towards the limit
+    requirePlayable(!(message.expires && isLimited(queue) && this.#arrivals.has(queue)));
     this.#recordInput(queue, cause);
     const hasConsumer = this.#nextConsumer(queue) !== undefined;
     requirePlayable(!(message.expires && (hasConsumer || (queue.maxPriority && queue.ready.length > 0))));
@@ -68,7 +71,8 @@ export class Flow {
     const queues = new Set(deliveries.map(({ queue }) => queue).filter((queue) => this.#exists(queue)));
     for (const { queue, message } of deliveries.filter(({ queue }) => queues.has(queue)))
       if (outcome === 'reject') this.#deadLetter(queue, message, 'rejected', [action]);
-      else if (outcome === 'requeue') queue.ready.push({ ...message, isRedelivered: true });
+      else if (outcome === 'requeue') this.#requeue(queue, message, [action]);
+    for (const queue of queues) requireOneQuorumResult(queue, deliveries, outcome);
     for (const queue of action === 'close' ? [] : queues) {
       // RabbitMQ settles the deliveries of each consumer, and of each get, separately and in any order
       const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
@@ -131,9 +135,21 @@ export class Flow {
     if (this.touched.at(-1) !== queue) this.touched.push(queue);
   }
 
+  #requeue(queue: Queue, message: Message, cause: Cause): void {
+    const { quorum, deliveryLimit = Infinity, ready } = queue;
+    requirePlayable(deliveryLimit === Infinity || !Number.isNaN(message.returns));
+    if (message.returns >= deliveryLimit) return void this.#deadLetter(queue, message, 'delivery_limit', cause);
+    // RabbitMQ puts it behind the other requeued messages, and 3.10 behind all messages unless there is a limit
+    const ahead = ready.filter(({ isRedelivered }) => quorum && (isRedelivered || deliveryLimit === Infinity));
+    requirePlayable(ahead.every(({ serial }) => serial < message.serial));
+    ready.push({ ...message, isRedelivered: true, returns: message.returns + 1 });
+  }
+
   #dispatch(queue: Queue, cause: Cause): void {
     const rank = ({ priority }: Message): number => Math.min(priority, queue.maxPriority ?? 0);
     queue.ready.sort((a, b) => rank(b) - rank(a) || a.serial - b.serial);
+    // RabbitMQ 3.10 reverses the dead letters that a quorum queue drops at once
+    if (queue.quorum && queue.deadLetterExchange !== undefined) requirePlayable(!exceeds(queue, queue.ready.slice(1)));
     for (let [message] = queue.ready; message !== undefined; [message] = queue.ready) {
       const consumer = this.#nextConsumer(queue);
       if (message.expires) {
@@ -156,8 +172,9 @@ export class Flow {
   #deadLetter(from: Queue, message: Message, reason: string, cause: Cause): void {
     if (from.deadLetterExchange === undefined) return;
     const deaths = [{ queue: from.name, reason }, ...message.deaths];
-    const key = from.deadLetterKey ?? message.key;
-    this.#deadLetters.push({ from, cause, message: { ...message, key, deaths, expires: false, isRedelivered: false } });
+    const keys = from.deadLetterKey === undefined ? message.keys : [from.deadLetterKey];
+    const letter = { ...message, keys, deaths, expires: false, isRedelivered: false, returns: 0 };
+    this.#deadLetters.push({ from, cause, message: letter });
   }
 
   /** No two consumers have the same priority, because the round-robin order among equal consumers is unspecified. */
@@ -192,8 +209,14 @@ export function overflows(queue: Queue, requeued: readonly Message[] = []): bool
   return dropsHead(queue) && exceeds(queue, [...queue.ready, ...requeued]);
 }
 
-function dropsHead({ overflow = 'drop-head' }: Queue): boolean {
+export function dropsHead({ overflow = 'drop-head' }: Queue): boolean {
   return overflow === 'drop-head';
+}
+
+/** A quorum queue takes back the deliveries of each consumer and get separately, also when their channel closes. */
+function requireOneQuorumResult(queue: Queue, deliveries: readonly Delivery[], outcome: Outcome): void {
+  const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
+  requirePlayable(!queue.quorum || outcome !== 'requeue' || parts.size === 1);
 }
 
 function exceeds({ maxLength = Infinity, maxBytes = Infinity }: Queue, messages: readonly Message[]): boolean {

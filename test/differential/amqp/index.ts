@@ -1,4 +1,4 @@
-/** AMQP 0-9-1 scenarios, compared with RabbitMQ's classic queues. */
+/** AMQP 0-9-1 scenarios, compared with RabbitMQ. */
 import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate } from './generate.ts';
@@ -8,8 +8,9 @@ import type { Step } from './steps.ts';
 export const protocol: Protocol<Step> = {
   name: 'amqp',
   sets: [],
-  batchSize: 100,
-  startOriginal: () => startRabbitMq(),
+  batchSize: 50,
+  versions: ['3.10', '4.2'],
+  startOriginal: (version: '3.10' | '4.2') => startRabbitMq({ version, withManagement: true }),
   generate,
   play,
   withoutRedelivery: (transcript) =>

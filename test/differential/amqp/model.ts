@@ -2,8 +2,9 @@
  * A model of a broker. It determines which steps have only one valid result, and what the player must wait for after
  * each. The transcript comes from the real broker. Mode `self` checks the model against RabbitMQ.
  */
-import { Flow, overflows } from './flow.ts';
-import { deleteExchange, isBound, removeBindings, route } from './routing.ts';
+import { dropsHead, Flow, overflows } from './flow.ts';
+import { effectiveRules } from './policies.ts';
+import { addressOf, deleteExchange, isBound, removeBindings, route } from './routing.ts';
 import { type Channel, type Delivery, type Queue, requirePlayable, type State, UnplayableStepError } from './state.ts';
 import { type Binding, type ChannelOptions, CLIENTS, isQueue, type Publish, type Step } from './steps.ts';
 
@@ -18,7 +19,16 @@ export interface Prediction {
 }
 
 export function initialState(): State {
-  return { exchanges: new Map(), queues: new Map(), channels: CLIENTS.map(() => channel({})), bindings: [], serial: 0 };
+  const channels = CLIENTS.map(() => channel({}));
+  return {
+    exchanges: new Map(),
+    queues: new Map(),
+    policies: new Map(),
+    wasQuorum: {},
+    channels,
+    bindings: [],
+    serial: 0,
+  };
 }
 
 /** Predicts the effects of a step. @returns undefined if the step cannot be played (see {@link UnplayableStepError}) */
@@ -29,7 +39,9 @@ export function predict(before: State, move: Move): Prediction | undefined {
     flow.finish();
     // nothing confirms that the broker has noticed a lost connection, so the counts have to show it
     if (['dropLink', 'closeConnection', 'interrupt'].includes(move.do))
-      for (const queue of flow.touched) requirePlayable(countsOf(queue) !== countsOf(before.queues.get(queue.name)));
+      for (const queue of flow.touched)
+        for (const isOriginal of [false, true])
+          requirePlayable(countsOf(flow.state, queue.name, isOriginal) !== countsOf(before, queue.name, isOriginal));
     return { flow, subjects };
   } catch (error) {
     if (error instanceof UnplayableStepError) return undefined;
@@ -37,8 +49,22 @@ export function predict(before: State, move: Move): Prediction | undefined {
   }
 }
 
-export function countsOf(queue: Queue | undefined): string {
-  return queue === undefined ? 'missing' : `${queue.ready.length} ready, ${queue.consumers.length} consumers`;
+export function countsOf(state: State, name: string, isOriginal: boolean): string {
+  const queue = state.queues.get(name);
+  if (queue === undefined) return 'missing';
+  const consumers = queue.consumers.length + (isOriginal ? extraConsumersOf(state, queue) : 0);
+  return `${queue.ready.length} ready, ${consumers} consumers`;
+}
+
+/**
+ * How RabbitMQ's consumer count differs from ours. Its quorum queues count each get and each cancelled consumer until
+ * their deliveries are settled, and omit those that wait behind a single active consumer.
+ */
+function extraConsumersOf({ channels }: State, queue: Queue): number {
+  const held = channels.flatMap((each) => each.held).filter((each) => queue.quorum && each.queue === queue);
+  const former = held.filter(({ consumer }) => consumer === undefined || !queue.consumers.includes(consumer));
+  const waiting = queue.quorum && queue.singleActiveConsumer ? queue.consumers.slice(1) : [];
+  return new Set(former.map((each) => each.consumer ?? each)).size - waiting.length;
 }
 
 /** A consumer's tag is the number of its step, which also makes its priority unique. */
@@ -53,6 +79,7 @@ function apply(flow: Flow, step: Move): string[] | undefined {
   if (step.do === 'settle') return settle(flow, step);
   if (step.do === 'cancel') return cancel(flow, step);
   if (step.do === 'interrupt') interrupt(flow);
+  else if (step.do === 'setPolicy' || step.do === 'deletePolicy') changePolicy(flow, step);
   else if ('source' in step) bind(flow, step);
   else if (step.do === 'declareExchange') {
     requirePlayable(!state.exchanges.has(step.exchange));
@@ -63,6 +90,7 @@ function apply(flow: Flow, step: Move): string[] | undefined {
     else deleteExchange(state, step.exchange);
   } else if (step.do === 'publish') {
     requirePlayable(step.exchange === '' || state.exchanges.has(step.exchange));
+    requirePlayable(!state.exchanges.get(step.exchange)?.internal);
     if (own.transactional) own.publishes.push({ publish: step, route: routeOf(state, step) });
     else publish(flow, step);
   } else if (step.do === 'recover') flow.settle(step.client, unsettled(own), 'requeue', 'recover');
@@ -77,10 +105,16 @@ function apply(flow: Flow, step: Move): string[] | undefined {
 function onQueue(flow: Flow, step: Extract<Step, { queue: string }>): string[] | undefined {
   const { client } = step;
   const queue = flow.state.queues.get(step.queue);
+  if (queue?.quorum) requirePlayable(isComparableOnQuorumQueue(flow.state, queue, step));
   if (queue === undefined) {
     requirePlayable(step.do === 'declareQueue');
+    // RabbitMQ closes a connection whose channel has used the name for another type of queue
+    flow.state.wasQuorum[step.queue] ??= step.quorum === true;
+    requirePlayable(flow.state.wasQuorum[step.queue] === (step.quorum === true));
     const owner = step.exclusive ? client : undefined;
-    flow.state.queues.set(step.queue, { ...step, name: step.queue, owner, ready: [], consumers: [] });
+    const created = { ...step, declared: step, step: flow.step, name: step.queue, owner, ready: [], consumers: [] };
+    flow.state.queues.set(step.queue, created);
+    applyPolicies(flow.state, created);
   } else if (isLocked(queue, client)) refuse(flow, step);
   else if (step.do === 'consume') return consume(flow, queue, step);
   else if (step.do === 'get') flow.get(queue, client, step.noAck ?? false);
@@ -91,6 +125,39 @@ function onQueue(flow: Flow, step: Extract<Step, { queue: string }>): string[] |
     if ((step.ifEmpty && queue.ready.length > 0) || (step.ifUnused && queue.consumers.length > 0)) refuse(flow, step);
     else flow.delete(queue);
   }
+}
+
+/** Our quorum queues serve the other requests as classic queues do, and RabbitMQ's do not. */
+function isComparableOnQuorumQueue(state: State, queue: Queue, step: Step): boolean {
+  if (step.do === 'consume')
+    return !step.exclusive && !(step.noAck && step.prefetch) && !state.channels[step.client].sharedPrefetch;
+  if (step.do === 'declareQueue') return extraConsumersOf(state, queue) === 0;
+  if (step.do === 'deleteQueue') return !step.ifEmpty && !step.ifUnused;
+  // the reply to a get still counts the expired messages that follow
+  return !(step.do === 'get' && (queue.singleActiveConsumer || queue.ready[1]?.expires));
+}
+
+function changePolicy(flow: Flow, step: StepOf<'setPolicy' | 'deletePolicy'>): void {
+  const { policies, queues } = flow.state;
+  const id = `${step.operator} ${step.priority}`;
+  if (step.do === 'setPolicy') policies.set(id, step);
+  else requirePlayable(policies.delete(id));
+  for (const queue of queues.values()) if (applyPolicies(flow.state, queue)) flow.change(queue, 'policy');
+}
+
+/** @returns whether the queue's rules have changed */
+function applyPolicies(state: State, queue: Queue): boolean {
+  const before = { ...queue };
+  Object.assign(queue, effectiveRules(state, queue));
+  // RabbitMQ applies the new length, the new size and the new `overflow` one after the other, and drops in between
+  const between = { ...queue, overflow: before.overflow };
+  requirePlayable(dropsHead(queue) || !overflows(between));
+  // RabbitMQ's quorum queues accept some messages beyond a `reject-publish` limit
+  requirePlayable(!queue.quorum || dropsHead(queue));
+  // RabbitMQ applies a new TTL only to new messages
+  const isEmpty = queue.ready.length === 0 && state.channels.every((each) => heldOf(each, queue).length === 0);
+  requirePlayable(queue.messageTtl === undefined || isEmpty);
+  return JSON.stringify(queue) !== JSON.stringify(before);
 }
 
 function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
@@ -108,8 +175,9 @@ function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
 }
 
 /** @returns true if no queue refused a message */
-function publish(flow: Flow, { exchange, key, bodies, priority = 0, expires = false }: Publish): boolean {
-  const common = { key, header: key, priority, expires, serial: 0, isRedelivered: false, deaths: [] };
+function publish(flow: Flow, step: Publish): boolean {
+  const { exchange, bodies, priority = 0, expires = false } = step;
+  const common = { ...addressOf(step), priority, expires, serial: 0, isRedelivered: false, returns: 0, deaths: [] };
   const queues = route(flow.state, exchange, common);
   requirePlayable(!expires || bodies.length === 1);
   return bodies
@@ -171,6 +239,8 @@ function commit(flow: Flow, client: number): void {
 
 /** Models a fault: all clients lose their connections, in any order. */
 function interrupt(flow: Flow): void {
+  for (const each of flow.state.channels)
+    each.held = each.held.map((delivery) => ({ ...delivery, message: { ...delivery.message, returns: NaN } }));
   const held = flow.state.channels.flatMap((each, client) => each.held.map((delivery) => ({ ...delivery, client })));
   for (const queue of flow.state.queues.values()) {
     const requeued = held.filter((each) => each.queue === queue);
@@ -229,7 +299,9 @@ function isLocked(queue: Queue | undefined, client: number): boolean {
  * Describes where a publish would be routed now. A commit is playable only if this has not changed, because RabbitMQ
  * routes a transaction's message when it is published, whereas our broker routes it at the commit.
  */
-function routeOf(state: State, { exchange, key }: Publish): string {
-  const queues = route(state, exchange, { key, header: key });
-  return `${exchange === '' || state.exchanges.has(exchange)} ${queues.map(({ name }) => name)}`;
+function routeOf(state: State, step: Publish): string {
+  const { exchange } = step;
+  const queues = route(state, exchange, addressOf(step));
+  const isOpen = exchange === '' || (state.exchanges.has(exchange) && !state.exchanges.get(exchange)?.internal);
+  return `${isOpen} ${queues.map((queue) => queue.step)}`;
 }

@@ -4,6 +4,7 @@ import { eventually } from '../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client, Inbox } from './client.ts';
 import { isLimited, queuesOf } from './flow.ts';
+import { request } from './management.ts';
 import { countsOf, initialState, type Prediction, predict } from './model.ts';
 import type { Queue } from './state.ts';
 import { CLIENTS, type Step } from './steps.ts';
@@ -13,11 +14,15 @@ export const AFTER_FAULT = ' (possibly redelivered)';
 const TIMEOUT_MS = 30_000;
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
-  const player = new Player(broker);
+  // a policy makes RabbitMQ rewrite the queues of its virtual host, and the barrier queue is deleted with the host
+  const vhost = steps.some((step) => step.do === 'setPolicy' || ('quorum' in step && step.quorum)) ? broker.prefix : '';
+  const player = new Player(broker, vhost);
   try {
+    if (vhost !== '') await request(broker, 'PUT', `vhosts/${vhost}`, {});
     await Promise.all(player.clients.map((client) => client.connect()));
     for (const step of steps) await (step.do === 'interrupt' ? player.interrupt() : player.step(step));
     await player.cleanUp();
+    if (vhost !== '') await request(broker, 'DELETE', `vhosts/${vhost}`);
     return player.transcript;
   } catch (error) {
     throw new Error(`${error}, after:\n${Object.values(player.transcript).flat().join('\n')}`);
@@ -37,9 +42,9 @@ class Player {
   #deliveries = 0;
   #wasInterrupted = false;
 
-  constructor(broker: Broker) {
+  constructor(broker: Broker, vhost: string) {
     this.#broker = broker;
-    this.clients = CLIENTS.map(() => new Client(broker, this.#inbox));
+    this.clients = CLIENTS.map(() => new Client(broker, this.#inbox, vhost));
   }
 
   async step(step: Step): Promise<void> {
@@ -58,6 +63,7 @@ class Player {
     await this.#deleteQueues((queue) => this.#dependsOnFault(queue));
     if (predict(this.#state, move) === undefined)
       await this.#deleteQueues((queue) => isLimited(queue) || queue.ready.some(({ expires }) => expires));
+    if (predict(this.#state, move) === undefined) await this.#deleteQueues(({ quorum = false }) => quorum);
     const prediction = predict(this.#state, move);
     if (prediction === undefined) throw new Error('the model cannot predict the interrupt');
     this.#begin(move, prediction);
@@ -105,14 +111,23 @@ class Player {
         await wait(`${name} to be deleted`, () => this.clients[actor].isMissing(name), true);
     for (const queue of flow.touched) {
       const client = this.clients[queue.owner ?? actor];
-      await wait(`${queue.name} to have ${countsOf(queue)}`, () => client.counts(queue.name), countsOf(queue));
+      const counts = countsOf(flow.state, queue.name, this.#broker.isOriginal);
+      const counted = (): Promise<void> =>
+        wait(`${queue.name} to have ${counts}`, () => client.counts(queue.name), counts);
+      await counted();
+      if (queue.quorum && this.#broker.isOriginal) await client.waitForQuorumLog().then(counted);
     }
     for (const tag of flow.cancelled) await wait(`${tag} to be cancelled`, () => cancelled.has(tag), true);
-    for (const { id, message } of flow.deliveries) {
+    for (const { id, queue, message } of flow.deliveries) {
       await wait(`delivery ${id}`, () => deliveries.has(id), true);
       const actual = deliveries.get(id) as Message; // it has arrived
       const flag = this.#wasInterrupted && !message.isRedelivered ? AFTER_FAULT : ' (redelivered)';
-      this.#record(`${id}: ${describe(actual)}${actual.fields.redelivered ? flag : ''}`);
+      // RabbitMQ 4.2 carries a dead letter's delivery count from one quorum queue into the next
+      const mayInheritCount = queue.quorum && message.deaths.length > 0;
+      const isFlagged = actual.fields.redelivered && (message.isRedelivered || !mayInheritCount);
+      this.#record(`${id}: ${describe(actual)}${isFlagged ? flag : ''}`);
+      if (queue.quorum && message.returns > 0 && !mayInheritCount)
+        this.#record(`count ${actual.properties.headers?.['x-delivery-count']}`);
     }
     // in a cluster, a channel's other queues learn slightly later that its shared credit is used up
     for (const [client, { sharedPrefetch }] of flow.state.channels.entries())
@@ -143,5 +158,7 @@ function describe({ content, fields, properties: { priority, expiration, headers
   });
   const first = ['reason', 'queue', 'exchange'].map((part) => headers[`x-first-death-${part}`]);
   const history = newest === undefined ? '' : `, ${[newest, ...older.sort()].join('; ')}, first ${first}`;
-  return `${content} from ${fields.exchange}/${fields.routingKey}, ${[priority, expiration]}${history}`;
+  // RabbitMQ 4.2 keeps `CC` when a dead letter gets a new routing key
+  const copies = [newest === undefined && headers.CC, headers.BCC];
+  return `${content} from ${fields.exchange}/${fields.routingKey}, ${[priority, expiration, copies]}${history}`;
 }

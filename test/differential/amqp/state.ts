@@ -1,9 +1,12 @@
 /** The model's state. It is plain data, so that a step can be tried on a copy. */
-import type { Binding, ChannelOptions, ExchangeOptions, Outcome, Publish, QueueOptions } from './steps.ts';
+import type { Binding, ChannelOptions, ExchangeOptions, Outcome, Policy, Publish, QueueOptions } from './steps.ts';
 
 export interface State {
   readonly exchanges: Map<string, ExchangeOptions>;
   readonly queues: Map<string, Queue>;
+  readonly policies: Map<string, Policy>;
+  /** By name, also for deleted queues. */
+  readonly wasQuorum: Record<string, boolean>;
   /** By client. */
   readonly channels: Channel[];
   bindings: Binding[];
@@ -11,8 +14,12 @@ export interface State {
   serial: number;
 }
 
+/** Its own options include the effect of policies. */
 export interface Queue extends QueueOptions {
   readonly name: string;
+  /** The step that created it. */
+  readonly step: number;
+  readonly declared: QueueOptions;
   /** The client that declared it, if it is exclusive. */
   readonly owner?: number;
   ready: Message[];
@@ -24,11 +31,13 @@ export interface Message {
   /** Its position in its queue. */
   readonly serial: number;
   readonly bytes: number;
-  readonly key: string;
+  readonly keys: readonly string[];
   readonly header: string;
   readonly priority: number;
   readonly expires: boolean;
   readonly isRedelivered: boolean;
+  /** How often it was requeued. NaN if a client held it at the interrupt, because a crash does not count. */
+  readonly returns: number;
   /** Newest first. */
   readonly deaths: readonly { readonly queue: string; readonly reason: string }[];
 }

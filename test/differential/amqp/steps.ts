@@ -11,6 +11,8 @@ export type Action =
   | ({ readonly do: 'declareQueue'; readonly queue: string } & QueueOptions)
   | { readonly do: 'deleteQueue'; readonly queue: string; readonly ifUnused?: boolean; readonly ifEmpty?: boolean }
   | ({ readonly do: 'bind' | 'unbind' } & Binding)
+  | ({ readonly do: 'setPolicy' } & Policy)
+  | ({ readonly do: 'deletePolicy' } & PolicyId)
   | Publish
   | { readonly do: 'get'; readonly queue: string; readonly noAck?: boolean }
   | Consume
@@ -35,19 +37,43 @@ export interface ExchangeOptions {
   readonly type: 'direct' | 'fanout' | 'topic' | 'headers';
   readonly autoDelete?: boolean;
   readonly alternate?: string;
+  readonly internal?: boolean;
 }
 
-export interface QueueOptions {
+export interface QueueOptions extends QueueRules {
+  readonly quorum?: boolean;
   readonly durable?: boolean;
   readonly exclusive?: boolean;
   readonly autoDelete?: boolean;
+  readonly maxPriority?: number;
+  readonly singleActiveConsumer?: boolean;
+}
+
+/** What both an argument and a policy can set. */
+export interface QueueRules {
   readonly maxLength?: number;
   readonly maxBytes?: number;
   readonly overflow?: 'drop-head' | 'reject-publish' | 'reject-publish-dlx';
-  readonly maxPriority?: number;
   readonly deadLetterExchange?: string;
   readonly deadLetterKey?: string;
-  readonly singleActiveConsumer?: boolean;
+  readonly deliveryLimit?: number;
+  /** Only 0, which does not depend on timing. */
+  readonly messageTtl?: number;
+}
+
+/** A policy is named after its priority, because the choice among equal priorities is unspecified. */
+export interface PolicyId {
+  readonly priority: number;
+  readonly operator?: boolean;
+}
+
+export interface Policy extends PolicyId {
+  readonly pattern: string;
+  readonly definition: Definition;
+}
+
+export interface Definition extends QueueRules {
+  readonly alternate?: string;
 }
 
 /**
@@ -64,6 +90,9 @@ export interface Publish {
   readonly do: 'publish';
   readonly exchange: string;
   readonly key: string;
+  /** Further routing keys, in the headers `CC` and `BCC`. */
+  readonly cc?: string;
+  readonly bcc?: string;
   /** Sent without waiting for confirms in between. */
   readonly bodies: readonly string[];
   readonly mandatory?: boolean;
