@@ -22,11 +22,12 @@ export interface Change {
 
 /**
  * The key of the head row. Every change writes this row, so its revision shows how far a node has caught up. It sorts
- * first and so is listed first: a listing therefore includes every change up to the head row's revision.
+ * before all entries, so a listing includes every change up to the head row's revision.
  */
 export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
-const CLUSTER_NAME_KEY = 'cluster-name';
+/** Sorts before the head row, because 015ad3f6 takes its revision from the last listed row of the kind `head`. */
+const CLUSTER_NAME_KEY = '-cluster-name';
 const TIMEOUT_MS = 15_000;
 
 /**
