@@ -32,6 +32,7 @@ export {
   type MqttEndpoint as MqttEnd,
   type OnSkipped,
 } from './mqtt/bridge.ts';
+export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { mayNameTopic } from './mqtt/mapping/names.ts';

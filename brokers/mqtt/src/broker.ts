@@ -17,6 +17,7 @@ import {
 import {
   ConnectionGate,
   ConnectionSet,
+  GroupProgressStore,
   reserveTopics,
   TickBudget,
   usesSeveralInstances,
@@ -77,6 +78,7 @@ export class MqttBroker implements Broker {
   readonly #connections = new ConnectionSet<Connection>();
   readonly #clients = new Map<string, Connection>();
   readonly #retained: Retained;
+  readonly #groups: SharedGroups;
   readonly #clusterGroups: ClusterGroups | undefined;
   readonly #bridges: Bridges;
   readonly #gate: ConnectionGate;
@@ -163,7 +165,10 @@ export class MqttBroker implements Broker {
       released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
-    const groups = new SharedGroups(this.#feed, clock, queues);
+    const progress = ctx.meta && new GroupProgressStore({ meta: ctx.meta, storage, clock, random: ctx.random, logger });
+    void progress?.deleteExpired();
+    const groups = new SharedGroups(this.#feed, clock, queues, progress);
+    this.#groups = groups;
     if (cluster !== undefined)
       this.#clusterGroups = new ClusterGroups({
         groups,
@@ -317,7 +322,7 @@ export class MqttBroker implements Broker {
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
     await Promise.all(this.#listeners.map((listener) => listener.close?.()));
-    await this.#services.sessions.close();
+    await Promise.all([this.#closeGroups(), this.#services.sessions.close()]);
     await this.#services.events.close();
     this.#clusterGroups?.close();
     this.#feed.close();
@@ -325,6 +330,11 @@ export class MqttBroker implements Broker {
     await this.#retained.close();
     await this.#services.queues.release();
     this.#connections.clear();
+  }
+
+  async #closeGroups(): Promise<void> {
+    await this.#clusterGroups?.drain();
+    await this.#groups.close();
   }
 
   #accept(stream: Duplex, peer: Peer): void {

@@ -275,7 +275,7 @@ export class Connection implements SessionPort, TransportOwner {
     if (isGraceful) this.#log.debug(fields, 'an MQTT client has left');
     else this.#log.ended(fields, 'an MQTT connection has ended');
     const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
-    this.#persistent?.leave(end);
+    this.#persistent?.leave(end, this.session.unsentSharedIds());
     if (awayMs > 0) this.holdFeed(awayMs);
     this.#subscriber.leave(awayMs);
     if (this.#source) this.#services.events.disconnected(this.#source, disconnectReason(end, this.#takeover));

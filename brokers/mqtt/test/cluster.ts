@@ -1,5 +1,6 @@
 import { shardOf } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
+import { scopedMeta } from '@robustmq/core/internal';
 import { LocalNodes } from '@robustmq/core/testing';
 import { expect } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';
@@ -14,7 +15,14 @@ export class Cluster {
 
   async start(
     id,
-    { settings = {}, clock = systemClock, authenticator = undefined, authorize = undefined, ...options } = {},
+    {
+      settings = {},
+      clock = systemClock,
+      authenticator = undefined,
+      authorize = undefined,
+      isAlone = false,
+      ...options
+    } = {},
   ) {
     const { storage } = await this.#nodes.start(id, options);
     const process = { isDead: false };
@@ -24,6 +32,7 @@ export class Cluster {
       if (process.isDead) throw new StorageError('NODE_DOWN', 'the node was killed');
       return link.call(...request);
     };
+    const meta = scopedMeta(this.#nodes.meta, 'brokers/mqtt/');
     // timers of a dead node fire immediately
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
     const started = await startOn(storage, settings, {
@@ -31,7 +40,8 @@ export class Cluster {
       authenticator,
       authorize,
       node: id,
-      nodes: { ...nodeLinks, call },
+      nodes: isAlone ? undefined : { ...nodeLinks, call },
+      meta: { ...meta, commit: async (mutation) => (process.isDead ? { ok: false } : meta.commit(mutation)) },
     });
     const kill = async () => {
       process.isDead = true;

@@ -84,9 +84,9 @@ export function change(sessions: Sessions, command: SubscribeCommand | ChangeCom
  * nothing below the highest sent offset may be sent as a new message.
  */
 function forget(client: string, extras: SessionExtras | undefined, packetId: number, context: StepContext): void {
-  const place = extras?.flights.get(packetId)?.place;
+  const { place, isShared } = extras?.flights.get(packetId) ?? {};
   context.records.push(flightRecord(client, packetId, null));
-  if (extras === undefined || place === undefined) return;
+  if (extras === undefined || place === undefined || isShared) return;
   const done = new Map(extras.done);
   if (advanceDone(done, place)) context.records.push(doneRecord(client, [...done.values()]));
 }

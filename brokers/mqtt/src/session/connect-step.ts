@@ -80,7 +80,8 @@ function hasExpired(session: StoredSession | undefined, now: number): boolean {
 function resumedSession(sessions: Sessions, client: string, session: StoredSession): ResumedSession {
   const extras = sessions.extras(client);
   const done = new Map(extras?.done);
-  for (const { place } of extras?.flights.values() ?? []) if (place !== undefined) advanceDone(done, place);
+  for (const { place, isShared } of extras?.flights.values() ?? [])
+    if (place !== undefined && !isShared) advanceDone(done, place);
   return {
     ...positionsIn(session),
     filters: [...session.filters, ...(extras?.filters.values() ?? [])],

@@ -4,7 +4,7 @@ import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
 import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts';
 import type { InFlight } from './outbox.ts';
 import type { FoundSession, SessionChange, SessionEnd } from './port.ts';
-import type { Positions, StoredFilter, StoredShardOffset, StoredSource } from './records.ts';
+import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredSource } from './records.ts';
 import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { ConnectedSession, SessionHost } from './session-host.ts';
 
@@ -49,7 +49,7 @@ export class PersistentSession implements ConnectedSession {
 
   remember(change: SessionChange, then: () => void): void {
     if (change.type !== 'sending') this.#change(change, then);
-    else this.#change({ type: 'sending', packetId: change.flight.packetId, flight: sourceOf(change.flight) }, then);
+    else this.#change({ type: 'sending', packetId: change.flight.packetId, flight: storedFlight(change.flight) }, then);
   }
 
   /**
@@ -75,7 +75,9 @@ export class PersistentSession implements ConnectedSession {
     });
   }
 
-  leave({ expiry, will }: SessionEnd): void {
+  /** `reassigned`: the packet ids of messages that go back to their group, and must not also stay in the session. */
+  leave({ expiry, will }: SessionEnd, reassigned: readonly number[] = []): void {
+    for (const packetId of reassigned) this.#run({ type: 'forgotten', packetId, to: IGNORE_REPLY }, () => {});
     this.#options.host.unregister(this);
     const standing = this.#options.currentPositions(true);
     // a failure to store this is equivalent to a node crash: the client is disconnected either way
@@ -174,6 +176,10 @@ export function storedFilter(
     ...(identifier !== undefined && { identifier }),
     ...(where !== undefined && { where }),
   };
+}
+
+function storedFlight(flight: InFlight): StoredFlight {
+  return { ...sourceOf(flight), ...(flight.group && { isShared: true }) };
 }
 
 function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {

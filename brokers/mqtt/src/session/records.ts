@@ -117,6 +117,8 @@ export interface StoredSession extends Positions {
 export interface StoredFlight extends StoredSource {
   /** The client has received it. */
   readonly released?: true;
+  /** It comes from a shared subscription, and so says nothing about the position of the client's own. */
+  readonly isShared?: true;
 }
 
 /** Picks only the position fields. Spread over a stored session, the result also clears those that no longer apply. */

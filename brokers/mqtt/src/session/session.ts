@@ -123,6 +123,14 @@ export class Session implements DeliverySink, OutboxPort {
     return this.#outbox?.open(group) ?? [];
   }
 
+  /** The packet ids of shared subscriptions' QoS 2 messages that are being stored, and so were not sent yet. */
+  unsentSharedIds(): number[] {
+    const flights = [...(this.#outbox?.inFlight() ?? [])];
+    return flights.flatMap(({ group, state, packetId }) =>
+      group !== undefined && state === 'storing' ? packetId : [],
+    );
+  }
+
   /** Like {@link open}, but for use after the client has disconnected. */
   unacknowledgedAtDisconnect(group: GroupMembership): ShardOffset[] {
     return this.#outbox?.reassignableAfterDisconnect(group) ?? [];

@@ -1,19 +1,21 @@
 /**
  * Shared subscriptions in a cluster. Each group is hosted by one node, which reads for all members. A member polls that
  * node for messages, whichever node it is connected to. When the group moves to another node, its members continue
- * there from the group's last known positions.
+ * there from the group's last known positions, and skip what the previous host has stored as consumed.
  */
 
 import {
   type Clock,
+  isStorageError,
   type Logger,
   type Nodes,
   type Random,
   type Shard,
   type StorageAdapter,
+  StorageError,
   sleep,
 } from '@robustmq/core';
-import type { Service } from '@robustmq/core/internal';
+import { type Service, settlesWithin } from '@robustmq/core/internal';
 import { valueService } from '../../state/values.ts';
 import {
   type GroupRequest,
@@ -42,6 +44,8 @@ const POLL_MAX_MESSAGES = 32;
 const FULL_POLL_INTERVAL_MS = 500;
 const RETRY_MS = 50;
 const NOTIFY_ATTEMPTS = 10;
+/** How long a group's new host waits for the previous one, and a stopping node for the hosts of its members. */
+const HANDOVER_TIMEOUT_MS = 2000;
 
 export interface ClusterGroupsOptions {
   /** The groups hosted on this node. */
@@ -67,6 +71,7 @@ export class ClusterGroups {
   #count = 0;
   /** By group and member. */
   readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
+  readonly #leaving = new Set<Promise<void>>();
   readonly #service: GroupService;
   readonly #unregisterService: () => void;
 
@@ -81,7 +86,11 @@ export class ClusterGroups {
       isUp: (other) => this.#hosts.isUp(other),
     });
     this.#service = valueService(nodes, service);
+    options.groups.takeOver = async (id) => {
+      await Promise.all(this.#hosts.others().map((other) => this.#takeOver(id, other)));
+    };
     this.#unregisterService = this.#service.serve((request, from) => {
+      if (request.handOver !== undefined) return this.#handOver(request.handOver);
       if (request.forget !== undefined)
         options.groups.forget(request.forget.name, request.forget.filter, request.forget.clientId);
       if (request.leave !== undefined) this.#hosted.leave(request.leave);
@@ -118,7 +127,11 @@ export class ClusterGroups {
   leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly ShardOffset[], awayMs = 0): void {
     const id = groupId(name, filter);
     const memberships = this.#memberships.get(id);
-    void memberships?.get(member)?.leave(unacknowledged, awayMs);
+    const leaving = memberships?.get(member)?.leave(unacknowledged, awayMs);
+    if (leaving !== undefined) {
+      this.#leaving.add(leaving);
+      void leaving.then(() => this.#leaving.delete(leaving));
+    }
     memberships?.delete(member);
     if (memberships?.size === 0) this.#memberships.delete(id);
   }
@@ -129,11 +142,40 @@ export class ClusterGroups {
     return notifyHost({ ...this.#options, service: this.#service, home }, { forget: { name, filter, clientId } });
   }
 
+  /** Waits for the members that are leaving, and then hands over the groups that still have members. */
+  async drain(): Promise<void> {
+    await settlesWithin(this.#options.clock, HANDOVER_TIMEOUT_MS, Promise.all(this.#leaving));
+    this.#hosted.close();
+  }
+
   close(): void {
     for (const memberships of this.#memberships.values())
       for (const membership of memberships.values()) membership.stop();
     this.#hosted.close();
     this.#unregisterService();
+  }
+
+  async #takeOver(id: string, other: number): Promise<void> {
+    const { clock, node } = this.#options;
+    const deadline = clock.monotonic() + HANDOVER_TIMEOUT_MS;
+    while (this.#hosts.of(id) === node && clock.monotonic() < deadline) {
+      try {
+        await this.#service.call(other, { handOver: id }, { timeoutMs: HANDOVER_TIMEOUT_MS });
+        return;
+      } catch (error) {
+        if (!isStorageError(error, 'NOT_OWNER')) return; // the node is down, or does not run this broker
+      }
+      await sleep({ clock }, RETRY_MS);
+    }
+  }
+
+  /** @throws NOT_OWNER until this node agrees that the group has moved */
+  async #handOver(id: string): Promise<object> {
+    const { groups, node } = this.#options;
+    if (groups.has(id) && this.#hosts.of(id) === node)
+      throw new StorageError('NOT_OWNER', `node ${node} still serves the group ${id}`);
+    await this.#hosted.handOver(id);
+    return {};
   }
 }
 
@@ -155,6 +197,7 @@ class Membership implements GroupMembership {
   readonly #options: MembershipOptions;
   #positions: ReadonlyMap<Shard, number> | undefined;
   #since: number | undefined;
+  #receipt: string | undefined;
   #sequence = 0;
   #hasLeft = false;
   #wake = new AbortController();
@@ -238,14 +281,16 @@ class Membership implements GroupMembership {
       seat: this.#id,
       number: this.#sequence + 1,
       room: capacity,
+      receipt: this.#receipt,
       clientId: this.#member.clientId,
       held: (this.#member.held?.(this) ?? []).map(packShardOffset),
       ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),
     };
   }
 
-  #handleResponse({ messages, positions, since, startEpochs }: TakeResponse): void {
+  #handleResponse({ messages, positions, since, startEpochs, receipt }: TakeResponse): void {
     const { storage, logger } = this.#options;
+    this.#receipt = receipt ?? this.#receipt;
     if (positions !== undefined) {
       this.#positions = positionsIn(unpackShardOffsets(storage, positions));
       this.#since = since;

@@ -24,10 +24,14 @@ export interface TakeRequest {
   readonly positions?: readonly PackedShardOffset[];
   /** The `since` of the response that carried `positions`. */
   readonly since?: number | undefined;
+  /** The last `receipt` that the member got. */
+  readonly receipt?: string | undefined;
 }
 
 export interface TakeResponse {
   readonly messages: readonly (Omit<SharedDelivery, 'tail' | 'offset'> & { readonly place: PackedShardOffset })[];
+  /** Sent with messages, except by a node of an earlier release. It proves to the next host that they arrived. */
+  readonly receipt?: string | undefined;
   /** Where the group would resume if all members left now. Not in every response. */
   readonly positions?: readonly PackedShardOffset[];
   /** Sent with `positions`: the wall time in ms since which the group has missed no messages. */
@@ -55,6 +59,8 @@ export interface GroupRequest {
   readonly take?: TakeRequest;
   readonly leave?: LeaveRequest;
   readonly forget?: ForgetRequest;
+  /** The id of a group that now runs on the caller's node. A node of an earlier release ignores this. */
+  readonly handOver?: string;
 }
 
 export function packShardOffset({ shard, offset, hasFailed }: ShardOffset): PackedShardOffset {

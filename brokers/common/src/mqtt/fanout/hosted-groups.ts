@@ -9,7 +9,14 @@ import {
   type TakeResponse,
   unpackShardOffsets,
 } from './group-requests.ts';
-import type { GroupMember, ShardOffset, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
+import {
+  type GroupMember,
+  groupId,
+  type ShardOffset,
+  type SharedDelivery,
+  type SharedGroup,
+  type SharedGroups,
+} from './shared-groups.ts';
 
 /** How long a member's poll waits for a message. */
 const LONG_POLL_MS = 5000;
@@ -23,7 +30,7 @@ const MEMBER_TIMEOUT_MS = 5000;
 const MAX_WAITING_BYTES = 1024 * 1024;
 /**
  * Interval between position updates to a member, per shard that the group reads. Messages since the last update are
- * redelivered if another node takes over.
+ * redelivered if this node fails.
  */
 const POSITIONS_INTERVAL_PER_SHARD_MS = 10;
 const MIN_POSITIONS_INTERVAL_MS = 50;
@@ -32,6 +39,7 @@ export interface HostedGroupsOptions {
   readonly groups: SharedGroups;
   readonly storage: StorageAdapter;
   readonly clock: Clock;
+  readonly node: number;
   /** Whether this node hosts the group. */
   isHome(name: string, filter: string): boolean;
   isUp(node: number): boolean;
@@ -43,6 +51,7 @@ export class HostedGroups {
   /** By membership id. */
   readonly #members = new Map<string, RemoteMember>();
   #timer: Timer | undefined;
+  #isClosed = false;
 
   constructor(options: HostedGroupsOptions) {
     this.#options = options;
@@ -52,7 +61,7 @@ export class HostedGroups {
   take(request: TakeRequest, from: number): Promise<TakeResponse> {
     const { seat, name, subscription } = request;
     const { clock, isHome } = this.#options;
-    const here = (): boolean => isHome(name, subscription.filter);
+    const here = (): boolean => !this.#isClosed && isHome(name, subscription.filter);
     if (!here()) throw new StorageError('NOT_OWNER', `another node serves the group ${name}`);
     let member = this.#members.get(seat);
     if (member === undefined) {
@@ -69,7 +78,28 @@ export class HostedGroups {
       this.#remove(seat, member, member.left(unpackShardOffsets(this.#options.storage, held), number), awayMs);
   }
 
+  /** Stops a group here. Its members keep their messages, and continue at the next host. Never rejects. */
+  handOver(id: string): Promise<void> {
+    const members = [...this.#members].filter(([, member]) => member.groupId === id);
+    const group = members.find(([, member]) => member.group !== undefined)?.[1].group;
+    const positions = group && {
+      positions: packPositions(group.floor()),
+      since: group.since,
+      startEpochs: group.startEpochs,
+    };
+    const holders = new Map<string, readonly ShardOffset[]>();
+    for (const [, member] of members) if (member.receipt !== undefined) holders.set(member.receipt, member.received());
+    const stored = this.#options.groups.handOver(id, holders);
+    for (const [seat, member] of members) {
+      this.#members.delete(seat);
+      member.detach({ messages: [], ...positions });
+    }
+    return stored;
+  }
+
   close(): void {
+    this.#isClosed = true;
+    for (const member of this.#members.values()) void this.handOver(member.groupId);
     this.#timer?.cancel();
   }
 
@@ -81,13 +111,15 @@ export class HostedGroups {
     if (member.updateSubscription(subscription)) {
       const lastPositions = positions && positionsIn(unpackShardOffsets(storage, positions));
       member.group = await groups.join(name, member, subscription, lastPositions);
+      if (member.group.inbox.closed) throw new StorageError('NOT_OWNER', `the group ${name} has moved`);
+      if (request.receipt !== undefined) member.group.claim(request.receipt);
       // the first member to join may not have known the group's positions
       if (isNew && lastPositions !== undefined && since !== undefined)
         member.group.continueFrom(lastPositions, since, subscription.startEpochs);
       member.group.since = Math.min(member.group.since, this.#options.clock.wall());
     } else member.group?.pump();
     if (!isNew && room > 0) await member.waitForMessages();
-    return member.buildResponse();
+    return member.buildResponse(`${request.seat}/${request.number}/${this.#options.node}`);
   }
 
   #remove(seat: string, member: RemoteMember, held: readonly ShardOffset[], awayMs: number): void {
@@ -96,10 +128,11 @@ export class HostedGroups {
   }
 
   #scheduleSweep(): Timer {
-    const { clock, isUp } = this.#options;
+    const { clock, isUp, isHome } = this.#options;
     return clock.timer(CHECK_INTERVAL_MS, () => {
       for (const [seat, member] of this.#members)
-        if (member.isGone || !isUp(member.node)) this.#remove(seat, member, member.held(), 0);
+        if (!isHome(member.name, member.filter)) void this.handOver(member.groupId);
+        else if (member.isGone || !isUp(member.node)) this.#remove(seat, member, member.held(), 0);
       this.#timer = this.#members.size === 0 ? undefined : this.#scheduleSweep();
     });
   }
@@ -111,7 +144,12 @@ class RemoteMember implements GroupMember {
   readonly filter: string;
   readonly clientId: string | undefined;
   readonly node: number;
+  readonly groupId: string;
   group: SharedGroup | undefined;
+  /** Identifies the last response that had messages. */
+  receipt: string | undefined;
+  /** The member's last response, once the group has been handed over. */
+  #final: TakeResponse | undefined;
   readonly #clock: Clock;
   readonly #isHostedHere: () => boolean;
   #subscription = '';
@@ -130,10 +168,17 @@ class RemoteMember implements GroupMember {
   #positionsAt = Number.NEGATIVE_INFINITY;
   #wake: () => void = () => {};
 
-  constructor({ name, subscription, clientId }: TakeRequest, node: number, clock: Clock, isHome: () => boolean) {
+  constructor(
+    { name, subscription, clientId, receipt }: TakeRequest,
+    node: number,
+    clock: Clock,
+    isHome: () => boolean,
+  ) {
     this.name = name;
     this.filter = subscription.filter;
     this.clientId = clientId;
+    this.groupId = groupId(name, this.filter);
+    this.receipt = receipt;
     this.node = node;
     this.#clock = clock;
     this.#isHostedHere = isHome;
@@ -156,7 +201,18 @@ class RemoteMember implements GroupMember {
   }
 
   held(): readonly ShardOffset[] {
-    return [...this.#held, ...redeliverableOffsetsOf(this.#sent), ...redeliverableOffsetsOf(this.#waiting)];
+    return [...this.received(), ...redeliverableOffsetsOf(this.#waiting)];
+  }
+
+  /** The messages that may be unacknowledged, if the member has the last {@link receipt}. */
+  received(): readonly ShardOffset[] {
+    return [...this.#held, ...redeliverableOffsetsOf(this.#sent)];
+  }
+
+  /** Ends a waiting poll without messages. */
+  detach(final: TakeResponse): void {
+    this.#final = final;
+    this.#wake();
   }
 
   /** A repeated request gets the same response. */
@@ -188,7 +244,12 @@ class RemoteMember implements GroupMember {
   /** Resolves when a message is waiting or the poll should return. */
   async waitForMessages(): Promise<void> {
     const until = this.#clock.monotonic() + LONG_POLL_MS;
-    while (this.#waiting.length === 0 && this.#isHostedHere() && this.#clock.monotonic() < until) {
+    while (
+      this.#final === undefined &&
+      this.#waiting.length === 0 &&
+      this.#isHostedHere() &&
+      this.#clock.monotonic() < until
+    ) {
       const arrived = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -196,8 +257,10 @@ class RemoteMember implements GroupMember {
     }
   }
 
-  buildResponse(): TakeResponse {
+  buildResponse(receipt: string): TakeResponse {
+    if (this.#final !== undefined) return this.#final;
     const given = this.#waiting;
+    if (given.length > 0) this.receipt = receipt;
     this.#sent = given;
     this.#waiting = [];
     this.#bytes = 0;
@@ -213,6 +276,7 @@ class RemoteMember implements GroupMember {
         ...message,
         place: packShardOffset({ shard, offset }),
       })),
+      ...(given.length > 0 && { receipt }),
       ...(positions && this.group && { positions, since: this.group.since, startEpochs: this.group.startEpochs }),
     };
   }

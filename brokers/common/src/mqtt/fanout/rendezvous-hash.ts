@@ -32,6 +32,11 @@ export class RendezvousHash {
     return this.#ids.includes(node);
   }
 
+  others(): number[] {
+    this.#refreshNodes();
+    return this.#ids.filter((id) => id !== this.#options.node);
+  }
+
   of(id: string): number {
     this.#refreshNodes();
     let found = this.#cache.get(id);

@@ -1,8 +1,13 @@
-import type { Clock, Shard } from '@robustmq/core';
+import type { Clock, Shard, Timer } from '@robustmq/core';
 import type { Queues } from '../../queue/queues.ts';
+import { GroupHistory } from './group-history.ts';
+import type { GroupProgress, GroupProgressStore } from './group-progress.ts';
 import { type DeliverySink, Inbox } from './inbox.ts';
 import type { LiveFeed } from './live-feed.ts';
-import { type Delivery, Match, type StartEpochs, type Subscription } from './subscription.ts';
+import { type Delivery, Match, type StartEpochs, type Subscription, shardKey } from './subscription.ts';
+
+/** How long a group that has moved waits for its members, before their unacknowledged messages go to others. */
+const CLAIM_TIMEOUT_MS = 5000;
 
 /** A message for a group member. For a redelivered message, `tail` only identifies the shard. */
 export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonly shard: Shard } };
@@ -55,6 +60,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   readonly inbox: Inbox;
   /** Resolves when the group's subscription is active. */
   started: Promise<unknown> | undefined;
+  /** Resolves when the progress of earlier hosts is known. Unset until a member returns. */
+  restored: Promise<void> | undefined;
   /** The wall time in ms since which the group has missed no messages, including on previous hosts. */
   since: number = Number.POSITIVE_INFINITY;
   /** Monotonic ms until which the group waits for offline members. */
@@ -74,8 +81,10 @@ export class SharedGroup implements DeliverySink, GroupMembership {
    * backlog before them.
    */
   #startOffsets: Map<Shard, number> | undefined;
-  /** While the group reads such a backlog: the range of later offsets in each shard that it has already delivered. */
-  readonly #deliveredRanges = new Map<Shard, { readonly from: number; readonly to: number }>();
+  /** Where such a backlog ends. */
+  #backlogEnds: ReadonlyMap<Shard, number> | undefined;
+  readonly #history = new GroupHistory();
+  #claimTimer: Timer | undefined;
   #next = 0;
   #isRedelivering = false;
 
@@ -100,11 +109,52 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   take(delivery: Delivery): void {
-    if (this.#deliveredRanges.size === 0 || this.#needsDelivery(delivery)) this.#dispatch(delivery);
+    if (this.#needsDelivery(delivery)) this.#dispatch(delivery);
   }
 
   beganAtEnd(): void {
-    this.#startOffsets = this.#feed.positions(this.inbox);
+    const starts = this.#feed.positions(this.inbox);
+    this.#startOffsets = starts;
+    this.#history.beginPass(
+      (shard) => (starts.get(shard) === 0 ? this.#feed.firstOffset(shard) : (starts.get(shard) ?? 0)),
+      starts,
+    );
+  }
+
+  /** Starts the group at a returning member's positions. */
+  async resume(subscription: Subscription, positionOf: (shard: Shard) => number | undefined): Promise<void> {
+    await this.restored;
+    const startOf = (shard: Shard): number => this.#history.skip(shard, positionOf(shard) ?? 0);
+    await this.#feed.resume(this.inbox, [subscription], startOf);
+    this.#beginPass((shard) => positionOf(shard) ?? 0, subscription.startEpochs);
+  }
+
+  restore(progress: GroupProgress, positions: ReadonlyMap<Shard, number>, clock: Clock): void {
+    if (this.inbox.closed) return;
+    this.#history.restore(progress, positions);
+    if (progress.holders.length === 0) return;
+    this.#claimTimer = clock.timer(CLAIM_TIMEOUT_MS, () => {
+      for (const entry of this.#history.takeUnclaimed()) this.#returned.push(entry);
+      this.pump();
+    });
+  }
+
+  /** A member has followed the group from its previous host, and has received everything up to this receipt. */
+  claim(receipt: string): void {
+    this.#history.claim(receipt);
+  }
+
+  /** Stops the group on this node. `holders`: the messages of members that stay connected, by receipt. */
+  end(holders: ReadonlyMap<string, readonly ShardOffset[]> = new Map()): GroupProgress {
+    const progress = this.#history.progress(
+      this.#feed.positions(this.inbox),
+      [...this.#returned, ...this.#held()],
+      holders,
+    );
+    this.#claimTimer?.cancel();
+    this.#members.length = 0;
+    this.#feed.leave(this.inbox);
+    return progress;
   }
 
   /**
@@ -119,13 +169,12 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     );
     if (![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
     this.#startOffsets = undefined;
-    const reached = this.#feed.positions(this.inbox);
-    for (const [shard, to] of reached) this.#deliveredRanges.set(shard, { from: began.get(shard) ?? 0, to });
-    this.#feed.rewind(this.inbox, positions, epochs);
+    this.#backlogEnds = new Map([...began].filter(([, from]) => Number.isFinite(from)));
+    this.#rewind(positions, epochs);
   }
 
   positions(): Map<Shard, number> {
-    return lowerToUnacknowledged(this.#feed.positions(this.inbox), this.#returned);
+    return lowerToUnacknowledged(this.#feed.positions(this.inbox), [...this.#returned, ...this.#history.unclaimed]);
   }
 
   /**
@@ -135,7 +184,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   continueFrom(positions: ReadonlyMap<Shard, number>, since: number, epochs?: StartEpochs): void {
     if (since >= this.since) return;
     this.since = since;
-    this.#feed.rewind(this.inbox, positions, epochs);
+    this.#rewind(positions, epochs);
   }
 
   /**
@@ -143,8 +192,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
    * members left.
    */
   floor(): Map<Shard, number> {
-    const held = this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
-    return lowerToUnacknowledged(this.positions(), held);
+    return lowerToUnacknowledged(this.positions(), this.#held());
   }
 
   pump(): void {
@@ -182,12 +230,32 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     for (const other of this.#offlineDeadlines.values()) this.until = Math.max(this.until, other);
   }
 
+  #held(): ShardOffset[] {
+    return this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
+  }
+
+  #rewind(positions: ReadonlyMap<Shard, number>, epochs: StartEpochs | undefined): void {
+    const reached = this.#feed.positions(this.inbox);
+    this.#beginPass(
+      (shard) => Math.min(positions.get(shard) ?? 0, reached.get(shard) || Number.POSITIVE_INFINITY),
+      epochs,
+    );
+    const starts = [...reached.keys()].map(
+      (shard) => [shard, this.#history.skip(shard, positions.get(shard) ?? 0)] as const,
+    );
+    this.#feed.rewind(this.inbox, new Map(starts), epochs);
+  }
+
+  #beginPass(startOf: (shard: Shard) => number, epochs: StartEpochs = {}): void {
+    // the messages before a start epoch are passed over, and may still be the backlog of another member
+    const start = (shard: Shard): number =>
+      startOf(shard) || (shardKey(shard) in epochs ? this.#feed.firstOffset(shard) : 0);
+    this.#history.beginPass(start, this.#feed.positions(this.inbox));
+  }
+
   #needsDelivery({ tail: { shard }, offset, qos }: Delivery): boolean {
-    const given = this.#deliveredRanges.get(shard);
-    if (given === undefined) return true;
-    if (offset < given.to) return offset < given.from && qos > 0;
-    this.#deliveredRanges.delete(shard);
-    return true;
+    if (qos === 0 && offset < (this.#backlogEnds?.get(shard) ?? 0)) return false;
+    return this.#history.skip(shard, offset) === offset;
   }
 
   #dispatch(delivery: SharedDelivery): void {
@@ -201,7 +269,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   async #redeliver(): Promise<void> {
-    if (this.#isRedelivering) return;
+    if (this.#isRedelivering || this.#returned.length === 0) return;
     this.#isRedelivering = true;
     try {
       await this.#dispatchReturned();
@@ -233,6 +301,10 @@ export class SharedGroup implements DeliverySink, GroupMembership {
 
 /** The shared subscriptions of a node, by group and filter. */
 export class SharedGroups {
+  /** In a cluster: makes other nodes hand over a group that starts here. Never rejects. */
+  takeOver: ((id: string) => Promise<void>) | undefined;
+  readonly #store: GroupProgressStore | undefined;
+  readonly #takeovers = new WeakMap<SharedGroup, Promise<void> | undefined>();
   readonly #feed: LiveFeed;
   readonly #clock: Clock;
   readonly #queues: GiveBack | undefined;
@@ -241,7 +313,8 @@ export class SharedGroups {
   readonly #empty = new Set<string>();
 
   /** `queues` counts failed deliveries, and writes dead letters. */
-  constructor(feed: LiveFeed, clock: Clock, queues?: GiveBack) {
+  constructor(feed: LiveFeed, clock: Clock, queues?: GiveBack, store?: GroupProgressStore) {
+    this.#store = store;
     this.#queues = queues;
     this.#feed = feed;
     this.#clock = clock;
@@ -270,22 +343,22 @@ export class SharedGroups {
     if (group === undefined) {
       group = new SharedGroup(this.#feed, id, this.#queues);
       this.#groups.set(id, group);
+      this.#takeovers.set(group, this.takeOver?.(id));
     }
     if (clientId !== undefined) group.forget(clientId);
     group.join(member, subscription);
     // subscribe with the widest options; each member's own options are applied on delivery
     const all: Subscription = { ...subscription, qos: 2, retainAsPublished: true, noLocal: false };
+    if (typeof positions === 'object') group.restored ??= this.#restore(group, positions);
     group.started ??=
       positions === undefined
         ? this.#feed.subscribe(group.inbox, all).then(group.beganAtEnd.bind(group))
-        : this.#feed.resume(
-            group.inbox,
-            [all],
-            typeof positions === 'function' ? positions : (shard) => positions.get(shard),
-          );
+        : group.resume(all, typeof positions === 'function' ? positions : (shard) => positions.get(shard));
     await group.started;
-    if (positions !== undefined && typeof positions !== 'function')
+    if (typeof positions === 'object') {
+      await group.restored;
       group.addBacklog(positions, subscription.startEpochs);
+    }
     return group;
   }
 
@@ -311,14 +384,43 @@ export class SharedGroups {
     this.#removeEmptyGroups();
   }
 
+  has(id: string): boolean {
+    return this.#groups.has(id);
+  }
+
+  /** Stops a group that continues elsewhere or later, and stores its progress. See {@link SharedGroup.end}. */
+  async handOver(id: string, holders?: ReadonlyMap<string, readonly ShardOffset[]>): Promise<void> {
+    const group = this.#groups.get(id);
+    if (group !== undefined) this.#end(group, group.until - this.#clock.monotonic(), holders);
+    await this.#store?.flush(id);
+  }
+
+  /** Hands over all groups. Call this after the members on this node have left. */
+  async close(): Promise<void> {
+    this.#removeEmptyGroups();
+    for (const group of this.#groups.values()) this.#end(group, group.until - this.#clock.monotonic());
+    await this.#store?.flush();
+  }
+
+  async #restore(group: SharedGroup, positions: ReadonlyMap<Shard, number>): Promise<void> {
+    await this.#takeovers.get(group);
+    const progress = await this.#store?.load(group.id);
+    if (progress !== undefined) group.restore(progress, positions, this.#clock);
+  }
+
+  #end(group: SharedGroup, keepMs?: number, holders?: ReadonlyMap<string, readonly ShardOffset[]>): void {
+    this.#empty.delete(group.id);
+    this.#groups.delete(group.id);
+    const progress = group.end(holders);
+    if (keepMs !== undefined || progress.consumed.length > 0) this.#store?.save(group.id, progress, keepMs);
+  }
+
   #removeEmptyGroups(): void {
     const now = this.#clock.monotonic();
     for (const id of this.#empty) {
       const group = this.#groups.get(id);
-      if (group !== undefined && group.until > now) continue;
-      this.#empty.delete(id);
-      this.#groups.delete(id);
-      if (group !== undefined) this.#feed.leave(group.inbox);
+      // its progress still matters if a member that left before a restart returns
+      if (group !== undefined && group.until <= now) this.#end(group);
     }
   }
 }
