@@ -26,12 +26,8 @@ import { setRecent } from './recent.ts';
 import { bridgeSessionId } from './session-id.ts';
 
 const MIB = 1024 * 1024;
-const OVERRIDES = {
-  shards: 1,
-  cleanup: 'delete',
-  retention: { bytes: 256 * MIB },
-  segment: { bytes: 32 * MIB },
-} as const;
+/** There is no limit on bytes, because a permission that is revoked by mistake sends the whole backlog here. */
+const OVERRIDES = { shards: 1, cleanup: 'delete' } as const;
 /** No window limits messages of QoS 0, so they get no dead letter while this much is being written. */
 const MAX_PENDING_BYTES = 16 * MIB;
 const LETTER_OVERHEAD_BYTES = 1024;

@@ -110,7 +110,7 @@ test('a refused message stays in the log until its dead letter is stored', async
   create.mockRestore();
   await expect.poll(info).toMatchObject({ isStalled: false, lag: 0, dropped: 1 });
   expect(await letters()).toEqual(['bad']);
-  expect(storage.topic(DEAD).settings.retention.bytes).toBe(256 * 1024 * 1024);
+  expect(storage.topic(DEAD).settings.retention).toEqual((await storage.createTopic('plain')).settings.retention);
 });
 
 test('an incoming name whose queue stays full holds the others back for a minute only', async () => {
