@@ -61,6 +61,8 @@ export interface DelayedDelivery {
    * @throws as {@link prepare} and `Shard.append`, in which case some may have been stored
    */
   schedule(messages: readonly DelayedMessage[]): Promise<readonly ScheduledMessage[]>;
+  /** Counts the due messages that this node could not deliver yet. A topic may be listed more than once. */
+  overdue?(): Iterable<readonly [topicId: string, count: number]>;
   /** The topic whose records are delayed messages, with headers for target and time: the setting `later.topic`. */
   readonly intake: string | undefined;
   /**

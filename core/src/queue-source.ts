@@ -46,6 +46,8 @@ export interface QueueReport extends QueueKey {
    */
   readonly recount?: (() => Promise<QueueReport>) | undefined;
   readonly unacknowledged: number;
+  /** Messages that are neither ready nor with a consumer, such as dead letters that wait for their target. */
+  readonly held?: number | undefined;
   /** Undefined if the protocol does not register consumers. */
   readonly consumers: number | undefined;
   /** The timestamp of the oldest ready message that is in memory, as wall time in ms. */

@@ -34,6 +34,7 @@ export function Queue({ queue: key }: { readonly queue: QueueKey }): View {
       figures({
         Ready: readyText(queue),
         Unacknowledged: count(queue.unacknowledged),
+        ...(Boolean(queue.held) && { Held: count(queue.held) }),
         Consumers: consumersText(queue),
         'Oldest message': duration(queue.oldestAgeMs),
       }),

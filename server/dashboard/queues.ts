@@ -63,6 +63,7 @@ export function Queues(): View {
           Kind: kindText,
           '#Ready': readyText,
           '#Unacked': ({ unacknowledged }) => count(unacknowledged),
+          ...heldColumn(queues),
           '#Consumers': consumersText,
           '#In/s': ({ rates }) => count(rates?.published),
           '#Out/s': ({ rates }) => count(rates?.delivered),
@@ -89,7 +90,7 @@ export function Queues(): View {
 export function LargestBacklogs(): View {
   const { data } = useJson<BacklogsJson>(url(['backlogs'], { limit: LARGEST_COUNT, stale: 'true' }));
   const queues = data?.queues.filter(
-    ({ kind, ready, unacknowledged }) => kind !== 'stream' && ready + unacknowledged > 0,
+    ({ kind, ready, unacknowledged, held = 0 }) => kind !== 'stream' && ready + unacknowledged + held > 0,
   );
   if (data === undefined || !queues?.length) return null;
   const list = table(queues, {
@@ -97,6 +98,7 @@ export function LargestBacklogs(): View {
     Kind: kindText,
     '#Ready': readyText,
     '#Unacked': ({ unacknowledged }) => count(unacknowledged),
+    ...heldColumn(queues),
     '#Consumers': consumersText,
     '#Oldest': ({ oldestAgeMs }) => duration(oldestAgeMs),
   });
@@ -130,4 +132,9 @@ function queryInUrl(): { search: string; kind: string; sort: string; skip: numbe
   const given = new URLSearchParams(new URLSearchParams(`all=${location.hash.split('/')[3] ?? ''}`).get('all') ?? '');
   const text = (name: string): string => given.get(name) ?? '';
   return { search: text('search'), kind: text('kind'), sort: text('sort'), skip: Number(text('skip')) || 0 };
+}
+
+/** Shown only while a listed queue holds messages. */
+function heldColumn(queues: readonly BacklogJson[]): Record<string, (queue: BacklogJson) => View> {
+  return queues.some(({ held }) => held) ? { '#Held': ({ held }) => count(held) } : {};
 }

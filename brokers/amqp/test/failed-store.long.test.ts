@@ -126,6 +126,33 @@ describe('While one store hangs', () => {
     expect(world.clock.monotonic() - since).toBeLessThan(10_000);
   });
 
+  it.each([
+    ['at-most-once', (i) => [['bad'], ['good']][i % 2], 10],
+    ['at-least-once', (i) => [['bad'], ['good'], ['bad', 'good'], ['bad', 'good']][i % 4], 15],
+  ])("a queue's %s dead letters for it do not delay those for the other store", async (strategy, keysOf, count) => {
+    const channel = await done(openChannel(['bad', 'good']));
+    const table = { 'x-queue-type': 'quorum', 'x-overflow': 'reject-publish', 'x-dead-letter-strategy': strategy };
+    await done(channel.assertQueue('source', { messageTtl: 0, deadLetterExchange: 'amq.direct', arguments: table }));
+    const received = { bad: [], good: [] };
+    for (const queue of ['bad', 'good']) {
+      await done(channel.bindQueue(queue, 'amq.direct', queue));
+      await done(channel.bindQueue('source', 'amq.topic', queue));
+      await done(channel.consume(queue, ({ content }) => received[queue].push(content[0])));
+    }
+    world.fault = 'hangs';
+    const since = world.clock.monotonic();
+    for (const round of [0, 1]) {
+      for (let i = 0; i < 20; i++) channel.publish('amq.topic', '', Buffer.of(20 * round + i), { CC: keysOf(i) });
+      await until(() => received.good.length === (round + 1) * count);
+    }
+    // a transaction times out after 10 s
+    expect(world.clock.monotonic() - since).toBeLessThan(10_000);
+    world.heal();
+    await until(() => received.bad.length === 2 * count);
+    for (const [queue, all] of Object.entries(received))
+      expect(all).toEqual([...Array(40).keys()].filter((i) => keysOf(i).includes(queue)));
+  });
+
   it('a queue stores acknowledgements while its dead letters wait for it', async () => {
     const [advance, forward] = ['advance', 'forward'].map((name) => vi.spyOn(DispatchedQueue.prototype, name));
     onTestFinished(() => void vi.restoreAllMocks());

@@ -64,6 +64,14 @@ export function addQueueMetrics(metrics: PrometheusMetrics, queues: LocalQueues,
     ),
   );
   metrics.gauges(
+    'robust_queue_held_messages',
+    'Messages of an AMQP queue that are neither ready nor delivered, such as dead letters that wait for their target',
+    series(
+      ifServed(({ held }) => held),
+      sum,
+    ),
+  );
+  metrics.gauges(
     'robust_queue_consumers',
     'Consumers of a queue. Clients that only poll for messages are not counted',
     series(({ consumers }) => consumers, sum),

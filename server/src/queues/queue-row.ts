@@ -8,6 +8,8 @@ export interface QueueRow extends QueueKey {
   /** For a stream: all the messages that it keeps. */
   readonly ready: number;
   readonly unacknowledged: number;
+  /** Absent if the kind of queue, or its node's release, does not count held messages separately. */
+  readonly held?: number | undefined;
   readonly consumers: number | undefined;
   /** The age of the oldest ready message, by its own timestamp. */
   readonly oldestAgeMs: number | undefined;
@@ -35,8 +37,8 @@ export function idOf({ kind, broker = '', vhost = '', name }: QueueKey): string 
 }
 
 /** A stream has no backlog, because reading removes nothing from it. */
-export function backlogOf({ kind, ready, unacknowledged }: QueueRow): number {
-  return kind === 'stream' ? 0 : ready + unacknowledged;
+export function backlogOf({ kind, ready, unacknowledged, held = 0 }: QueueRow): number {
+  return kind === 'stream' ? 0 : ready + unacknowledged + held;
 }
 
 /** Combines two nodes' rows of one queue. If both claim to serve it, it is moving, and only one counts. */

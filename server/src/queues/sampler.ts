@@ -145,6 +145,7 @@ export class QueueSampler {
       topics: report.topicIds.flatMap((id) => storage.topicById(id)?.name ?? []),
       ready,
       unacknowledged,
+      held: report.held,
       consumers,
       oldestAgeMs: oldestTimestamp === undefined ? undefined : Math.max(0, this.#parts.clock.wall() - oldestTimestamp),
       totals,

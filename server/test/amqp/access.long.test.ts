@@ -89,15 +89,15 @@ test.each(QUEUE_KINDS)(
     }),
 );
 
-test("dead letters under an imported policy use the importer's current permissions, even after a restart, until another user redeclares the queue", () =>
+test("dead letters of an imported queue use the importer's current permissions, even after a restart, until another user redeclares the queue", () =>
   inFolder(async (folder) => {
     const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
     let node = await start();
     try {
       await addUser(node, 'importer', 'admin');
-      const definition = { 'message-ttl': 0, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
-      const queues = ['jobs', 'dead'].map((name) => ({ name }));
-      await http(node, 'POST definitions/%2F', { queues, policies: [{ pattern: 'jobs', definition }] }, 'importer');
+      const table = { 'x-message-ttl': 0, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'dead' };
+      const queues = [{ name: 'jobs', arguments: table }, { name: 'dead' }];
+      await http(node, 'POST definitions/%2F', { queues }, 'importer');
       await expectSuccess(node, 'DELETE v1/users/importer', {});
       await send(await channelOn(node), '', 'jobs', 'held');
       await expect.poll(() => metric(node, 'dead_letters')).toBe(1);
@@ -107,7 +107,7 @@ test("dead letters under an imported policy use the importer's current permissio
       const channel = await channelOn(node);
       expect(await drainQueue(channel, 'dead')).toEqual([]);
       await channel.consume('jobs', () => {});
-      await channel.assertQueue('jobs');
+      await channel.assertQueue('jobs', { arguments: table });
       await expect.poll(() => drainQueue(channel, 'dead')).toEqual(['held']);
       expect(await channel.checkQueue('jobs')).toMatchObject({ consumerCount: 1 });
     } finally {
@@ -124,8 +124,11 @@ test('a delayed message for a queue in memory is held while its sender may not w
     await setRole(node, 'read');
     await expect.poll(() => metric(node, 'delayed_messages')).toBe(1);
     expect(await drainQueue(operator, 'later')).toEqual([]);
+    const counted = async () => (await http(node, 'GET queues/%2F/later')).json.messages;
+    await expect.poll(counted).toBe(1);
     await setRole(node, 'write');
     await expect.poll(() => drainQueue(operator, 'later')).toEqual(['held']);
+    await expect.poll(counted).toBe(0);
   }));
 
 test.each([

@@ -14,7 +14,7 @@ import rhea from 'rhea';
 import { expect, onTestFinished, test } from 'vitest';
 import { nodeCodec } from '../../../core/src/cluster/rows.ts';
 import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
-import { configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { configIn, inFolder, portOf, withNode } from '../node-fixture.ts';
 import { Site } from '../snapshot/site.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
@@ -90,10 +90,12 @@ test("a policy's limit applies to other protocols, and its max-age to a stream's
     await expect.poll(() => node.storage.topic('q').annotations['robust.guarded'], POLL_OPTIONS).toBeUndefined();
   }));
 
-test("dead letters use the permissions of the policy's user, and are held until another user sets the policy", () =>
+test('a policy is authorized when it is set, outlives its author, and reaches only queues of its vhost', () =>
   withNode({ sets }, async (node) => {
-    for (const [name, role] of Object.entries({ root: 'admin', operator: 'admin', app: 'none' }))
+    for (const [name, role] of Object.entries({ root: 'admin', operator: 'write', app: 'none' }))
       await http(node, `PUT v1/users/${name}`, { role, password: PASSWORD });
+    const alter = { effect: 'allow', user: 'operator', operations: ['alter'], resource: 'cluster' };
+    expect((await http(node, 'POST v1/rules', alter)).status).toBeLessThan(300);
     const operations = ['create', 'read', 'write'];
     await http(node, 'POST v1/rules', { effect: 'allow', user: 'app', operations, resource: 'topic', name: 'jobs' });
     await put(node, 'p', '^jobs', { ...TO_DEAD, 'message-ttl': 0 }, 'operator');
@@ -102,14 +104,31 @@ test("dead letters use the permissions of the policy's user, and are held until 
     await app.assertQueue('jobs');
     await send(app, '', 'jobs', 'first');
     await lengthOf(admin, 'dead').toBe(1);
+    await admin.assertQueue('secret');
+    await http(node, 'POST v1/rules', {
+      effect: 'deny',
+      user: 'operator',
+      operations,
+      resource: 'topic',
+      name: 'secret',
+    });
+    for (const policy of [
+      { pattern: '^sec', definition: TO_DEAD },
+      { pattern: '^jobs', definition: { ...TO_DEAD, 'dead-letter-routing-key': 'secret' } },
+    ])
+      expect((await http(node, 'PUT policies/%2F/no', policy, 'operator')).json.reason).toContain("queue 'secret'");
     expect((await http(node, 'DELETE v1/users/operator', {})).status).toBeLessThan(300);
-    await send(app, '', 'jobs', 'held');
-    const metrics = async () =>
-      (await (await fetch(`${urlOf(node)}/metrics`)).text()).match(/^robust_amqp_dead.*/gm).join('\n');
-    await expect.poll(metrics, POLL_OPTIONS).toMatch(/^robust_amqp_dead_letters_refused_total\S* 1$/m);
-    await lengthOf(admin, 'dead').toBe(1);
-    await put(node, 'p', '^jobs', { ...TO_DEAD, 'message-ttl': 0 });
+    await send(app, '', 'jobs', 'second');
     await lengthOf(admin, 'dead').toBe(2);
+
+    await node.storage.createTopic('plain', { overrides: { shards: 1 } });
+    await http(node, 'PUT vhosts/other');
+    await http(node, 'PUT queues/other/q', {});
+    await put(node, 'p', '^jobs', { 'dead-letter-exchange': '', 'message-ttl': 0 });
+    await send(admin, '', 'jobs', 'third', { CC: ['plain', 'amqp-other.q', 'dead'] });
+    await lengthOf(admin, 'dead').toBe(4);
+    for (const name of ['plain', 'amqp-other.q'])
+      expect(await node.storage.shard(node.storage.topic(name), 0).offsets()).toMatchObject({ committed: 0 });
   }));
 
 test('keys without effect are reported, an import changes no policy, and a deleted vhost loses its policies', () =>
@@ -149,7 +168,7 @@ test("a policy on a stream leaves the topic's other retention limit alone", () =
     await expect.poll(() => node.storage.topic('log').settings.retention, POLL_OPTIONS).toEqual({ ms, bytes: 1e9 });
   }));
 
-test('an import creates no queue without its dead-letter policy, and a repeated one replaces a deleted user', () =>
+test('an import creates no queue without its dead-letter policy, and the policy outlives the importing user', () =>
   withNode({ sets }, async (node) => {
     for (const name of ['root', 'gone'])
       await http(node, `PUT v1/users/${name}`, { role: 'admin', password: PASSWORD });
@@ -164,7 +183,6 @@ test('an import creates no queue without its dead-letter policy, and a repeated 
     expect((await http(node, 'GET queues')).json).toEqual([]);
     expect((await importAs('gone', '^jobs')).json.skipped).toEqual([]);
     expect((await http(node, 'DELETE v1/users/gone', {})).status).toBeLessThan(300);
-    await importAs('root', '^jobs');
     const channel = await channelOn(node);
     await send(channel, '', 'jobs', 'expired');
     await lengthOf(channel, 'dead').toBe(1);
@@ -269,6 +287,13 @@ test('both hold on every node, after a failover, and after kill -9 of all nodes 
   await put(at(2), 'p', '^jobs', { ...TO_DEAD, 'max-length': 3 });
   for (const text of 'abcd') await send(three, '', 'jobs', text);
   await lengthOf(three, 'dead').toBe(1);
+  await two.assertQueue('safe', { arguments: { 'x-queue-type': 'quorum' } });
+  await nodes.move('safe', 0, 1);
+  const strategy = { overflow: 'reject-publish', 'dead-letter-strategy': 'at-least-once' };
+  await put(at(2), 'safe', '^safe', { ...TO_DEAD, ...strategy, 'dead-letter-routing-key': 'late' });
+  await send(three, '', 'safe', 'kept');
+  three.reject(await three.get('safe'), false);
+  await three.checkQueue('safe');
   await nodes.node(1).kill();
   for (const queue of ['jobs', 'h1', 'h2']) await three.checkQueue(queue);
   await send(three, '', 'jobs', 'e');
@@ -286,5 +311,8 @@ test('both hold on every node, after a failover, and after kill -9 of all nodes 
   const append = async () => (await http(at(1), 'POST v1/topics/jobs/records', { records: [{ value: 'x' }] })).status;
   await expect.poll(append, POLL_OPTIONS).toBe(429);
   for (const queue of ['h1', 'h2']) await one.purgeQueue(queue);
+  expect((await http(at(1), 'GET queues/%2F/safe')).json).toMatchObject({ messages_ready: 0, messages_dlx: 1 });
+  await one.assertQueue('late');
+  await lengthOf(one, 'late').toBe(1);
   expect(await sendHashed(one)).toEqual(expected);
 }, 180_000);

@@ -74,7 +74,7 @@ export class FromMqtt implements AmqpSender {
     skipped: ReadonlySet<KnownQueue>,
     name: string,
   ): Promise<BridgeCopy | undefined> {
-    const { queues: routed } = await found;
+    const { queues: routed, delay } = await found;
     const topic = this.#bridge.mqtt.topicOf(name);
     const queues = withoutQueueOn(topic, routed);
     const client = this.#client;
@@ -92,7 +92,7 @@ export class FromMqtt implements AmqpSender {
     if (queues.length === 0) return undefined;
     checkSize(message, this.#settings);
     this.#publishing ??= new Publishing(this.#client);
-    const enqueue = await this.#publishing.prepare(message, queues);
+    const enqueue = await this.#publishing.prepare(message, { queues, delay });
     return {
       store: (done) =>
         enqueue({

@@ -27,7 +27,7 @@ export function addMqtt(
   const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
   if (queue !== undefined && queue.identity.node === undefined) return routed;
 
-  const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delayMs);
+  const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delay?.msTo(exchange) ?? 0);
   let copy: BridgeCopy | undefined;
   const prepared = bridge.mqtt.prepare(message, client.principal).then(
     (checked) => (copy = checked),

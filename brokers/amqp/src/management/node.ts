@@ -12,7 +12,7 @@ import { visibleExchanges } from './exchanges.ts';
 import type { Json } from './json.ts';
 import { columnSelector, listing, mapInBatches } from './listing.ts';
 import { addStats, type Stats, statsToJson } from './message-stats.ts';
-import { inspectQueue, visibleQueues } from './queues.ts';
+import { heldIn, inspectQueue, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
@@ -23,12 +23,14 @@ export const nodeEndpoints: readonly Endpoint[] = [
     const { ctx, reports } = call.managed;
     const report = await reports.collect({ kind: 'status', ...visibleConnections(call) }, call.pace);
     const queues = await visibleQueues(call);
-    const totals = { ready: 0, unacknowledged: 0, consumers: 0 };
+    const totals = { ready: 0, unacknowledged: 0, held: 0, consumers: 0 };
     let allStats: Stats = {};
     await mapInBatches(call, queues, async (known) => {
       const { counts, stats = {} } = await inspectQueue(call, known);
       totals.ready += counts?.messages ?? 0;
       totals.unacknowledged += counts?.unacknowledged ?? 0;
+      const held = counts === undefined ? 0 : await heldIn(call, known, counts);
+      totals.held += held;
       totals.consumers += counts?.consumers ?? 0;
       allStats = addStats(allStats, stats);
     });
@@ -46,7 +48,7 @@ export const nodeEndpoints: readonly Endpoint[] = [
       rates_mode: 'basic',
       disable_stats: false,
       queue_totals: {
-        messages: totals.ready + totals.unacknowledged,
+        messages: totals.ready + totals.unacknowledged + totals.held,
         messages_ready: totals.ready,
         messages_unacknowledged: totals.unacknowledged,
       },

@@ -1,6 +1,4 @@
 /** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
-
-import { isDeepStrictEqual } from 'node:util';
 import type { TaggedResource } from '@robustmq/broker-common/internal';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
@@ -22,6 +20,7 @@ import {
 import { patternFor } from '../topology/policies/pattern.ts';
 import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
 import { allowPolicymaker } from '../topology/policies/policymaker.ts';
+import { allowPolicyRoute } from '../topology/policies/route-rights.ts';
 import { deadLetterRights } from '../topology/rights.ts';
 import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
@@ -90,9 +89,6 @@ export async function importPolicy(call: Call, vhost: string, item: Json): Promi
   if (existing === undefined) await putPolicy(call, entry);
   else if (describe({ ...existing, definition: saveTable(existing.definition) }) !== describe(entry))
     throw badRequest('a different policy with this name exists; change it with PUT, or delete it first');
-  // dead letters are held while the policy's user lacks the permissions, so the importing user takes over
-  else if (existing.definition.has('dead-letter-exchange') && !isDeepStrictEqual(existing.user, entry.user))
-    await putPolicy(call, entry);
   const keys = unappliedKeys(loadTable(entry.definition), isOperator);
   return keys.length === 0 ? undefined : `imported, but these keys have no effect: ${keys.join(', ')}`;
 }
@@ -167,8 +163,8 @@ async function putPolicy(call: Call, entry: PolicyEntry): Promise<void> {
   const table = new Map([...definition].map(([key, field]) => [argumentOf(key), field]));
   if (client.hasPermission) await allowPolicymaker(client, entry.pattern, table);
   else {
-    // `read` on each matching queue is checked when that queue has a dead letter
     for (const right of deadLetterRights({ name, arguments: table })) if (right[0] === 'write') client.allow(...right);
+    if (!isOperator) await allowPolicyRoute(client, entry, table);
     const alternate = textOf(definition.get(ALTERNATE_KEY));
     if (alternate !== undefined) client.allow('write', 'exchange', alternate || 'amq.default');
   }

@@ -56,6 +56,10 @@ export async function inspectQueue(call: Call, known: KnownQueue): Promise<{ cou
   return withTotals ? { counts, stats: await call.managed.stats.of(known, counts.totals) } : { counts };
 }
 
+export async function heldIn(call: Call, { identity }: KnownQueue, counts: QueueCounts): Promise<number> {
+  return (counts.held?.count ?? 0) + (await call.topology.store.heldElsewhere(identity));
+}
+
 async function queueToJson(call: Call, known: KnownQueue): Promise<Json> {
   const { identity, resource } = known;
   const { counts, stats } = await inspectQueue(call, known);
@@ -67,21 +71,23 @@ async function queueToJson(call: Call, known: KnownQueue): Promise<Json> {
     state: counts === undefined ? 'down' : 'running',
     ...(identity.node === undefined && { topic: resource.name }),
     ...(counts && {
-      ...lengthsToJson(call, known, counts),
+      ...(await lengthsToJson(call, known, counts)),
+      messages_dlx: counts.held?.count ?? 0,
       consumers: counts.consumers,
     }),
     ...(stats && { message_stats: statsToJson(stats) }),
   };
 }
 
-function lengthsToJson({ request: { query }, managed }: Call, known: KnownQueue, counts: QueueCounts): Json {
+async function lengthsToJson(call: Call, known: KnownQueue, counts: QueueCounts): Promise<Json> {
+  const [{ query }, { stats }] = [call.request, call.managed];
   const lengths = {
-    messages: counts.messages + counts.unacknowledged,
+    messages: counts.messages + counts.unacknowledged + (await heldIn(call, known, counts)),
     messages_ready: counts.messages,
     messages_unacknowledged: counts.unacknowledged,
   };
   if (query['disable_stats'] === 'true') return lengths;
-  return { ...lengths, ...managed.stats.lengthDetails(known, lengths, 1000 * Number(query['lengths_age'] ?? 0)) };
+  return { ...lengths, ...stats.lengthDetails(known, lengths, 1000 * Number(query['lengths_age'] ?? 0)) };
 }
 
 async function listQueues(call: Call): Promise<HttpResponse> {

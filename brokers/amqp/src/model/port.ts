@@ -104,6 +104,8 @@ export interface QueueCounts {
   /** Total body size of the ready messages, if the queue has a byte limit. */
   readonly bytes?: number;
   readonly unacknowledged: number;
+  /** The messages that wait to be dead-lettered, if there are any, and the size of their bodies. */
+  readonly held?: { readonly count: number; readonly bytes: number };
   readonly consumers: number;
   /** Only if asked for. Absent if the serving node runs an earlier release. */
   readonly totals?: QueueTotals;

@@ -3,7 +3,7 @@
  * are checked here.
  */
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
-import type { QueueSource, RecordToWrite } from '@robustmq/core';
+import type { HeldMessage, QueueSource, RecordToWrite } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
 import type { UnappliedLog } from './unapplied-log.ts';
@@ -19,8 +19,8 @@ export interface QueueIdentity extends QueueDeclaration {
    * Earlier releases did not store this field.
    */
   deadLetterUser?: StoredPrincipal | undefined;
-  /** The user who set the queue's policy, if the dead-letter exchange comes from that policy. */
-  policyUser?: StoredPrincipal | undefined;
+  /** The dead-letter exchange comes from a policy, so no user's permissions apply to it. */
+  hasPolicyRoute?: boolean;
   /** The declared arguments, merged with those of the queue's policies. Replaced when a policy changes. */
   arguments: FieldTable;
 }
@@ -43,6 +43,8 @@ export interface QueueStore {
   unroutable(vhost: string, exchange: string): void;
   /** Counts and logs a message that was refused before it reached its queue. */
   refused(queue: QueueIdentity): void;
+  /** The number of held messages that the queue's own counts leave out. */
+  heldElsewhere(queue: QueueIdentity): Promise<number>;
   /** Creates the queue's storage. Idempotent. */
   create(queue: QueueIdentity): Promise<void>;
   /**
@@ -76,13 +78,20 @@ export interface StoredQueue extends Queue {
 
 export interface DeadLetterTarget {
   readonly identity: QueueIdentity;
-  readonly queue: StoredQueue;
+  readonly queue: Pick<StoredQueue, 'enqueue' | 'counts'>;
+  /**
+   * Set if the dead letter passed through a delayed exchange, so that `enqueue` only schedules it. For a topic-backed
+   * queue, it returns the record that does the same.
+   */
+  readonly delayed?: (message: Message) => Promise<HeldMessage>;
 }
 
 /** What the queue store needs from the topology. */
 export interface TopologyCallbacks {
   /** The queues that a dead letter goes to. @throws ACCESS_REFUSED */
   route(source: QueueIdentity, letter: Message): Steps<readonly DeadLetterTarget[]>;
+  /** Counts the due messages that this node holds back from in-memory queues, by queue id. */
+  overdue(): ReadonlyMap<string, number>;
   /** Called when an auto-delete queue has lost its last consumer, or `x-expires` has passed. */
   unused(queue: QueueIdentity): Promise<void>;
 }

@@ -17,6 +17,7 @@ export function addHeaders(item: Item, added: FieldTable, backing: Backing): boo
   const weight = tableSizeInMemory(headers);
   const growth = weight - tableSizeInMemory(properties.headers);
   if (weight > MAX_HEADERS_WEIGHT || !backing.resize(item, growth)) return false;
+  item.isModified = true;
   item.weight += growth;
   // the values are views, which would pin larger buffers
   const copy = decodeTable(unpooledCopy(encodeTable(headers)));

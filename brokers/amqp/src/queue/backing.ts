@@ -44,6 +44,8 @@ export interface Backing {
   readonly readyLists: readonly ReadyList[];
   /** Dead letters that were sent to their target queues but are not stored there yet. */
   readonly letters: InFlight;
+  /** The messages that wait to be dead-lettered. `bytes` counts their bodies, where a limit can apply to them. */
+  readonly held: { readonly count: number; readonly bytes: number };
   /** True if too many messages are unfinished. Only requeued messages may then be taken from a ready list. */
   readonly isFull: boolean;
   /** Too many dead letters are pending, so no further message may expire or be dropped on overflow. */

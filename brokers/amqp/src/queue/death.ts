@@ -5,7 +5,8 @@ import type { DeadLetterTarget, QueueIdentity, TopologyCallbacks } from '../mode
 import { bytesOf } from '../v091/codec/text.ts';
 import { integerIn, type QueueRules, textIn } from './rules.ts';
 
-export type DeathReason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit';
+export const DEATH_REASONS = ['rejected', 'expired', 'maxlen', 'delivery_limit'] as const;
+export type DeathReason = (typeof DEATH_REASONS)[number];
 
 export interface DeadLetter {
   readonly message: Message;

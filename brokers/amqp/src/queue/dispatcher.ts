@@ -123,12 +123,18 @@ export class QueueDispatcher {
 
   async counts(): Promise<QueueCounts> {
     await this.settled();
+    return this.knownCounts;
+  }
+
+  protected get knownCounts(): QueueCounts {
     const { count, bytes } = this.ready;
+    const { held } = this.backing;
     const counts = {
       messages: count,
       unacknowledged: this.#unacked,
       consumers: this.#consumers.size,
       totals: this.totals,
+      ...(held.count > 0 && { held: { ...held } }),
     };
     return this.#spec.rules.maxBytes < NEVER ? { ...counts, bytes } : counts;
   }

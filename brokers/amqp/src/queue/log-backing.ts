@@ -9,6 +9,7 @@ import { Backoff, endWhenOpened } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';
+import { MAX_PENDING_DEAD_LETTERS } from './dead-letters.ts';
 import type { DeathReason } from './death.ts';
 import { queueMovedError } from './dispatcher.ts';
 import type { InFlight } from './in-flight.ts';
@@ -119,7 +120,11 @@ export class LogBacking implements Backing {
   }
 
   get hasDeadLetterBacklog(): boolean {
-    return this.#progressWriter.hasDeadLetterBacklog;
+    return this.#progressWriter.deadLetters.hasBacklog || (this.held.count >= MAX_PENDING_DEAD_LETTERS && this.isFull);
+  }
+
+  get held(): Backing['held'] {
+    return this.#progressWriter.deadLetters.held;
   }
 
   get returnLimit(): number {
@@ -172,15 +177,17 @@ export class LogBacking implements Backing {
 
   deadLetter(item: Item, reason: DeathReason): void {
     const readyList = this.readyLists[item.listIndex];
+    if (readyList === undefined) return;
     const hasFailed = reason === 'rejected' || reason === 'delivery_limit';
-    if (this.#spec.rules.deadLetterExchange !== undefined) this.#progressWriter.deadLetter(item, reason);
+    if (this.#spec.rules.deadLetterExchange !== undefined)
+      this.#progressWriter.deadLetters.add(readyList, item, reason);
     else if (!hasFailed || deadLetterTopicOf(this.#firstShard.topic) === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
       this.counters.dropped++;
-      readyList?.finish(item);
+      readyList.finish(item);
     } else {
       this.counters.deadLettered++;
-      readyList?.finish(item, reason === 'rejected' ? reason : 'released');
+      readyList.finish(item, reason === 'rejected' ? reason : 'released');
     }
   }
 
@@ -315,8 +322,12 @@ export class LogBacking implements Backing {
       await progress.reset(readyList.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }
-    await readyList.resume(stored, this.#epoch.untouched(readyList.shard.index), clock);
+    const restored: (() => void)[] = [];
+    await readyList.resume(stored, this.#epoch.untouched(readyList.shard.index), clock, (item, reason) =>
+      restored.push(this.#progressWriter.deadLetters.restore(readyList, item, reason)),
+    );
     this.readyLists.push(readyList);
+    for (const add of restored) add();
     this.#watching?.abort();
   }
 

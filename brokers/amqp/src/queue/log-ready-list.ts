@@ -9,7 +9,9 @@
  */
 import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
 import type { Clock, MemoryShare, Shard, UnreadRange } from '@robustmq/core';
+import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
+import { DEATH_REASONS, type DeathReason } from './death.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
@@ -27,6 +29,7 @@ const MAX_READ_WEIGHT = 8 * 1024 * 1024;
  * be dropped on overflow.
  */
 const MAX_IDLE_WEIGHT = 64 * 1024;
+const UNLOADED: Message = { exchange: '', routingKey: '', properties: {}, body: new Uint8Array() };
 
 export class LogReadyList extends ReadyList {
   readonly shard: Shard;
@@ -63,11 +66,13 @@ export class LogReadyList extends ReadyList {
   #reportedNext = 0;
   /** Changes not yet reported to the progress log, by offset. */
   #changes = new Map<number, QueueChange>();
+  /** Those of the changed messages that wait to be dead-lettered. */
+  #held = new Map<number, DeathReason>();
   /**
-   * Messages at or above `#reportedNext` that were taken from the list, oldest first. Most are finished before they
+   * Offsets at or above `#reportedNext` that were taken from the list, oldest first. Most are finished before they
    * need to be reported.
    */
-  #taken: Item[] = [];
+  #taken: number[] = [];
 
   constructor(shard: Shard, spec: QueueSpec, ownership: Ownership, readAhead: MemoryShare) {
     super();
@@ -117,15 +122,18 @@ export class LogReadyList extends ReadyList {
 
   /**
    * Resumes from the stored progress. `untouched` is the first offset that no earlier dispatcher can have delivered.
+   * Messages that wait to be dead-lettered are passed to `onHeld`.
    */
   async resume(
     stored: {
       readonly floor: number;
       readonly next: number;
       readonly unfinished: readonly (readonly [number, number])[];
+      readonly held?: QueueAdvance['held'];
     },
     untouched: number,
     clock: Clock,
+    onHeld: (item: Item, reason: DeathReason) => void,
   ): Promise<void> {
     const { lastStable, committed } = await this.shard.offsets();
     this.end = lastStable;
@@ -135,6 +143,7 @@ export class LogReadyList extends ReadyList {
     const reader = new ItemReader(this.shard, this.#spec);
     this.#copiedTo = this.#agedTo = stored.next;
     const returns = new Map(stored.unfinished);
+    const held = new Map(stored.held);
     const gone = (offset: number): void => void this.#changes.set(offset, [offset]);
     for await (const records of recordsAt(this.shard, [...returns.keys()], { clock, gone }))
       for (const record of records) {
@@ -143,7 +152,9 @@ export class LogReadyList extends ReadyList {
         item.returns = returns.get(record.offset) ?? 0;
         item.isRedelivered = true;
         this.#trackUnfinished(item);
-        this.requeue(item);
+        const reason = DEATH_REASONS.find((each) => each === held.get(record.offset));
+        if (reason === undefined) this.requeue(item);
+        else onHeld(item, reason);
       }
   }
 
@@ -225,7 +236,7 @@ export class LogReadyList extends ReadyList {
     const old = [...this.unfinished.values()].filter(({ offset }) => offset >= this.#copiedTo && offset < this.#agedTo);
     // copy only if few messages of the range are still unfinished; otherwise copying frees little memory
     if (4 * old.length <= this.#agedTo - this.#copiedTo) {
-      for (const item of old) item.message = copyOf(item.message);
+      for (const item of old) if (item.message !== UNLOADED) item.message = copyOf(item.message);
       this.#copiedTo = this.#agedTo;
     }
     this.#agedTo = this.#next;
@@ -248,6 +259,7 @@ export class LogReadyList extends ReadyList {
   finish({ offset, weight, returns }: Item, reason?: 'rejected' | 'released'): void {
     if (!this.unfinished.delete(offset)) return;
     this.unfinishedWeight -= weight;
+    this.#held.delete(offset);
     if (reason !== undefined) this.#changes.set(offset, [offset, returns + 1, reason]);
     else if (offset < this.#reportedNext) this.#changes.set(offset, [offset]);
   }
@@ -256,15 +268,44 @@ export class LogReadyList extends ReadyList {
     if (offset < this.#reportedNext) this.#changes.set(offset, [offset, returns]);
   }
 
+  /** Marks the message as waiting to be dead-lettered, so that a later dispatcher does not deliver it again. */
+  hold(item: Item, reason: DeathReason): void {
+    this.returned(item);
+    this.#held.set(item.offset, reason);
+  }
+
+  /** Frees the content of an unfinished message. `weight` is the memory that it still needs. */
+  unload(offset: number, weight: number): void {
+    const item = this.unfinished.get(offset);
+    if (item === undefined) return;
+    this.unfinishedWeight -= item.weight;
+    this.#trackUnfinished({ ...item, message: UNLOADED, weight });
+  }
+
+  /** Reads unloaded messages, by offset, except those whose records were deleted. May run during other reads. */
+  async reload(offsets: readonly number[], clock: Clock): Promise<Map<number, Message>> {
+    const reader = new ItemReader(this.shard, this.#spec);
+    const messages = new Map<number, Message>();
+    const sorted = offsets.toSorted((a, b) => a - b);
+    for await (const records of recordsAt(this.shard, sorted, { clock, gone() {} }))
+      for (const record of records) messages.set(record.offset, copyOf(reader.ofRecord(record).message));
+    return messages;
+  }
+
   /** Returns the changes to report to the progress log. They must be stored before the next call. */
   takeChanges(): QueueAdvance {
     const from = this.#reportedNext;
     const changes = [...this.#changes.values()];
-    for (const { offset, returns } of this.#taken) if (this.unfinished.has(offset)) changes.push([offset, returns]);
+    for (const offset of this.#taken) {
+      const item = this.unfinished.get(offset);
+      if (item !== undefined) changes.push([offset, item.returns]);
+    }
+    const held = [...this.#held];
+    this.#held = new Map();
     this.#changes = new Map();
     this.#taken = [];
     this.#reportedNext = this.#next;
-    return { from, next: this.#reportedNext, changes };
+    return { from, next: this.#reportedNext, changes, held };
   }
 
   protected override takeFresh(item: Item): void {
@@ -273,8 +314,8 @@ export class LogReadyList extends ReadyList {
     this.#trackUnfinished(item);
     // finished messages must not accumulate while the log accepts no writes
     if (this.#taken.length > 2 * this.unfinished.size + 4096)
-      this.#taken = this.#taken.filter(({ offset }) => this.unfinished.has(offset));
-    this.#taken.push(item);
+      this.#taken = this.#taken.filter((offset) => this.unfinished.has(offset));
+    this.#taken.push(item.offset);
   }
 
   get #next(): number {

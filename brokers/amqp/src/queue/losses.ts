@@ -49,6 +49,12 @@ export class LostMessageCounters {
     );
   }
 
+  deadLetterHeld({ id, vhost, name }: QueueIdentity, why: string): void {
+    const fields = this.#limit.admit('held', id);
+    if (fields !== undefined)
+      this.#logger.warn({ ...fields, vhost, queue: name, why }, 'a dead letter is held in its queue');
+  }
+
   appendRefused({ id, vhost, name }: QueueIdentity, error: Error): void {
     this.#refusedAppends.value++;
     const fields = this.#limit.admit('append', id);

@@ -47,6 +47,7 @@ export class MemoryBacking implements Backing {
   /** A promise while dead letters are waiting for the time budget. */
   #sent: unknown;
   #changed = (): void => {};
+  #heldCount = 0;
   #next = 0;
   #weight = 0;
   #isStopped = false;
@@ -62,7 +63,11 @@ export class MemoryBacking implements Backing {
   }
 
   get hasDeadLetterBacklog(): boolean {
-    return this.#pendingDeadLetters.size + this.#awaitingRetry.length >= MAX_PENDING_DEAD_LETTERS;
+    return this.#heldCount >= MAX_PENDING_DEAD_LETTERS;
+  }
+
+  get held(): Backing['held'] {
+    return { count: this.#heldCount, bytes: 0 };
   }
 
   start(changed: () => void): void {
@@ -123,6 +128,7 @@ export class MemoryBacking implements Backing {
       this.counters.dropped++;
       this.finished(item);
     } else {
+      this.#heldCount++;
       this.#pendingDeadLetters.push({ item, reason, wasRefused: false });
       this.#send();
     }
@@ -187,6 +193,7 @@ export class MemoryBacking implements Backing {
         yield;
         continue;
       }
+      this.#heldCount--;
       this.finished(item);
       this.counters[letter?.targets.length ? 'deadLettered' : 'dropped']++;
       if (letter?.targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');

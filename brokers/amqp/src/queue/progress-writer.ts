@@ -3,40 +3,24 @@
  * topic. Writes of progress run one at a time and lag behind deliveries, so messages acknowledged just before a crash
  * are delivered again. They continue while a batch of dead letters waits for its store.
  */
-import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
-import { newQueueCounters, type QueueCounters, type Steps, validateRecord } from '@robustmq/broker-common/internal';
-import { RobustError, StorageError, sleep, type Timer } from '@robustmq/core';
+import type { DispatchedQueue, QueueAdvance } from '@robustmq/broker-common';
+import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
+import { sleep, type Timer } from '@robustmq/core';
 import { settlesWithin, tablePositionsOf } from '@robustmq/core/internal';
-import type { DeadLetterTarget } from '../model/stored-queue.ts';
-import { toRecord } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';
-import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDelayMs } from './dead-letters.ts';
-import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
+import { DeadLetterSender } from './dead-letter-sender.ts';
 import { queueMovedError } from './dispatcher.ts';
 import { InFlight } from './in-flight.ts';
 import type { LogReadyList } from './log-ready-list.ts';
-import type { Item } from './ready-list.ts';
-import { rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
-import { TargetCapacity } from './target-capacity.ts';
 import { isCreatedFor, moveHold } from './topic-claim.ts';
-import { progressOf, shardFor, topicNameOf } from './topics.ts';
+import { progressOf } from './topics.ts';
 
 /** The pause between two writes of a busy queue. */
 const PAUSE_MS = 20;
 const RETRY_MS = 250;
-/** How long a batch of dead letters may delay the next write of progress. */
-const DEAD_LETTER_WAIT_MS = 250;
 const STOP_TIMEOUT_MS = 5000;
 const WARN_EVERY_MS = 60_000;
-/**
- * Byte limits for pending dead letters, and for one write of them. The last dead letter of a write may exceed the
- * limit.
- */
-const MAX_PENDING_DEAD_LETTER_BYTES = 16 * 1024 * 1024;
-const DEAD_LETTER_BATCH_BYTES = 1024 * 1024;
-/** Dead letters per write. A write is prepared in one event loop iteration. */
-const DEAD_LETTER_BATCH_COUNT = 500;
 /**
  * How often the queue's retention hold on its topic is advanced to the queue's position, if acknowledged messages are
  * kept forever.
@@ -44,37 +28,19 @@ const DEAD_LETTER_BATCH_COUNT = 500;
 const HOLD_ADVANCE_INTERVAL_MS = 600_000;
 const MAX_SLEEP_MS = 3_600_000;
 
-interface PendingDeadLetter {
-  readonly reason: DeathReason;
-  /** The earliest time of the next attempt, in monotonic ms. */
-  notBefore: number;
-  wasRefused: boolean;
-  foundTargetFull?: boolean;
-}
-
-/**
- * A dead letter that is ready to be written: the original message; the dead letter, with the targets that receive it
- * only after the write; and the records for the other targets, which are written atomically with finishing the
- * original.
- */
-type DueDeadLetter = readonly [Item, DeadLetter, Forwarded['letters']];
-
 export class ProgressWriter {
   readonly letters: InFlight = new InFlight();
   readonly counters: QueueCounters = newQueueCounters();
+  readonly deadLetters: DeadLetterSender;
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #readyLists: readonly LogReadyList[];
-  readonly #changed: () => void;
   readonly #progress: DispatchedQueue;
-  readonly #pendingDeadLetters = new Map<Item, PendingDeadLetter>();
-  #pendingWeight = 0;
   /** Changes whose write has an unknown outcome. They are resent before any others. */
   readonly #unconfirmed = new Map<LogReadyList, QueueAdvance>();
   #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
   #running: Promise<void> | undefined;
-  /** The batch of dead letters that is being written, and the latest write of progress. Neither rejects. */
-  #batch: Promise<void> | undefined;
+  /** Never rejects. */
   #lastProgressWrite: Promise<void> | undefined;
   #trimTimer: Timer | undefined;
   #warnedAt = Number.NEGATIVE_INFINITY;
@@ -85,15 +51,12 @@ export class ProgressWriter {
     this.#shared = shared;
     this.#spec = spec;
     this.#readyLists = readyLists;
-    this.#changed = changed;
+    const storeProgress = (): Promise<void> => this.#writeProgress();
+    const logFailure = (error: unknown): void => this.#logFailure(error);
+    const source = { shared, spec, letters: this.letters, storeProgress, logFailure };
+    this.deadLetters = new DeadLetterSender(source, this.counters, changed);
     this.#progress = progressOf(shared, spec.identity);
     this.#trimLater([], shared.clock.monotonic());
-  }
-
-  get hasDeadLetterBacklog(): boolean {
-    return (
-      this.#pendingDeadLetters.size >= MAX_PENDING_DEAD_LETTERS || this.#pendingWeight >= MAX_PENDING_DEAD_LETTER_BYTES
-    );
   }
 
   /** Schedules a write of the pending changes. */
@@ -110,20 +73,10 @@ export class ProgressWriter {
 
   /** Waits for the changes and dead letters so far, except those that have already failed once. */
   async flush(): Promise<void> {
-    if (this.#isFailing || (this.#running === undefined && !this.#hasWork())) return;
-    const pending = [...this.#pendingDeadLetters];
-    await this.stored();
-    while (pending.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item))) {
-      await this.#batch;
-      await this.stored();
-    }
-  }
-
-  /** The message stays unfinished until its dead letters are written. */
-  deadLetter(item: Item, reason: DeathReason): void {
-    this.#pendingDeadLetters.set(item, { reason, notBefore: 0, wasRefused: false });
-    this.#pendingWeight += item.weight;
-    this.soon();
+    if (this.#isFailing) return;
+    await this.deadLetters.flush();
+    if (this.#running !== undefined || this.#hasWork()) await this.stored();
+    else await this.#lastProgressWrite;
   }
 
   /** Writes the remaining changes, then calls `endEpoch` as the final write. */
@@ -134,15 +87,16 @@ export class ProgressWriter {
     const last = async (): Promise<void> => {
       await this.#running;
       try {
-        if (this.#batch !== undefined) await Promise.all([this.#writeProgress(), this.#batch]);
-        await this.#write();
-        await this.#batch;
+        await Promise.all([this.#writeProgress(), this.deadLetters.flush()]);
+        this.deadLetters.stop();
+        await this.#writeProgress();
         await endEpoch();
       } catch (err) {
         this.#shared.logger.debug({ err }, 'a queue stopped without saving its state');
       }
     };
     await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, last());
+    this.deadLetters.stop();
     for (const { reject } of this.#waiting.splice(0)) reject(queueMovedError(this.#spec));
   }
 
@@ -153,7 +107,7 @@ export class ProgressWriter {
     while (!this.#isStopped && this.#hasWork()) {
       let pauseMs = PAUSE_MS;
       try {
-        await this.#write();
+        await this.#writeProgress();
       } catch (error) {
         this.#logFailure(error);
         pauseMs = RETRY_MS;
@@ -165,30 +119,8 @@ export class ProgressWriter {
   }
 
   #hasWork(): boolean {
-    const waits = this.#waiting.length + this.#pendingDeadLetters.size + this.#unconfirmed.size;
+    const waits = this.#waiting.length + this.#unconfirmed.size;
     return waits > 0 || this.#readyLists.some((readyList) => readyList.hasChanges);
-  }
-
-  async #write(): Promise<void> {
-    if (this.#pendingDeadLetters.size > 0 && this.#batch === undefined) {
-      const written = this.#writeDeadLetters();
-      this.#batch = written
-        .catch((error: unknown) => this.#logFailure(error))
-        .then(() => {
-          this.#batch = undefined;
-        });
-      if (await settlesWithin(this.#shared.clock, DEAD_LETTER_WAIT_MS, written)) return await this.#batch;
-    }
-    await this.#writeProgress();
-  }
-
-  async #writeDeadLetters(): Promise<void> {
-    // collect dead letters first: a message must be stored as unfinished before the progress log can mark it finished
-    const pending = await this.#shared.budget.run(this.#dueDeadLetters());
-    await this.#writeProgress();
-    if (pending.length === 0) return;
-    await Promise.all(this.#readyLists.map((readyList) => this.#forward(readyList, pending)));
-    this.#changed();
   }
 
   #writeProgress(): Promise<void> {
@@ -216,92 +148,6 @@ export class ProgressWriter {
       readyList.floor = (await this.#progress.advance(readyList.shard, changes)) ?? readyList.floor;
       this.#unconfirmed.delete(readyList);
     }
-  }
-
-  /** The dead letters to write now. A message without a dead-letter target is finished. */
-  *#dueDeadLetters(): Steps<DueDeadLetter[]> {
-    const { clock, topology: topologyCallbacks } = this.#shared;
-    const now = clock.monotonic();
-    const due: DueDeadLetter[] = [];
-    const capacity = new TargetCapacity();
-    let bytes = 0;
-    // skip dead letters that are added during this loop, or it might never end
-    let left = this.#pendingDeadLetters.size;
-    for (const [item, pending] of this.#pendingDeadLetters) {
-      if (bytes >= DEAD_LETTER_BATCH_BYTES || due.length >= DEAD_LETTER_BATCH_COUNT || left-- === 0) break;
-      if (pending.notBefore > now) continue;
-      try {
-        const letter = yield* deadLetterOf(item.message, pending.reason, this.#spec, topologyCallbacks, clock.wall());
-        const full = letter === undefined ? [] : yield* capacity.reserve(letter);
-        if (full === undefined) break;
-        const { message = item.message, targets = [] } = letter ?? {};
-        if (targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
-        const isWritten = (target: DeadLetterTarget): boolean =>
-          target.identity.node === undefined && !full.includes(target);
-        const letters = yield* this.#recordsOf({ message, targets: targets.filter(isWritten) });
-        const rest = { message, targets: targets.filter((target) => !isWritten(target)) };
-        if (letters.length === 0) yield* this.#finishDeadLetter(item, rest, targets.length === 0);
-        else due.push([item, rest, letters]);
-        bytes += item.weight * letters.length;
-      } catch (error) {
-        pending.notBefore = now + retryDelayMs(this.#pendingDeadLetters.size);
-        if (isAccessRefused(error))
-          this.#shared.losses.deadLetterRefused(this.#spec.identity, error, !pending.wasRefused);
-        else this.#logFailure(error);
-        pending.wasRefused ||= isAccessRefused(error);
-      }
-      yield;
-    }
-    this.#changed();
-    return due;
-  }
-
-  /** @throws the error with which one of the targets rejects the dead letter */
-  *#recordsOf({ message, targets }: DeadLetter): Steps<Forwarded['letters']> {
-    const { storage, clock } = this.#shared;
-    const letters: Forwarded['letters'][number][] = [];
-    for (const { identity } of targets) {
-      const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
-      if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
-      const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
-      const letter = { shard, record: toRecord(message, identity.name, clock.wall()) };
-      const invalid = validateRecord(letter);
-      if (invalid !== undefined) throw invalid;
-      letters.push(letter);
-      yield;
-    }
-    return letters;
-  }
-
-  async #forward(readyList: LogReadyList, all: readonly DueDeadLetter[]): Promise<void> {
-    const { clock, budget } = this.#shared;
-    const forShard = all.filter(([item]) => item.listIndex === readyList.shard.index);
-    if (forShard.length === 0) return;
-    const messages = forShard.map(([{ offset }, , letters]) => ({ offset, letters }));
-    const { ended, error } = await this.#progress.forward(readyList.shard, messages);
-    const isFull = error instanceof RobustError && error.code === 'QUEUE_FULL';
-    if (error !== undefined && !isFull) this.#logFailure(error);
-    const isEnded = new Set(ended);
-    for (const [item, letter] of forShard) {
-      const pending = this.#pendingDeadLetters.get(item);
-      if (isEnded.has(item.offset)) await budget.run(this.#finishDeadLetter(item, letter));
-      // the target filled up after it was counted: the next write counts it again, and applies its `x-overflow`
-      else if (pending !== undefined && isFull && !pending.foundTargetFull) pending.foundTargetFull = true;
-      else if (pending !== undefined)
-        pending.notBefore = clock.monotonic() + retryDelayMs(this.#pendingDeadLetters.size);
-    }
-  }
-
-  /**
-   * In-memory queues get the dead letter last, since they cannot take part in the atomic write. So do full queues,
-   * which apply their `x-overflow` to it.
-   */
-  *#finishDeadLetter(item: Item, { message, targets }: DeadLetter, isDropped = false): Steps {
-    this.counters[isDropped ? 'dropped' : 'deadLettered']++;
-    this.#pendingDeadLetters.delete(item);
-    this.#pendingWeight -= item.weight;
-    this.#readyLists[item.listIndex]?.finish(item);
-    yield* enqueueDeadLetter(message, targets, this.letters);
   }
 
   /**

@@ -15,6 +15,7 @@ import type { QueueCounts } from '../model/port.ts';
 import type { QueueServices } from './backing.ts';
 import { NEVER, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
+import { capacityOf } from './target-capacity.ts';
 
 /** Applies `reject-publish` and priorities to every append to a queue's topic, whichever protocol it comes from. */
 export class QueueGuard implements AppendGuard {
@@ -48,10 +49,7 @@ export class QueueGuard implements AppendGuard {
   capacity(): Promise<AppendCapacity> | undefined {
     const { rules } = this.#spec;
     if (!refusesWhenFull(rules)) return undefined;
-    return this.#counts().then(({ messages, bytes = 0 }) => ({
-      records: rules.maxLength - messages,
-      bytes: rules.maxBytes - bytes,
-    }));
+    return this.#counts().then((counts) => capacityOf(rules, counts));
   }
 
   async #check(shard: Shard, batches: readonly Uint8Array[]): Promise<void> {

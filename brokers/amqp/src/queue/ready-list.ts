@@ -18,6 +18,8 @@ export interface Item {
   isRedelivered: boolean;
   /** Set once the message is requeued on this node. See {@link failuresOf}. */
   failures?: number;
+  /** A consumer has added headers, so the message differs from its record. */
+  isModified?: boolean;
 }
 
 /**

@@ -15,6 +15,8 @@ export interface QueueRules {
   readonly maxPriority: number;
   readonly deadLetterExchange: string | undefined;
   readonly deadLetterRoutingKey: string | undefined;
+  /** A dead letter is kept until all its targets have accepted it. */
+  readonly isAtLeastOnce: boolean;
   /** How many times a message may be requeued. */
   readonly deliveryLimit: number;
   readonly hasSingleActiveConsumer: boolean;
@@ -24,6 +26,7 @@ export interface QueueRules {
 }
 
 export const QUEUE_TYPES = ['classic', 'quorum', 'stream'] as const;
+export const STRATEGY = 'x-dead-letter-strategy';
 export const NEVER: number = Number.POSITIVE_INFINITY;
 /** Ten years, as in RabbitMQ. */
 const MAX_TTL_MS = 315_360_000_000;
@@ -72,11 +75,27 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
     maxPriority: read.integer('x-max-priority', 0, 255) ?? 0,
     deadLetterExchange,
     deadLetterRoutingKey,
+    isAtLeastOnce: isAtLeastOnce(queue.arguments),
     deliveryLimit: deliveryLimit < 0 ? NEVER : deliveryLimit,
     hasSingleActiveConsumer: read.flag('x-single-active-consumer'),
     maxAgeMs: ageOf(age) ?? NEVER,
     segmentBytes: read.integer('x-stream-max-segment-size-bytes', 0) ?? NEVER,
   };
+}
+
+/** Whether the queue falls back to `at-most-once` although its arguments name another dead-letter strategy. */
+export function isStrategyIgnored(table: FieldTable): boolean {
+  return table.has(STRATEGY) && textIn(table.get(STRATEGY)) !== 'at-most-once' && !isAtLeastOnce(table);
+}
+
+/** These are RabbitMQ's conditions. */
+function isAtLeastOnce(table: FieldTable): boolean {
+  return (
+    textIn(table.get(STRATEGY)) === 'at-least-once' &&
+    textIn(table.get('x-queue-type')) === 'quorum' &&
+    textIn(table.get('x-overflow')) === 'reject-publish' &&
+    table.has('x-dead-letter-exchange')
+  );
 }
 
 export function supportsArgument(type: QueueRules['type'], name: string): boolean {

@@ -9,6 +9,7 @@ import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
 import { ITEM_OVERHEAD_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
+import { capacityOf } from './target-capacity.ts';
 
 /** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
@@ -64,16 +65,15 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
       () => true,
       () => false,
     );
-    const { maxLength, maxBytes } = this.#spec.rules;
     const isLimited = refusesWhenFull(this.#spec.rules);
-    let { count, bytes } = this.ready;
+    let { records, bytes } = capacityOf(this.#spec.rules, this.knownCounts);
     const stored: Promise<void>[] = [];
     const overflowed: Message[] = [];
     const candidates = this.#waiting;
     let at = 0;
     for (const candidate of candidates) {
       const { message, sink, token } = candidate;
-      const fits = !isLimited || (count < maxLength && bytes + message.body.length <= maxBytes);
+      const fits = !isLimited || (records > 0 && message.body.length <= bytes);
       // end the round: consumers may immediately take what it admitted, which frees capacity
       if (!fits && stored.length > 0) break;
       at++;
@@ -83,8 +83,8 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
         sink.published(token, 'refused');
         if (this.#spec.rules.overflow === 'reject-publish-dlx') overflowed.push(message);
       } else {
-        count++;
-        bytes += message.body.length;
+        records--;
+        bytes -= message.body.length;
         stored.push(this.#store(candidate));
       }
     }

@@ -6,6 +6,7 @@ import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
 import type { QueueServices } from './backing.ts';
 import type { QueueHandle } from './handle.ts';
+import type { HeldElsewhere } from './held-elsewhere.ts';
 import { LogReadyList } from './log-ready-list.ts';
 import type { ReadyList } from './ready-list.ts';
 import type { ServedQueue } from './served.ts';
@@ -21,8 +22,10 @@ export class AmqpSource implements QueueSource {
   readonly #shared: QueueServices;
   readonly #broker: string | undefined;
   readonly #handles: ReadonlyMap<string, QueueHandle>;
+  readonly #held: HeldElsewhere;
 
-  constructor(shared: QueueServices, broker: string, handles: ReadonlyMap<string, QueueHandle>) {
+  constructor(shared: QueueServices, broker: string, handles: ReadonlyMap<string, QueueHandle>, held: HeldElsewhere) {
+    this.#held = held;
     this.#shared = shared;
     this.#broker = broker === DEFAULT_BROKER ? undefined : broker;
     this.#handles = handles;
@@ -35,7 +38,7 @@ export class AmqpSource implements QueueSource {
       if ((served ?? stream) === undefined || isReplyQueue(identity.name)) continue;
       const topic = this.#shared.storage.topic(handle.topicName);
       if (topic !== undefined && this.#mayHaveMoved(topic)) continue;
-      if (served !== undefined) yield this.#reportQueue(identity, served, topic);
+      if (served !== undefined) yield this.#reportQueue(identity, served, topic, await this.#held.of(identity));
       else if (stream !== undefined && topic !== undefined) {
         const report = this.#reportStream(identity, stream, topic);
         if (!report.isSecondary || stream.consumers + stream.counters.delivered > 0) yield report;
@@ -81,7 +84,12 @@ export class AmqpSource implements QueueSource {
     return storage.isIsolated?.() === true && storage.outlivesNode?.(topic) === true;
   }
 
-  #reportQueue(identity: QueueIdentity, queue: ServedQueue, topic: Topic | undefined): QueueReport {
+  #reportQueue(
+    identity: QueueIdentity,
+    queue: ServedQueue,
+    topic: Topic | undefined,
+    heldElsewhere: number,
+  ): QueueReport {
     const { name, vhost, exclusive } = identity;
     const { readyLists } = queue.backing;
     const unread: UnreadRange[] = [];
@@ -97,7 +105,7 @@ export class AmqpSource implements QueueSource {
     // dead letters are written in transactions, whose markers would count as messages
     const recount = async (): Promise<QueueReport> => {
       await queue.backing.sync(true);
-      return this.#reportQueue(identity, queue, topic);
+      return this.#reportQueue(identity, queue, topic, heldElsewhere);
     };
     return {
       kind: 'amqp',
@@ -110,6 +118,7 @@ export class AmqpSource implements QueueSource {
       unread,
       recount: uncounted > 0 && uncounted <= MAX_RECOUNTED ? recount : undefined,
       unacknowledged: queue.unacknowledged,
+      held: queue.backing.held.count + heldElsewhere,
       consumers: queue.consumers,
       oldestTimestamp,
       totals: queue.totals,

@@ -9,6 +9,7 @@ import { type AmqpSettings, DEFAULT_UNACKNOWLEDGED_BYTES } from '../settings.ts'
 import { releaseAbandonedClaims } from './abandoned-claims.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
+import { HeldElsewhere } from './held-elsewhere.ts';
 import { LateClaims } from './late-claims.ts';
 import { LostMessageCounters } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
@@ -34,6 +35,7 @@ class Store implements QueueStore {
   readonly source: QueueSource;
   readonly unapplied: UnappliedLog;
   readonly #shared: QueueServices;
+  readonly #held: HeldElsewhere;
   readonly #broker: string;
   /** Handles by queue id, and by topic name. */
   readonly #handles = new Map<string, QueueHandle>();
@@ -67,13 +69,14 @@ class Store implements QueueStore {
       claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };
-    this.source = new AmqpSource(this.#shared, ctx.instance, this.#handles);
+    this.#held = new HeldElsewhere(this.#shared, ctx);
+    this.source = new AmqpSource(this.#shared, ctx.instance, this.#handles, this.#held);
     metrics.gauge(
       'robust_amqp_queue_memory_bytes',
       'Bytes of messages in in-memory AMQP queues',
       () => queueMemory.used,
     );
-    this.#unregisterServices = [serveRelays, serveCounts].map((serve) =>
+    this.#unregisterServices = [serveRelays, serveCounts, () => this.#held.serve()].map((serve) =>
       serve(this.#shared, (id) => this.#handles.get(id)?.served),
     );
     this.#watch().catch((err: unknown) => {
@@ -106,6 +109,10 @@ class Store implements QueueStore {
 
   refused(identity: QueueIdentity): void {
     this.#shared.losses.refused(identity);
+  }
+
+  heldElsewhere(identity: QueueIdentity): Promise<number> {
+    return this.#held.of(identity);
   }
 
   async create(identity: QueueIdentity): Promise<void> {

@@ -1,10 +1,18 @@
 import type { Steps } from '@robustmq/broker-common/internal';
+import type { AppendCapacity } from '@robustmq/core';
+import type { QueueCounts } from '../model/port.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import type { DeadLetter } from './death.ts';
-import { refusesWhenFull, rulesOf } from './rules.ts';
+import { type QueueRules, refusesWhenFull, rulesOf } from './rules.ts';
+
+/** What still fits in a queue. As in RabbitMQ, the dead letters that `at-least-once` holds count towards its limits. */
+export function capacityOf(rules: QueueRules, { messages, bytes = 0, held }: QueueCounts): AppendCapacity {
+  const kept = (rules.isAtLeastOnce && held) || { count: 0, bytes: 0 };
+  return { records: rules.maxLength - messages - kept.count, bytes: rules.maxBytes - bytes - kept.bytes };
+}
 
 interface Capacity {
-  count: number;
+  records: number;
   bytes: number;
   /** True once a dead letter of the current write has reserved part of this capacity. */
   isReserved: boolean;
@@ -28,8 +36,8 @@ export class TargetCapacity {
     for (const target of targets) {
       const capacity = yield* this.#capacityOf(target);
       if (capacity === undefined) continue;
-      if (capacity.count > 0 && capacity.bytes >= message.body.length) {
-        capacity.count--;
+      if (capacity.records > 0 && capacity.bytes >= message.body.length) {
+        capacity.records--;
         capacity.bytes -= message.body.length;
         capacity.isReserved = true;
       } else if (capacity.isReserved) return undefined;
@@ -38,18 +46,13 @@ export class TargetCapacity {
     return full;
   }
 
-  *#capacityOf({ identity, queue }: DeadLetterTarget): Steps<Capacity | undefined> {
-    if (identity.node !== undefined) return undefined;
+  *#capacityOf({ identity, queue, delayed }: DeadLetterTarget): Steps<Capacity | undefined> {
+    if (identity.node !== undefined || delayed) return undefined;
     if (!this.#capacities.has(identity.id)) {
       const rules = rulesOf(identity);
       if (!refusesWhenFull(rules)) return undefined;
       yield queue.counts({ isUse: false, afterTransactions: true }).then(
-        ({ messages, bytes = 0 }) =>
-          this.#capacities.set(identity.id, {
-            count: rules.maxLength - messages,
-            bytes: rules.maxBytes - bytes,
-            isReserved: false,
-          }),
+        (counts) => this.#capacities.set(identity.id, { ...capacityOf(rules, counts), isReserved: false }),
         (error: unknown) => this.#capacities.set(identity.id, { error }),
       );
     }

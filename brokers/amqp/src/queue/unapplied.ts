@@ -4,7 +4,7 @@
  */
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
-import { consumerTimeoutIn, type QueueRules, textIn } from './rules.ts';
+import { consumerTimeoutIn, isStrategyIgnored, type QueueRules, STRATEGY } from './rules.ts';
 
 /** `rulesOf` applies each of these, or refuses it for the queue's type. */
 const QUEUE_ARGUMENTS = [
@@ -14,11 +14,10 @@ const QUEUE_ARGUMENTS = [
 ];
 
 /** `queue` has the effective arguments, since a policy can supply what a declared argument depends on. */
-export function unappliedQueueArguments(_queue: QueueDeclaration, declared: FieldTable): string[] {
+export function unappliedQueueArguments(queue: QueueDeclaration, declared: FieldTable): string[] {
   return extensionsIn(declared).filter((name) => {
     if (name === 'x-consumer-timeout') return consumerTimeoutIn(declared) === undefined;
-    if (name !== 'x-dead-letter-strategy') return !QUEUE_ARGUMENTS.includes(name);
-    return textIn(declared.get(name)) !== 'at-most-once';
+    return name === STRATEGY ? isStrategyIgnored(queue.arguments) : !QUEUE_ARGUMENTS.includes(name);
   });
 }
 

@@ -138,7 +138,7 @@ export class Catalog {
       if (known.kind === 'exchange') known.alternate = textOf(effective.get('alternate-exchange'));
       else {
         known.identity.arguments = effective;
-        known.identity.policyUser = known.applied.deadLetterUser;
+        known.identity.hasPolicyRoute = known.applied.hasPolicyRoute;
         known.queue.argumentsChanged();
       }
     }
@@ -314,9 +314,20 @@ export function policiesOf(host: HostPolicies, { isOperator }: Pick<PolicyEntry,
   return isOperator ? host.operatorPolicies : host.policies;
 }
 
-function identityOf(entry: QueueEntry, { effective, deadLetterUser: policyUser }: AppliedPolicies): QueueIdentity {
+function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPolicies): QueueIdentity {
   const { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser } = entry;
-  return { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser, policyUser, arguments: effective };
+  return {
+    vhost,
+    name,
+    id,
+    durable,
+    exclusive,
+    autoDelete,
+    node,
+    deadLetterUser,
+    hasPolicyRoute,
+    arguments: effective,
+  };
 }
 
 function isSameExceptUser(a: Entry, b: Entry): boolean {

@@ -1,15 +1,14 @@
 import type { Steps } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
-import type { QueueIdentity } from '../model/stored-queue.ts';
-import type { KnownQueue } from './catalog.ts';
+import type { DeadLetterTarget, QueueIdentity } from '../model/stored-queue.ts';
 import { ClientContext } from './client-context.ts';
 import { deadLetterRights } from './rights.ts';
 import { route } from './route.ts';
 import type { Topology } from './topology.ts';
 
 /**
- * The queues that a dead letter of `source` goes to, with the current rights of the user who set up the route.
+ * The queues that a dead letter of `source` goes to, with the current rights of the user who declared the route.
  * @throws ACCESS_REFUSED
  */
 export function* routeDeadLetter(
@@ -17,33 +16,29 @@ export function* routeDeadLetter(
   topology: Topology,
   source: QueueIdentity,
   letter: Message,
-): Steps<readonly KnownQueue[]> {
+): Steps<readonly DeadLetterTarget[]> {
   const host = topology.catalog.host(source.vhost);
   const exchange = host?.exchanges.get(letter.exchange);
   if (host === undefined || exchange === undefined) return [];
   const user = deadLetterUserOf(ctx, topology, source);
-  if (user === undefined) return (yield* route(topology.catalog, host, exchange, letter, () => true)).queues;
   for (const [operation, kind, name] of deadLetterRights(source))
-    if (!user.may(operation, kind, name)) throw user.refusal(kind, name);
-  const { queues, forbidden } = yield* route(topology.catalog, host, exchange, letter, user.mayWriteThrough(exchange));
-  if (forbidden !== undefined) throw user.refusal('queue', forbidden.name);
-  return queues;
+    if (user?.may(operation, kind, name) === false) throw user.refusal(kind, name);
+  const mayWrite = user?.mayWriteThrough(exchange) ?? (() => true);
+  const { queues, forbidden, delay } = yield* route(topology.catalog, host, exchange, letter, mayWrite);
+  if (user !== undefined && forbidden !== undefined) throw user.refusal('queue', forbidden.name);
+  if (delay === undefined) return queues;
+  return queues.map((queue) =>
+    delay.msTo(queue) > 0 ? topology.delays.deadLetterTarget(queue, delay.msTo(queue)) : queue,
+  );
 }
 
-/**
- * The user whose permissions apply to a queue's dead letters. A route from a policy belongs to the user who set the
- * policy. While that user lacks the permissions, a user who has taken the route over stands in.
- */
+/** The user whose permissions apply to a queue's dead letters. A policy's route belongs to the virtual host instead. */
 export function deadLetterUserOf(
   ctx: BrokerContext,
   topology: Topology,
-  queue: QueueIdentity,
+  { vhost, hasPolicyRoute, deadLetterUser: user }: QueueIdentity,
 ): ClientContext | undefined {
-  const [ofPolicy, ofQueue] = [queue.policyUser, queue.deadLetterUser].map(
-    (user) => user && new ClientContext(ctx, topology, queue.vhost, user, user.name),
-  );
-  if (ofPolicy === undefined || ofQueue === undefined) return ofPolicy ?? ofQueue;
-  return maySetUpDeadLetters(ofPolicy, queue) ? ofPolicy : ofQueue;
+  return hasPolicyRoute || user === undefined ? undefined : new ClientContext(ctx, topology, vhost, user, user.name);
 }
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {

@@ -2,6 +2,8 @@ import { type AmqpAuthor, AmqpPermissions, storedPrincipal } from '@robustmq/bro
 import {
   type BrokerContext,
   type Counter,
+  type DelayedDelivery,
+  type DelayedMessage,
   isStorageError,
   type MemoryShare,
   type Principal,
@@ -11,6 +13,7 @@ import { openShare, wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
+import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { detached } from '../record/detached.ts';
 import { type AmqpSettings, DEFAULT_DELAYED_BYTES } from '../settings.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
@@ -30,6 +33,8 @@ const NULL_SINK: PublishSink = { published: () => {} };
  * for an in-memory queue wait in memory.
  */
 export class Delays {
+  /** Counts the due messages in memory whose sender has lost the permission, by queue id. */
+  readonly overdue: Map<string, number> = new Map();
   readonly #ctx: BrokerContext;
   readonly #catalog: Catalog;
   readonly #timers = new Set<Timer>();
@@ -51,16 +56,16 @@ export class Delays {
     known: KnownQueue,
     message: Message,
     delayMs: number,
-    sender: Principal,
+    sender: Principal | undefined,
     sink: PublishSink,
     token: number,
   ): Promise<void> | undefined {
     if (known.identity.node !== undefined)
       return void sink.published(
         token,
-        this.#hold(known.id, message, delayMs, storedPrincipal(sender)) ? 'stored' : 'refused',
+        this.#hold(known.id, message, delayMs, sender && storedPrincipal(sender)) ? 'stored' : 'refused',
       );
-    const scheduled = this.#schedule(known, message, delayMs, this.#authorOf(known, message, sender)).then(
+    const scheduled = this.#schedule(known, message, delayMs, sender && this.#authorOf(known, message, sender)).then(
       () => sink.published(token, 'stored'),
       (error: unknown) => sink.published(token, refusalOf(error)),
     );
@@ -68,6 +73,21 @@ export class Delays {
     this.#schedulingBytes += bytes;
     const done = scheduled.finally(() => (this.#schedulingBytes -= bytes));
     return this.#schedulingBytes > MAX_SCHEDULING_BYTES ? done : undefined;
+  }
+
+  /** A dead letter has no sender: its route is authorized when the message leaves its queue. */
+  deadLetterTarget(known: KnownQueue, delayMs: number): DeadLetterTarget {
+    return {
+      identity: known.identity,
+      queue: {
+        counts: (options) => known.queue.counts(options),
+        enqueue: (message, sink, token) => this.enqueue(known, message, delayMs, undefined, sink, token),
+      },
+      delayed: async (message) => {
+        const [later, delayed] = this.#toDelayed(known, message, delayMs);
+        return await later.prepare(delayed);
+      },
+    };
   }
 
   close(): void {
@@ -81,31 +101,35 @@ export class Delays {
     return { ...sender, amqp: this.#catalog.resourceOf(vhost, 'exchange', exchange || 'amq.default').amqp };
   }
 
-  async #schedule(
-    { resource, queue }: KnownQueue,
-    message: Message,
-    delayMs: number,
-    author: Principal,
-  ): Promise<void> {
+  async #schedule(known: KnownQueue, message: Message, delayMs: number, author: Principal | undefined): Promise<void> {
+    const [later, delayed] = this.#toDelayed(known, message, delayMs);
+    await later.schedule([{ ...delayed, ...(author && { author }) }]);
+  }
+
+  #toDelayed({ resource, queue }: KnownQueue, message: Message, delayMs: number): [DelayedDelivery, DelayedMessage] {
     const { later, storage } = this.#ctx;
     const topic = storage.topic(resource.name);
     const stored = queue.recordOf?.(message, delayMs);
     if (later === undefined || topic === undefined || stored === undefined)
       throw new Error('delayed delivery is unavailable for this queue');
-    await later.schedule([{ topic, ...stored, when: { delayMs }, author }]);
+    return [later, { topic, ...stored, when: { delayMs } }];
   }
 
-  #hold(id: string, message: Message, delayMs: number, sender: Principal): boolean {
+  #hold(id: string, message: Message, delayMs: number, sender: Principal | undefined): boolean {
     const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
     if (delayMs > MAX_MEMORY_DELAY_MS || !this.#memory.tryTake(bytes)) return false;
     const copy = detached(message);
     const deliver = (isRetry: boolean): void => {
       const known = this.#catalog.byId(id);
-      if (known?.kind === 'queue' && !this.#mayDeliver(known, copy, sender)) {
-        if (!isRetry) this.#refused.value++;
+      if (known?.kind === 'queue' && sender !== undefined && !this.#mayDeliver(known, copy, sender)) {
+        if (!isRetry) {
+          this.#refused.value++;
+          this.#addOverdue(id, 1);
+        }
         this.#after(RETRY_MS, () => deliver(true));
         return;
       }
+      if (isRetry) this.#addOverdue(id, -1);
       this.#memory.give(bytes);
       if (known?.kind === 'queue') void known.queue.enqueue(copy, NULL_SINK, 0);
     };
@@ -121,6 +145,12 @@ export class Delays {
     const first = this.#catalog.resourceOf(identity.vhost, 'exchange', exchange || 'amq.default');
     const needed = identity.exclusive ? first : through(first, resource);
     return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);
+  }
+
+  #addOverdue(id: string, change: number): void {
+    const count = (this.overdue.get(id) ?? 0) + change;
+    if (count > 0) this.overdue.set(id, count);
+    else this.overdue.delete(id);
   }
 
   #after(delayMs: number, run: () => void): void {

@@ -7,11 +7,10 @@ import { type Message, NO_FIELDS, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { ttlOf } from '../record/record.ts';
 import { withoutBcc } from './bcc.ts';
-import type { KnownExchange, KnownQueue } from './catalog.ts';
+import type { KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
-import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
+import { typeNameOf } from './declarations.ts';
 import type { DirectReplies } from './direct-replies.ts';
-import { integerOf, textOf } from './fields.ts';
 import { InstanceFlow } from './instance-flow.ts';
 import { asAmqpError, describeResource, notFound } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
@@ -109,13 +108,13 @@ export class Publishing {
    */
   async prepare(
     message: Message,
-    queues: readonly KnownQueue[],
+    { queues, delay }: Destinations,
   ): Promise<(sink: PublishSink) => Promise<void> | undefined> {
     for (const queue of queues) {
       const wait = this.#checkSchema(queue, message) ?? this.#budget.turn();
       if (wait !== undefined) await wait;
     }
-    return (sink) => this.#enqueue({ message, queues, delayMs: 0, checks: undefined }, sink, 0);
+    return (sink) => this.#enqueue({ message, queues, delay, checks: undefined }, sink, 0);
   }
 
   #runInOrder(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
@@ -184,7 +183,7 @@ export class Publishing {
         client.allowKey('write', exchange, key);
         yield;
       }
-    const { queues, forbidden, passed }: Destinations =
+    const { queues, forbidden, passed, delay }: Destinations =
       exchange === undefined
         ? { queues: [] }
         : yield* route(client.topology.catalog, host, exchange, message, client.mayWriteThrough(exchange));
@@ -216,7 +215,7 @@ export class Publishing {
       }
       if (++steps < queues.length && (check !== undefined || steps % STEPS_PER_YIELD === 0)) yield;
     }
-    const routed = { message: stored, queues, delayMs: delayOf(exchange, message), checks };
+    const routed = { message: stored, queues, delay, checks };
     const { addMqtt } = client.topology;
     return addMqtt === undefined || passed === undefined ? routed : addMqtt(client, routed, passed);
   }
@@ -266,7 +265,7 @@ export class Publishing {
       const flow = this.use(known);
       const copies = flow.waitForCopies();
       if (copies !== undefined)
-        yield routed.delayMs <= 0 && this.#mayRefuse(sink, token) ? flow.waitBriefly(copies) : copies;
+        yield !routed.delay?.msTo(known) && this.#mayRefuse(sink, token) ? flow.waitBriefly(copies) : copies;
       const full = this.#enqueueIn(known, routed, flow.addCopy(bytes, each), token);
       if (full !== undefined) fullQueues.push(full);
       if (++count % QUEUES_PER_MICROTASK === 0) yield Promise.resolve();
@@ -277,11 +276,12 @@ export class Publishing {
 
   #enqueueIn(
     known: KnownQueue,
-    { message, delayMs }: RoutedMessage,
+    { message, delay }: RoutedMessage,
     sink: PublishSink,
     token: number,
   ): Promise<void> | undefined {
     const { topology, principal } = this.#client;
+    const delayMs = delay?.msTo(known) ?? 0;
     if (delayMs > 0) return topology.delays.enqueue(known, message, delayMs, principal, sink, token);
     const flow = this.use(known);
     if (flow.isOverdue && this.#mayRefuse(sink, token)) {
@@ -330,13 +330,6 @@ function severityOf(outcome: Outcome): number {
 function outcomeOf(error: unknown): Outcome {
   if (error instanceof SchemaMismatch) return preconditionFailed(error.message);
   return isStorageError(error) && error.retryable ? 'refused' : asAmqpError(error);
-}
-
-function delayOf({ type }: KnownExchange, { properties }: Message): number {
-  if (type !== DELAYED_EXCHANGE) return 0;
-  const field = properties.headers?.get('x-delay');
-  const isFraction = field?.type === 'd' || field?.type === 'f';
-  return Math.trunc(isFraction ? field.value : (integerOf(field) ?? Number(textOf(field)))) || 0;
 }
 
 function preconditionFailed(why: string): AmqpError {

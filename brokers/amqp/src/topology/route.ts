@@ -6,6 +6,7 @@ import type { Catalog, KnownExchange, KnownHost, KnownQueue } from './catalog.ts
 import { CONSISTENT_HASH } from './entries.ts';
 import { textOf } from './fields.ts';
 import { isReplyQueue } from './reply-names.ts';
+import { RouteDelay } from './route-delay.ts';
 import { hashKeyOf } from './routers/consistent-hash.ts';
 
 /** Headers that carry additional routing keys. */
@@ -18,6 +19,7 @@ export interface Destinations {
   readonly forbidden?: KnownQueue;
   /** The exchanges that the message passed through; may be omitted for the default exchange. */
   readonly passed?: ReadonlySet<KnownExchange>;
+  readonly delay?: RouteDelay | undefined;
 }
 
 type MayWrite = (resource: Resource) => boolean;
@@ -48,7 +50,8 @@ export function* route(
   // a Set iterator also visits elements added during iteration
   const exchanges = new Set<KnownExchange>().add(first);
   let steps = 0;
-  for (const exchange of exchanges) {
+  const delay = RouteDelay.of(message);
+  for (const exchange of delay?.order(exchanges, queues) ?? exchanges) {
     if (exchange !== first) yield;
     const found = new Set<string>();
     const routingKeys = exchange.routing === CONSISTENT_HASH ? [hashKeyOf(exchange.arguments, message)] : keys;
@@ -68,7 +71,7 @@ export function* route(
     const alternate = isRouted || exchange.alternate === undefined ? undefined : host.exchanges.get(exchange.alternate);
     if (alternate !== undefined) exchanges.add(alternate);
   }
-  return { queues: [...queues], passed: exchanges };
+  return { queues: [...queues], passed: exchanges, delay };
 }
 
 /**

@@ -3,11 +3,12 @@ import type { BrokerContext, Principal } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
+import type { RouteDelay } from './route-delay.ts';
 
 export interface RoutedMessage {
   readonly message: Message;
   readonly queues: readonly KnownQueue[];
-  readonly delayMs: number;
+  readonly delay: RouteDelay | undefined;
   /** Pending schema checks of the queues. */
   readonly checks: Promise<unknown> | undefined;
   /** Stores the copy for MQTT subscribers, as a queue's `enqueue` does. */

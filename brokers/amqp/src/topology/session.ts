@@ -172,12 +172,12 @@ export class Session implements HostSession {
     if (known === undefined || !this.#exclusiveQueues.has(known.id)) this.#client.allow('delete', 'queue', name);
     if (known === undefined) return 0;
     this.#checkOwner(known);
-    const counts = await known.queue.counts().catch((error: unknown) => {
+    const counts = await known.queue.counts({ flush: only.ifEmpty }).catch((error: unknown) => {
       // a queue that cannot be served can still be deleted
       if (only.ifUnused || only.ifEmpty) throw error;
       return { messages: 0, consumers: 0 };
     });
-    if (only.ifEmpty && counts.messages > 0)
+    if (only.ifEmpty && (counts.messages > 0 || 'held' in counts))
       throw new AmqpError('PRECONDITION_FAILED', `${describeResource('queue', name, vhost)} not empty`);
     if (only.ifUnused && counts.consumers > 0) throw inUse('queue', name, vhost);
     await this.#deleteQueue(known);

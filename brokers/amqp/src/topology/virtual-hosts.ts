@@ -28,9 +28,16 @@ export async function openVirtualHosts<Config extends object>(
     throw new RobustError('NOT_SUPPORTED', 'this node does not store metadata for brokers', {
       hint: 'Upgrade the server',
     });
+  let opening: Promise<void> | undefined;
   // the store calls back only for queues that the topology has opened
   const store = await openStore(ctx, {
-    route: (source, letter) => routeDeadLetter(ctx, topology, source, letter),
+    *route(source, letter) {
+      // a queue starts before the rows of its dead-letter targets are read
+      if (opening !== undefined) yield opening.catch(() => {});
+      if (opening !== undefined) throw new RobustError('CLOSED', 'the AMQP broker failed to start');
+      return yield* routeDeadLetter(ctx, topology, source, letter);
+    },
+    overdue: () => topology.delays.overdue,
     unused: (queue) => topology.deleteQueue(queue),
   });
   const topology: Topology = new Topology(ctx, ctx.meta, store);
@@ -41,7 +48,9 @@ export async function openVirtualHosts<Config extends object>(
     await store.close();
   };
   try {
-    await topology.open();
+    opening = topology.open();
+    await opening;
+    opening = undefined;
     for (const name of ctx.config.virtualHosts ?? []) await topology.addHost(name);
     const bridged = Bridge.of(ctx.storage)?.virtualHost;
     if (bridged !== undefined) await topology.addHost(bridged);

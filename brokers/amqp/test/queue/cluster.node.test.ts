@@ -2,7 +2,7 @@ import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
-import { bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
+import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
 
 let cluster: Nodes;
 
@@ -181,4 +181,18 @@ test.each([
   for (const details of [{ isReleased: true }, { isReleased: false, headers }, undefined])
     (await remote.get()).settle('requeue', details);
   expect(await remote.get()).toMatchObject({ failures: 2, message: { properties: { headers } } });
+});
+
+test('dead letters that wait for a full queue stay held through a failover', async () => {
+  const { all, declare, move } = await start([1, 2, 3]);
+  const [, , dead] = await declare('dead', { 'x-max-length': 1, 'x-overflow': 'reject-publish' });
+  const [, , q] = await declare('q', { ...AT_LEAST_ONCE, ...deadLetterTo('dead') });
+  await move('dead', 3);
+  await move('q', 1);
+  await q.putAll('abcd');
+  for (const _ of 'abc') (await q.get()).settle('reject');
+  await expect.poll(() => q.held()).toBe(2);
+  await all[0].kill();
+  expect([await q.drain(), await q.held()]).toEqual([['d'], 2]);
+  await expect.poll((await dead.consume()).bodies).toEqual([...'abc']);
 });

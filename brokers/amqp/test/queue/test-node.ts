@@ -46,6 +46,7 @@ export function openStoreOn(node, config = {}, steps = { crashed: false }) {
         yield;
         return routingKey.split(',').flatMap((name) => known.get(name) ?? []);
       },
+      overdue: () => new Map(),
       unused: async ({ name }) => void unused.push(name),
     },
   );
@@ -86,6 +87,10 @@ class Client {
     return (await this.queue.get({ noAck: false }))?.delivery;
   }
 
+  async held() {
+    return (await this.queue.counts({ flush: true })).held?.count ?? 0;
+  }
+
   async ready() {
     return (await this.queue.counts()).messages;
   }
@@ -124,4 +129,9 @@ class Client {
 
 export const bodyOf = ({ message }) => Buffer.from(message.body).toString();
 export const numbers = (count) => Array.from({ length: count }, (_, at) => String(at));
+export const AT_LEAST_ONCE = {
+  'x-queue-type': 'quorum',
+  'x-overflow': 'reject-publish',
+  'x-dead-letter-strategy': 'at-least-once',
+};
 export const deadLetterTo = (queues) => ({ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': queues });

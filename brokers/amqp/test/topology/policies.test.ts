@@ -171,7 +171,7 @@ test('an imported dead-letter exchange stays, with its user, until a policy name
   set('old', queue('old', { arguments: saved(key), policy: saved({ ...exchange, 'x-max-length': 5 }) }));
   set('all', policy('all', '', { 'ha-mode': 'all' }));
   expect(argumentsOf('old')).toEqual({ ...key, ...exchange });
-  expect(catalog.byId('old').identity.policyUser).toBeUndefined();
+  expect(catalog.byId('old').identity.hasPolicyRoute).toBe(false);
   set('all', policy('all', '', { 'dead-letter-exchange': 'other' }));
   expect(argumentsOf('old')).toEqual({ ...key, 'x-dead-letter-exchange': 'other' });
 });

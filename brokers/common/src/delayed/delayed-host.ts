@@ -122,6 +122,10 @@ export class DelayedHost {
     return this.#localWaitingCount + this.#remote.count;
   }
 
+  overdue(): [topicId: string, count: number][] {
+    return [...this.#served.values()].flatMap(({ state }) => [...state.overdue.byTopicId]);
+  }
+
   /** @throws NOT_COORDINATOR, COORDINATOR_LOADING, NODE_DOWN */
   async list(shard: number, page: PageQuery): Promise<readonly ListedMessage[]> {
     return (await this.#call({ type: 'list', shard, ...page })) as readonly ListedMessage[]; // see #handleRequest

@@ -24,6 +24,7 @@ import {
   timeOf,
 } from './delayed-records.ts';
 import { compareDue, type DueEntry, DueHeap } from './due-heap.ts';
+import { OverdueMessages } from './overdue-messages.ts';
 
 const MAX_TAKEN_PER_TICK = 512;
 /** Leaves room beside the publications that wait for a slow store, which the publisher limits. */
@@ -44,6 +45,7 @@ export class DelayedState {
   readonly parked: Map<number, Heaps> = new Map();
   /** Due messages that are being read or published, by offset. */
   readonly taken: Map<number, Taken> = new Map();
+  readonly overdue: OverdueMessages = new OverdueMessages();
   /** How far each shard of the intake topic has been copied, by record key. */
   readonly copied: Map<string, number> = new Map();
   /** This shard's index, and the offset at which the replay ended. Undefined during the replay. */
@@ -102,12 +104,22 @@ export interface ListedMessage extends DueEntry {
 /** `busy`: the message is being delivered; retry shortly. */
 export type CancelResult = 'cancelled' | 'unknown' | 'busy';
 
+interface Target {
+  /** Unknown if the message could not be read. */
+  readonly topicId?: string | undefined;
+}
+
 export type DelayedCommand =
   | { readonly type: 'arrived'; readonly arrivals: readonly Arrival[] }
   | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly DueMessage[] }
-  | { readonly type: 'postpone'; readonly message: DueEntry; readonly error: unknown }
-  | { readonly type: 'hold'; readonly offset: number; readonly user: string | undefined; readonly topic: string }
-  | { readonly type: 'park'; readonly backlog: number; readonly offsets: readonly number[] }
+  | ({ readonly type: 'postpone'; readonly message: DueEntry; readonly error: unknown } & Target)
+  | ({
+      readonly type: 'hold';
+      readonly offset: number;
+      readonly user: string | undefined;
+      readonly topic: string;
+    } & Target)
+  | ({ readonly type: 'park'; readonly backlog: number; readonly offsets: readonly number[] } & Target)
   /** Takes the backlog's next messages. */
   | { readonly type: 'unpark'; readonly backlog: number; readonly to: Reply<readonly DueEntry[]> }
   /** Returns all held messages to waiting. */
@@ -156,11 +168,11 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
       case 'deliver':
         return deliver(state, command.shard, command.parcels, nowMs);
       case 'postpone':
-        return postpone(state, [command.message], command.error, nowMs);
+        return postpone(state, [command.message], command.error, nowMs, command.topicId);
       case 'hold':
         return hold(state, command);
       case 'park':
-        return park(state, command.backlog, command.offsets);
+        return park(state, command.backlog, command.offsets, command.topicId);
       case 'unpark':
         return { records: [], out: [answer(command.to, unpark(state, command.backlog))] };
       case 'release':
@@ -229,11 +241,13 @@ function applyMessage(state: DelayedState, record: StateRecord): void {
     return;
   }
   const deleted = deletedOffset(record);
+  state.overdue.delete(deleted);
   if (state.log !== undefined) state.taken.delete(deleted);
   else for (const heap of [state.once, state.repeating]) heap.correct(deleted, Number.POSITIVE_INFINITY);
 }
 
 function applyNext(state: DelayedState, offset: number, dueAt: number): void {
+  state.overdue.delete(offset);
   if (state.log === undefined) state.repeating.correct(offset, dueAt);
   else if (state.taken.delete(offset)) state.repeating.push(dueAt, offset);
 }
@@ -261,18 +275,26 @@ function deliver(state: DelayedState, shard: Shard, read: readonly DueMessage[],
         records: messages.flatMap(done),
         out: [{ type: 'delivered', lateMs: messages.map(({ dueAt }) => atMs - dueAt) }],
       }),
-      refused: (error: RobustError, atMs) => postpone(state, messages, error, atMs),
+      refused: (error: RobustError, atMs) => postpone(state, messages, error, atMs, shard.topic.id),
     },
   };
 }
 
-function postpone(state: DelayedState, messages: readonly DueEntry[], error: unknown, nowMs: number): Step<DelayedOut> {
+function postpone(
+  state: DelayedState,
+  messages: readonly DueEntry[],
+  error: unknown,
+  nowMs: number,
+  topicId?: string,
+): Step<DelayedOut> {
   // the same retry time for all keeps them in order
   const lateMs = nowMs - (messages[0]?.dueAt ?? nowMs);
   const retryAt = nowMs + Math.ceil(Math.min(Math.max(lateMs / 4, MIN_RETRY_MS), MAX_RETRY_MS));
   for (const { offset } of messages) {
     const taken = state.taken.get(offset);
-    if (taken !== undefined) heapOf(state, taken.repeats).push(retryAt, offset);
+    if (taken === undefined) continue;
+    heapOf(state, taken.repeats).push(retryAt, offset);
+    state.overdue.add(offset, topicId);
     state.taken.delete(offset);
   }
   return { records: [], out: [{ type: 'postponed', count: messages.length, error }] };
@@ -280,21 +302,24 @@ function postpone(state: DelayedState, messages: readonly DueEntry[], error: unk
 
 function hold(
   state: DelayedState,
-  { offset, user, topic }: Extract<DelayedCommand, { type: 'hold' }>,
+  { offset, user, topic, topicId }: Extract<DelayedCommand, { type: 'hold' }>,
 ): Step<DelayedOut> {
   const taken = state.taken.get(offset);
   if (taken === undefined) return EMPTY_STEP;
   state.taken.delete(offset);
+  state.overdue.add(offset, topicId);
   heldHeapOf(state, taken.repeats).push(taken.dueAt, offset);
   return { records: [], out: [{ type: 'held', user, topic }] };
 }
 
-function park(state: DelayedState, backlog: number, offsets: readonly number[]): Step<DelayedOut> {
+function park(state: DelayedState, backlog: number, offsets: readonly number[], topicId?: string): Step<DelayedOut> {
   const heaps = state.parked.get(backlog) ?? { once: new DueHeap(), repeating: new DueHeap() };
   state.parked.set(backlog, heaps);
   for (const offset of offsets) {
     const taken = state.taken.get(offset);
-    if (taken !== undefined) heapOf(heaps, taken.repeats).push(taken.dueAt, offset);
+    if (taken === undefined) continue;
+    heapOf(heaps, taken.repeats).push(taken.dueAt, offset);
+    state.overdue.add(offset, topicId);
     state.taken.delete(offset);
   }
   return EMPTY_STEP;
@@ -318,6 +343,7 @@ function releaseSome(state: DelayedState): void {
 function drop(state: DelayedState, offset: number, key: string | undefined): Step<DelayedOut> {
   if (!state.taken.has(offset)) return EMPTY_STEP;
   if (key !== undefined) return { records: deletions(state, offset, key), out: [{ type: 'dropped' }] };
+  state.overdue.delete(offset);
   state.taken.delete(offset);
   return EMPTY_STEP;
 }

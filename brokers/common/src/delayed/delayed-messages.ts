@@ -101,6 +101,10 @@ export class DelayedMessages implements DelayedDelivery {
     return scheduled;
   }
 
+  overdue(): Iterable<readonly [topicId: string, count: number]> {
+    return this.#host.value?.overdue() ?? [];
+  }
+
   openIntake(topic: Topic): Promise<void> | undefined {
     if (topic.annotations?.[INTAKE_ANNOTATION] !== undefined && this.#host.value !== undefined) return undefined;
     return this.#openIntake(topic.name);

@@ -153,7 +153,7 @@ export class DueMessageLoader {
           continue;
         }
         if (!this.#authors.isAllowed(address)) {
-          await run({ type: 'hold', offset, user: address.author?.name, topic: topic.name });
+          await run({ type: 'hold', offset, user: address.author?.name, topic: topic.name, topicId: topic.id });
           this.#authors.held(address);
           continue;
         }
@@ -168,7 +168,7 @@ export class DueMessageLoader {
         batches.delete(shard);
         await this.#deliver(shard, batch.parcels);
       } catch (error) {
-        await run({ type: 'postpone', message: { offset, dueAt }, error });
+        await run({ type: 'postpone', message: { offset, dueAt }, error, topicId: this.#topicOf(address)?.id });
       }
     }
     for (const [shard, { parcels }] of batches) await this.#deliver(shard, parcels);
@@ -179,7 +179,12 @@ export class DueMessageLoader {
     const backlog = this.#backlogOf(topic);
     if (backlog === undefined) return this.#waitUnlessSlow(topic, this.#port.run({ type: 'deliver', shard, parcels }));
     backlog.topicIds.add(topic.id);
-    await this.#port.run({ type: 'park', backlog: backlog.number, offsets: parcels.map(({ offset }) => offset) });
+    await this.#port.run({
+      type: 'park',
+      backlog: backlog.number,
+      offsets: parcels.map(({ offset }) => offset),
+      topicId: topic.id,
+    });
     backlog.hasMore = true;
     if (!backlog.loader.#isRunning) void backlog.loader.#drain(backlog);
   }

@@ -52,7 +52,7 @@ interface Commands {
    * The figures of one queue, or of the shard's queues if `queue` is empty. Undefined stands for other state. This
    * command and the next are never sent to another node, which may run an earlier release.
    */
-  figures: [object, Iterable<QueueFigures | undefined>];
+  figures: [{ readonly ofDispatchers?: boolean }, Iterable<QueueFigures | undefined>];
   /** Finishes the ready messages below `end`. Returns the number of entries removed, and the previous `next`. */
   purge: [Source & { readonly end: number }, { readonly removed: number; readonly next: number } | null];
   reset: [Source & { readonly offset: number }, 'done' | 'active' | 'unknown'];
@@ -112,6 +112,8 @@ export interface Resumed {
   readonly next: number;
   /** The unfinished messages in ascending offset order, excluding those waiting to be dead-lettered. */
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
+  /** Those of them that the dispatcher has yet to dead-letter itself. */
+  readonly held?: Advance['held'];
 }
 
 export interface TakeRequest extends Source {

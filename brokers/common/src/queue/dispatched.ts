@@ -70,7 +70,9 @@ export class DispatchedQueue {
   }
 
   /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
-  async advance(shard: Shard, { from, next, changes }: Advance): Promise<number | null> {
+  async advance(shard: Shard, advance: Advance): Promise<number | null> {
+    const { from, next, changes, held = [] } = advance;
+    const heldAt = new Map(held.map((entry) => [entry[0], [entry]]));
     const sorted = changes.toSorted(([a], [b]) => a - b);
     const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES);
     let floor: number | null = null;
@@ -83,6 +85,7 @@ export class DispatchedQueue {
         from: reported,
         next: reached,
         changes: piece,
+        ...(held.length > 0 && { held: piece.flatMap(([offset]) => heldAt.get(offset) ?? []) }),
       });
       reported = Math.max(reported, reached);
     }

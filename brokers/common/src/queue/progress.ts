@@ -39,10 +39,12 @@ export function resume(state: QueueState, command: CommandOf<'resume'>): Step<An
   const window = queue.find(command);
   const unfinished = (window?.entries() ?? []).filter(({ state }) => state !== 'dying');
   const next = window?.next ?? queue.startOf(command);
+  const held = unfinished.flatMap(({ offset, heldFor }) => (heldFor === undefined ? [] : [[offset, heldFor] as const]));
   return answer(command, {
     next,
     floor: window?.floor ?? next,
     unfinished: unfinished.map(({ offset, deliveries }) => [offset, deliveries] as const),
+    ...(held.length > 0 && { held }),
   });
 }
 

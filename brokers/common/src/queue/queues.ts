@@ -22,6 +22,7 @@ import {
   type Outlook,
   type QueueCommand,
   type QueueDetails,
+  type QueueFigures,
   type QueuePosition,
   type QueueSummary,
   type ReaderKind,
@@ -143,6 +144,13 @@ export class Queues {
       [...shards.slice(first), ...shards.slice(0, first)],
       { ...options, consumer: digest(options.consumer) },
     );
+  }
+
+  /** Counts the messages that wait for a dead-letter topic, in the dispatched queues that this node coordinates. */
+  async *dispatchedDeadLetters(): AsyncIterable<readonly [topicId: string, count: number]> {
+    const command = { type: 'figures', queue: '', ofDispatchers: true } as const;
+    for await (const queue of this.#host.iterateAll<QueueFigures | undefined>((to) => ({ ...command, to })))
+      for (const { topicId, held } of queue?.shards ?? []) yield [topicId, held];
   }
 
   /** @returns the offsets that the consumer does not hold; all others are settled */

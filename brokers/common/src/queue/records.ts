@@ -55,9 +55,9 @@ export function pageRecord(
   all: readonly Entry[],
 ): StateRecord {
   const entries = all.map(
-    ({ offset, state, deliveries, until = 0, consumer, key = null, isLast, reason }): StoredEntry => [
+    ({ offset, state, deliveries, until = 0, consumer, key = null, isLast, reason, heldFor }): StoredEntry => [
       ...([offset - page * PAGE, STATES.indexOf(state), deliveries, until] as const),
-      ...([consumer ?? reason ?? '', key, isLast === true ? 1 : 0] as const),
+      ...([consumer ?? reason ?? heldFor ?? '', key, isLast === true ? 1 : 0] as const),
     ],
   );
   return {
@@ -142,8 +142,9 @@ function entryOf(page: number, [inPage, stored, deliveries, until, text, key, is
     consumer: (state === 'taken' && text) || undefined,
     key: key ?? undefined,
     isLast: isLast === 1 || undefined,
+    heldFor: (state === 'available' && text) || undefined,
     // the cast is safe because `pageRecord` wrote the text
-    reason: state === 'taken' || text === '' ? undefined : (text as DeadReason),
+    reason: state === 'taken' || state === 'available' || text === '' ? undefined : (text as DeadReason),
   };
 }
 

@@ -9,8 +9,8 @@ import type { Queue, QueueState } from './queue-state.ts';
 export function figures(state: QueueState, command: CommandOf<'figures'>, now: number): Step<Answer> {
   function* all(): Generator<QueueFigures | undefined> {
     const queues = command.queue === '' ? state.queues.values() : [state.queues.get(command.queue)];
-    for (const queue of queues)
-      yield queue?.own !== undefined && partsOf(queue.id).kind === 'queue' ? figuresOf(queue, now) : undefined;
+    const isWanted = command.ofDispatchers ? isDispatchedWithDeadLetters : isShared;
+    for (const queue of queues) yield queue !== undefined && isWanted(queue) ? figuresOf(queue, now) : undefined;
   }
   return answer(command, all());
 }
@@ -25,6 +25,14 @@ export function purge(state: QueueState, command: CommandOf<'purge'>): Step<Answ
   for (const { offset } of available) window.remove(offset);
   window.next = Math.max(next, command.end);
   return answer(command, { removed: available.length, next }, window.changes());
+}
+
+function isShared({ id, own }: Queue): boolean {
+  return own !== undefined && partsOf(id).kind === 'queue';
+}
+
+function isDispatchedWithDeadLetters({ id, windows }: Queue): boolean {
+  return partsOf(id).kind === 'amqp' && [...windows.values()].some((window) => window.entries('dying').length > 0);
 }
 
 function figuresOf(queue: Queue, now: number): QueueFigures {

@@ -32,6 +32,8 @@ export interface Entry {
   /** This is the message's last delivery. */
   readonly isLast?: boolean | undefined;
   readonly reason?: DeadReason | undefined;
+  /** Why a dispatcher holds an available entry instead of delivering it. Earlier releases deliver it again. */
+  readonly heldFor?: string | undefined;
 }
 
 /** The deliverable messages in the log from `from` up to `to`. Other offsets in that range have nothing to deliver. */
@@ -67,6 +69,8 @@ export interface Advance {
   readonly from: number;
   readonly next: number;
   readonly changes: readonly Change[];
+  /** Those of the unfinished messages in `changes` that the dispatcher has yet to dead-letter itself. */
+  readonly held?: readonly (readonly [offset: number, reason: string])[] | undefined;
 }
 
 export class Window {
@@ -189,7 +193,8 @@ export class Window {
    * Applies a dispatcher's progress report. A dispatcher uses this instead of {@link take} and {@link settle}, and
    * limits the window size itself. Messages that are done or waiting to be dead-lettered do not change.
    */
-  advance({ from, next, changes }: Advance): void {
+  advance({ from, next, changes, held }: Advance): void {
+    const heldFor = new Map(held);
     if (from < this.next) {
       // another dispatcher got further, and left entries for messages that this one implicitly reports as done
       const named = new Set(changes.map(([offset]) => offset));
@@ -199,7 +204,8 @@ export class Window {
     for (const [offset, deliveries, reason] of changes) {
       if (offset < this.next && this.#entries.get(offset)?.state !== 'available') continue;
       if (deliveries === undefined) this.remove(offset);
-      else this.#put({ offset, state: reason === undefined ? 'available' : 'dying', deliveries, reason });
+      else if (reason !== undefined) this.#put({ offset, state: 'dying', deliveries, reason });
+      else this.#put({ offset, state: 'available', deliveries, heldFor: heldFor.get(offset) });
     }
     this.next = Math.max(this.next, next);
   }

@@ -50,7 +50,8 @@ class Shard {
       for (const { offset, dueAt } of due) {
         const { key, cron } = this.#messages.get(offset);
         const nextAfter = cron && cronTimes(cron);
-        this.run({ type: 'deliver', shard: offset, parcels: [{ offset, key, dueAt, nextAfter, record: RECORD }] });
+        const shard = { offset, topic: { id: 't' } };
+        this.run({ type: 'deliver', shard, parcels: [{ offset, key, dueAt, nextAfter, record: RECORD }] });
       }
   }
 
@@ -59,7 +60,7 @@ class Shard {
       if (isRefused()) this.#applyStep(refused(new Error('no room'), this.now));
       else {
         this.#applyStep(published(this.now));
-        this.delivered.push({ offset: messages[0].shard, at: messages[0].record.timestamp });
+        this.delivered.push({ offset: messages[0].shard.offset, at: messages[0].record.timestamp });
       }
   }
 
@@ -109,7 +110,7 @@ test.each([1, 2, 3])('over a year each message is delivered once and on time, un
     if (chance(0.1)) add();
     if (chance(0.1)) {
       const offset = chance(0.3)
-        ? shard.open[0]?.messages[0].shard
+        ? shard.open[0]?.messages[0].shard.offset
         : [...wanted.keys()][Math.floor(random.next() * wanted.size)];
       const answer = wanted.has(offset) && shard.cancel(offset);
       if (answer === 'cancelled') wanted.delete(offset);

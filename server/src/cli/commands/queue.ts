@@ -35,7 +35,8 @@ const queueLs: Command = {
       throw error;
     });
     if (queues === undefined) return listShareGroups(call);
-    const head = ['QUEUE', 'MEMBERS', 'KIND', 'VHOST', 'READY', 'UNACKED', 'OLDEST'];
+    const hasHeld = queues.some(({ held }) => held);
+    const head = ['QUEUE', 'MEMBERS', 'KIND', 'VHOST', 'READY', 'UNACKED', 'OLDEST', ...(hasHeld ? ['HELD'] : [])];
     const rows = queues.map((queue) => [
       queue.name,
       queue.consumers ?? 0,
@@ -44,6 +45,7 @@ const queueLs: Command = {
       `${queue.ready}${queue.isPartial ? '+' : ''}`,
       queue.unacknowledged,
       queue.oldestAgeMs === undefined ? '-' : `${Math.floor(queue.oldestAgeMs / 1000)}s`,
+      ...(hasHeld ? [queue.held ?? '-'] : []),
     ]);
     return printResult(call, queues, () => (rows.length > 0 ? table(head, rows) : NO_QUEUES));
   },

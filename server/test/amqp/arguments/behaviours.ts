@@ -74,6 +74,15 @@ export const SHARED = [
   ...setting({ overflow: 'reject-publish-dlx' }, ['classic'], { ...ONE, ...TO_DEAD }, keeps('ab', 'b', 'dead')),
   ...setting(TO_DEAD, BOTH, {}, rejects(false)),
   ...setting({ 'delivery-limit': 0 }, ['quorum'], TO_DEAD, rejects(true)),
+  // unroutable, and in a cycle
+  ...['missing', 'q'].flatMap((key) =>
+    setting({ 'dead-letter-strategy': 'at-least-once' }, ['quorum'], { ...TO_DEAD, 'dead-letter-routing-key': key, overflow: 'reject-publish', 'max-length': 2, 'message-ttl': 0 }, async (h) => {
+      await h.send('ab');
+      await poll(() => h.api('GET queues/~/q')).toMatchObject({ messages: 2, messages_ready: 0, messages_dlx: 2 });
+      expect(await h.channel.purgeQueue('q')).toEqual({ messageCount: 0 });
+      // RabbitMQ accepts one message above the limit
+      expect(await h.send('cde')).toMatch(/^c?$/);
+    })),
   ...BOTH.flatMap((type) => [
     ...['argument', 'policy', 'operatorPolicy'].map((way) => [way === 'argument' ? 'x-expires' : 'expires', `${type}, ${way}`, async (h) => {
       // unlike queue.declare, this request does not need the queue to outlive it

@@ -1,6 +1,6 @@
 /** Works out what the policies of a virtual host mean for one queue or exchange. */
-import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
+import { isStrategyIgnored, STRATEGY } from '../../queue/rules.ts';
 import { textOf } from '../fields.ts';
 import { isReplyQueue } from '../reply-names.ts';
 import {
@@ -37,8 +37,8 @@ export interface AppliedPolicies {
   readonly arguments: FieldTable;
   /** The same, merged with the declared arguments. */
   readonly effective: FieldTable;
-  /** The user who set the policy, if the dead-letter exchange comes from it. */
-  readonly deadLetterUser: StoredPrincipal | undefined;
+  /** The dead-letter exchange comes from the policy. */
+  readonly hasPolicyRoute: boolean;
 }
 
 /** @returns a result with the same `effective` object as `before` if the same policies still apply */
@@ -54,13 +54,14 @@ export function applyPolicies(host: HostPolicies, target: PolicyTarget, before?:
   const own = ofPolicy === undefined ? target.imported : withImportedRoute(ofPolicy, target.imported);
   const limits = operator.policy === undefined ? NO_FIELDS : operatorArguments(operator.policy.definition, type);
   const table = mergeArguments(limits, own);
+  const effective = effectiveArguments(type, declared, table);
   const setsRoute = ofPolicy?.has('x-dead-letter-exchange') && !declared.has('x-dead-letter-exchange');
   return {
     regular,
     operator,
-    arguments: table,
-    effective: effectiveArguments(type, declared, table),
-    deadLetterUser: setsRoute ? regular.policy?.user : undefined,
+    arguments: isStrategyIgnored(effective) ? new Map([...table].filter(([key]) => key !== STRATEGY)) : table,
+    effective,
+    hasPolicyRoute: setsRoute === true,
   };
 }
 

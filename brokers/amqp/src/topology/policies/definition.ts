@@ -14,7 +14,13 @@ const OPERATOR_KEYS = [...OPERATOR_LIMIT_KEYS, 'overflow'];
 /** If such a key is set twice, the lower value wins. */
 const LIMIT_KEYS = [...OPERATOR_LIMIT_KEYS, 'max-age', 'consumer-timeout'];
 /** Each acts like the queue argument of the same name with the prefix `x-`. */
-const QUEUE_KEYS = [...LIMIT_KEYS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key'];
+const QUEUE_KEYS = [
+  ...LIMIT_KEYS,
+  'overflow',
+  'dead-letter-exchange',
+  'dead-letter-routing-key',
+  'dead-letter-strategy',
+];
 
 const MIRRORING_KEYS = ['ha-mode', 'ha-params', 'ha-sync-mode', 'ha-promote-on-shutdown', 'ha-promote-on-failure'];
 const CLASSIC_ONLY_KEYS = [...MIRRORING_KEYS, 'queue-mode', 'queue-master-locator'];

@@ -1,0 +1,71 @@
+import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import type { BrokerContext } from '@robustmq/core';
+import { type Service, settlesWithin } from '@robustmq/core/internal';
+import type { QueueIdentity } from '../model/stored-queue.ts';
+import type { QueueServices } from './backing.ts';
+import { topicNameOf } from './topics.ts';
+
+const REUSE_MS = 1000;
+/** After this time, the previous counts are used. */
+const WAIT_MS = 200;
+const CALL_TIMEOUT_MS = 2000;
+
+/** By the id of a queue's topic, or of an in-memory queue. */
+type Counts = (readonly [id: string, count: number])[];
+
+/**
+ * Counts the held messages that a queue's dispatcher does not know of: delayed messages that are overdue, and messages
+ * that wait for a dead-letter topic. Any node may have them.
+ */
+export class HeldElsewhere {
+  readonly #shared: QueueServices;
+  readonly #later: BrokerContext['later'];
+  readonly #service: Service<null, Counts>;
+  #counts = new Map<string, number>();
+  #refreshed: Promise<unknown> | undefined;
+  #refreshAt = Number.NEGATIVE_INFINITY;
+
+  constructor(shared: QueueServices, { later, instance }: Pick<BrokerContext, 'later' | 'instance'>) {
+    this.#shared = shared;
+    this.#later = later;
+    this.#service = valueService(shared.nodes, `${instance}.held-counts`);
+  }
+
+  /** @returns a function that stops serving */
+  serve(): () => void {
+    return this.#service.serve(() => this.#countLocal());
+  }
+
+  async of({ id, vhost, name, node }: QueueIdentity): Promise<number> {
+    const { clock, storage } = this.#shared;
+    if (clock.monotonic() >= this.#refreshAt) this.#refreshed = settlesWithin(clock, WAIT_MS, this.#refresh());
+    await this.#refreshed;
+    if (this.#counts.size === 0) return 0;
+    return this.#counts.get(node === undefined ? (storage.topic(topicNameOf(vhost, name))?.id ?? '') : id) ?? 0;
+  }
+
+  /** A node that does not answer, or runs an earlier release, adds nothing. Never rejects. */
+  async #refresh(): Promise<void> {
+    const { clock, storage, node, nodes } = this.#shared;
+    this.#refreshAt = Number.POSITIVE_INFINITY;
+    const others = nodes === undefined ? [] : reachableNodes(storage).filter(({ id }) => id !== node.id);
+    const calls = others.map(({ id }) => this.#service.call(id, null, { timeoutMs: CALL_TIMEOUT_MS }));
+    const counts = new Map<string, number>();
+    for (const result of await Promise.allSettled([this.#countLocal(), ...calls]))
+      if (result.status === 'fulfilled')
+        for (const [id, count] of result.value) counts.set(id, (counts.get(id) ?? 0) + count);
+    this.#counts = counts;
+    this.#refreshAt = clock.monotonic() + REUSE_MS;
+  }
+
+  async #countLocal(): Promise<Counts> {
+    const { queues, topology, logger } = this.#shared;
+    const counts = [...(this.#later?.overdue?.() ?? []), ...topology.overdue()];
+    try {
+      for await (const entry of queues.dispatchedDeadLetters()) counts.push(entry);
+    } catch (err) {
+      logger.debug({ err }, 'cannot count all pending dead letters now');
+    }
+    return counts;
+  }
+}
