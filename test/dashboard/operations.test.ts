@@ -10,6 +10,7 @@ import { MARKUP, POLL_OPTIONS, startPage } from './browser-page.ts';
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));
 const server = new ServerProcess({
   data: join(folder, 'data'),
+  amqp: true,
   sets: [`access.auditFile=${join(folder, 'audit')}`, `snapshots.dir=${join(folder, 'snapshots')}`],
 });
 afterAll(async () => {
@@ -23,7 +24,8 @@ const { page, open, field, press, confirm, expectText, card, takeScreenshot } = 
 async function api(method, path, body) {
   const sent = body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
   const answer = await fetch(`${url}api/v1/${path}`, { method, ...sent });
-  return answer.status === 204 ? undefined : answer.json();
+  const text = await answer.text();
+  return text === '' ? undefined : JSON.parse(text);
 }
 
 const expectAudit = (text) => expect.poll(() => readFile(join(folder, 'audit'), 'utf8'), POLL_OPTIONS).toContain(text);
@@ -106,6 +108,16 @@ test('users are added, paged, found and deleted', async () => {
   await field('Search users').fill('BILL');
   await page.reload();
   await expect.poll(() => page.locator('tbody code').allInnerTexts(), POLL_OPTIONS).toEqual(['billing']);
+});
+
+test('a RabbitMQ permission is listed, and named as the reason for a decision', async () => {
+  await api('PUT', 'users/rabbit', { role: 'none' });
+  await api('PUT', '../permissions/%2F/rabbit', { configure: '', write: 'events$', read: '' });
+  await open('access/rules');
+  await expectText(/rabbit\s+\/\s+events\$/, card('Rules'));
+  await open('access/check/rabbit/write/amqp-exchange/events');
+  await expectText(/Allowed.*the permission write "events\$"/s, card('Answer'));
+  await api('DELETE', 'users/rabbit');
 });
 
 test('a rule is added, named as the reason for a decision, and deleted', async () => {

@@ -4,7 +4,7 @@ import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { command, configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 import { wrongDecisions } from './permission-cases.ts';
 
@@ -69,6 +69,27 @@ test('a permission reaches no topic of another protocol, and deny rules win', ()
     await run(node, 'acl add deny app write topic amq.default');
     expect(await attempt(node, (c) => send(c, '', 'own', 'x'))).toContain("exchange 'amq.default'");
   }));
+
+test.each(['from', 'to'])(
+  "a policymaker's earlier policy moves no dead letter %s another protocol's topic",
+  (claimed) => {
+    const logger = recordingLogger();
+    return withNode({ sets, world: { logger } }, async (node) => {
+      await addUser(node, { configure: '', write: '', read: '' }, 'policymaker');
+      const definition = { 'message-ttl': 1, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'to' };
+      const policy = { pattern: '^from$', definition };
+      expect(await statusOf(node, 'PUT policies/%2F/p', policy)).toBe(201);
+      await run(node, `topic create ${claimed}`);
+      const admin = await channelOn(node);
+      for (const name of ['from', 'to']) await admin.assertQueue(name);
+      await send(admin, '', 'from', 'x');
+      await expect.poll(() => logger.lines.join(), POLL_OPTIONS).toMatch(/dead.letter/);
+      expect(await drainQueue(admin, 'to')).toEqual([]);
+      await http(node, 'PUT policies/%2F/p', policy);
+      await expect.poll(() => drainQueue(admin, 'to'), POLL_OPTIONS).toEqual(['x']);
+    });
+  },
+);
 
 test('a permission on amq.topic gives no MQTT name, and topic permissions cover CC keys and MQTT publishers', () =>
   withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'] }, async (node) => {

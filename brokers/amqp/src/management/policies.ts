@@ -151,7 +151,18 @@ function parsePolicy(call: Call, key: { vhost: string; name: unknown; isOperator
   if (definition.size === 0) throw badRequest('definition must have at least one key, such as {"max-length": 1000}');
   checkDefinition(name, definition);
   const user = storedPrincipal(call.request.principal);
-  return { ...key, kind: 'policy', name, pattern, applyTo, priority, definition: saveTable(definition), user };
+  const scope = !call.may('alter') && ({ isConfined: true } as const);
+  return {
+    ...key,
+    ...scope,
+    kind: 'policy',
+    name,
+    pattern,
+    applyTo,
+    priority,
+    definition: saveTable(definition),
+    user,
+  };
 }
 
 async function putPolicy(call: Call, entry: PolicyEntry): Promise<void> {

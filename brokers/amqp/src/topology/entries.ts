@@ -76,6 +76,8 @@ export interface PolicyEntry {
   readonly name: string;
   readonly isOperator: boolean;
   readonly pattern: string;
+  /** Only the tag `policymaker` authorized it, so its dead letters stay off the topics of other protocols. */
+  readonly isConfined?: true;
   readonly applyTo: string;
   readonly priority: number;
   readonly definition: SavedTable;

@@ -1,5 +1,7 @@
 import { Pace } from '@robustmq/core';
+import { AmqpError } from '../../errors.ts';
 import type { FieldTable } from '../../model/message.ts';
+import type { Catalog, KnownQueue } from '../catalog.ts';
 import type { ClientContext } from '../client-context.ts';
 import { textOf } from '../fields.ts';
 import { compilePattern } from './pattern.ts';
@@ -22,4 +24,24 @@ export async function allowPolicymaker(client: ClientContext, pattern: string, t
     // bindings and alternate exchanges can change later, so any queue may become a target
     if (exchange !== undefined && onlyTarget === undefined) client.allowNeeding('vhost', 'write', 'queue', name);
   });
+}
+
+/**
+ * Refuses a dead letter that a policymaker's policy would move from or to a topic of another protocol. Such a queue may
+ * have been declared after the policy was authorized.
+ * @throws ACCESS_REFUSED
+ */
+export function checkConfinedRoute(catalog: Catalog, sourceId: string, targets: readonly KnownQueue[]): void {
+  const source = catalog.byId(sourceId);
+  const policy = source?.applied.regular.policy;
+  if (source?.kind !== 'queue' || policy?.isConfined !== true) return;
+  const setsRoute = ['dead-letter-exchange', 'dead-letter-routing-key'].some(
+    (key) => policy.definition.has(key) && !source.arguments.has(`x-${key}`),
+  );
+  const foreign = setsRoute ? [source, ...targets].find(({ resource }) => resource.isForeign?.()) : undefined;
+  if (foreign === undefined) return;
+  throw new AmqpError(
+    'ACCESS_REFUSED',
+    `the topic of queue '${foreign.name}' belongs to another protocol: an administrator must set the policy '${policy.name}'`,
+  );
 }
