@@ -247,6 +247,25 @@ test('with a node of a633bc55 a permission becomes rules, which keep their meani
     expect(await publish()).toBe(200);
   }));
 
+test('an import after the upgrade names the earlier rules that it cannot replace, until they are deleted', () =>
+  withOlderNode(['rule-exclusions', 'tables'], async (node, upgrade) => {
+    const file = {
+      permissions: ['app', 'external'].map((user) => ({ user, vhost: 'shop', ...all('q$'), read: '^orders$' })),
+      topic_permissions: [{ user: 'app', vhost: 'shop', exchange: 'events', write: '^eu', read: '.*' }],
+    };
+    const skipped = async () => (await http(node, 'POST definitions', file)).json.skipped;
+    await skipped();
+    await upgrade();
+    expect(await skipped()).toMatchObject([
+      { name: 'app', reason: expect.stringContaining('deny write amqp-shop.events') },
+      { name: 'external', reason: expect.stringContaining('allow read amqp-shop.orders') },
+    ]);
+    for (const { effect, user, operation, resource, name } of await rulesOf(node))
+      await http(node, 'DELETE v1/rules', { effect, user, operations: [operation], resource, name });
+    expect(await skipped()).toEqual([]);
+    expect((await http(node, 'GET definitions')).json).toMatchObject(file);
+  }));
+
 test.each(['addRule', 'deleteRule'])('a change that fails in %s shows as not done, and can be repeated', (step) =>
   withOlderNode([], async (node, upgrade) => {
     await http(node, 'PUT permissions/shop/app', all('^orders'));

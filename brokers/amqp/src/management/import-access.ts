@@ -5,7 +5,7 @@ import { Accounts, ADMIN_TAG, attributesWith } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { type Json, parseName } from './json.ts';
 import { Permissions, restrictedRights } from './permission-changes.ts';
-import { RIGHTS } from './permission-rules.ts';
+import { RIGHTS, type Right } from './permission-rules.ts';
 import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
 import { parseUser } from './users.ts';
 
@@ -29,7 +29,7 @@ export async function importUser(call: Call, item: Json): Promise<void> {
 }
 
 /** Import these before the permissions, which would otherwise allow all routing keys for a moment. */
-export async function importTopicPermission(call: Call, item: Json): Promise<void> {
+export async function importTopicPermission(call: Call, item: Json, skip: (reason: string) => void): Promise<void> {
   const { permissions, user, vhost } = targetOf(call, item);
   const problems: string[] = [];
   const permission = parseTopicPermission(
@@ -42,13 +42,13 @@ export async function importTopicPermission(call: Call, item: Json): Promise<voi
       ) ?? NO_ROUTING_KEY,
   );
   const restricted = restrictedRights(permission);
+  const name = call.topology.store.topicOf(vhost, permission.exchange);
+  const rules = restricted.map(
+    (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
+  );
   if (restricted.length > 0 && !(await permissions.arePatternsSupported())) {
     if ((await permissions.accounts.find(user))?.role === 'admin')
       throw badRequest(`an administrator cannot be restricted ${UNTIL_UPGRADED}`);
-    const name = call.topology.store.topicOf(vhost, permission.exchange);
-    const rules = restricted.map(
-      (operation): AccessRule => ({ effect: 'deny', user, host: '*', operation, resource: 'topic', name }),
-    );
     await permissions.translated.addRules(rules);
     for (const rule of rules) call.changed(`import the rule ${JSON.stringify(rule)}`);
     throw badRequest(
@@ -66,6 +66,7 @@ export async function importTopicPermission(call: Call, item: Json): Promise<voi
     });
     call.changed(`import the topic permission ${JSON.stringify({ user, ...permission })}`);
   }
+  await permissions.translated.reportRemaining(rules, skip);
   if (problems.length > 0) throw badRequest(`${problems.join('; ')}. Such a pattern allows no routing key`);
 }
 
@@ -78,15 +79,16 @@ export async function importPermission(call: Call, item: Json, skip: (reason: st
     ...parsePermission(vhost, item, (value, right) => orReport(() => parsePattern(value ?? '', right), skip) ?? ''),
   };
   const isTranslated = !(await permissions.arePatternsSupported());
-  for (const right of isTranslated ? RIGHTS : []) {
-    const translate = (): unknown => permissions.translated.rulesOf(user, permission, [right]);
-    if (orReport(translate, (reason) => skip(`${right}: ${reason}`)) === undefined) permission[right] = '';
-  }
+  const translate = (right: Right, report: typeof skip = () => {}): AccessRule[] | undefined =>
+    orReport(() => permissions.translated.rulesOf(user, permission, [right]), report);
+  for (const right of isTranslated ? RIGHTS : [])
+    if (translate(right, (reason) => skip(`${right}: ${reason}`)) === undefined) permission[right] = '';
   const isInHost = (each: { readonly vhost: string }): boolean => each.vhost === vhost;
-  const stored =
-    (await permissions.accounts.find(user))?.permissions.find(isInHost) ??
-    (await permissions.list(user))[0]?.permissions.find(isInHost);
-  if (stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right]))
+  const translated = (await permissions.accounts.find(user))?.permissions.find(isInHost);
+  const stored = translated ?? (await permissions.list(user))[0]?.permissions.find(isInHost);
+  // an earlier import stored the empty pattern for a right that it could not translate
+  const wasOmitted = (right: Right): boolean => translated?.[right] === '' && translate(right) === undefined;
+  if (stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right] && !wasOmitted(right)))
     throw badRequest('the user already has other permissions in this vhost');
   // a name without a stored user may log in with a certificate or a token, or be added later
   await permissions.set(user, permission);
@@ -94,6 +96,11 @@ export async function importPermission(call: Call, item: Json, skip: (reason: st
   if (isTranslated)
     skip(
       `imported as access rules ${UNTIL_UPGRADED}. They apply in all protocols, and publishing needs write on each queue. Import again after the upgrade`,
+    );
+  else
+    await permissions.translated.reportRemaining(
+      RIGHTS.flatMap((right) => translate(right) ?? []),
+      skip,
     );
 }
 

@@ -86,7 +86,9 @@ export class Import {
     });
     await this.#importSection('users', (item) => importUser(call, item));
     if (this.#sections.has('topic_permissions'))
-      await this.#importSection('topic_permissions', (item) => importTopicPermission(call, item));
+      await this.#importSection('topic_permissions', (item) =>
+        importTopicPermission(call, item, (reason) => this.#skip('topic_permissions', item, reason)),
+      );
     await this.#importSection('permissions', (item) =>
       importPermission(call, item, (reason) => this.#skip('permissions', item, reason)),
     );

@@ -145,11 +145,25 @@ export class TranslatedPermissions {
       (rule) => !keys.has(keyOf(rule)) && !store.isForeignTopic(rule.name) && contradicts(rule, vhost, patterns, store),
     );
     if (others.length === 0) return;
-    const shown = others.slice(0, MAX_RULES_IN_MESSAGE).map((rule) => `${rule.effect} ${rule.operation} ${rule.name}`);
-    if (others.length > shown.length) shown.push(`${others.length - shown.length} more`);
     throw badRequest(
-      `user '${name}' has access rules that would override this change: ${shown.join(', ')}. Delete them first with robust-server acl`,
+      `user '${name}' has access rules that would override this change: ${listRules(others)}. Delete them first with robust-server acl`,
     );
+  }
+
+  /** Reports those of the rules that are stored. Nothing records whether an import or an operator added them. */
+  async reportRemaining(rules: readonly AccessRule[], report: (reason: string) => void): Promise<void> {
+    if (rules.length === 0) return;
+    const keys = new Set(rules.map(keyOf));
+    const users = new Set(rules.map(({ user }) => user));
+    const remaining = await filterInSlices(
+      this.#call,
+      this.#access.storedRules(),
+      (rule) => users.has(rule.user) && keys.has(keyOf(rule)),
+    );
+    if (remaining.length > 0)
+      report(
+        `imported, but these access rules still apply, in all protocols: ${listRules(remaining)}. If an earlier import added them, delete them with robust-server acl`,
+      );
   }
 
   async #deleteRules(rules: readonly AccessRule[], except: readonly AccessRule[]): Promise<void> {
@@ -175,6 +189,12 @@ export function checkRoleAllows(user: string, role: Role, patterns: Patterns): v
   const advice =
     role === 'admin' ? `remove the tag ${ADMIN_TAG}` : 'set its role to none with robust-server user alter';
   throw badRequest(`user '${user}' has the role ${role}, which patterns cannot restrict: use .* or ${advice}`);
+}
+
+function listRules(rules: readonly AccessRule[]): string {
+  const shown = rules.slice(0, MAX_RULES_IN_MESSAGE).map((rule) => `${rule.effect} ${rule.operation} ${rule.name}`);
+  if (rules.length > shown.length) shown.push(`${rules.length - shown.length} more`);
+  return shown.join(', ');
 }
 
 function keyOf({ effect, user, host, operation, resource, name }: AccessRule): string {
