@@ -52,7 +52,7 @@ test.each([
     await http(node, 'POST definitions/%2F', { policies: [{ name: 'p', pattern: '^jobs', definition: TO_DEAD }] });
     await channel.assertQueue('dead');
     await channel.assertQueue('jobs', options);
-    for (const text of ['rejected', 'held', 'dropped', 'expired']) await send(channel, '', 'jobs', text);
+    for (const text of ['rejected', 'held', 'dropped', 'waiting']) await send(channel, '', 'jobs', text);
     channel.reject(await channel.get('jobs'), false);
     const held = await channel.get('jobs');
     await lengthOf(channel, 'dead').toBe(1);
@@ -60,6 +60,8 @@ test.each([
     await put(node, 'p', '^jobs', { ...TO_DEAD, 'max-length': 1 });
     await lengthOf(channel, 'dead').toBe(2);
     await put(node, 'p', '^jobs', { ...TO_DEAD, 'message-ttl': 0 });
+    expect(await drainQueue(channel, 'jobs')).toEqual(['waiting']);
+    await send(channel, '', 'jobs', 'expired');
     await lengthOf(channel, 'dead').toBe(3);
     expect(await drainQueue(channel, 'dead')).toEqual(['rejected', 'dropped', 'expired']);
     await http(node, 'DELETE policies/%2F/p');
@@ -294,7 +296,15 @@ test('both hold on every node, after a failover, and after kill -9 of all nodes 
   await send(three, '', 'safe', 'kept');
   three.reject(await three.get('safe'), false);
   await three.checkQueue('safe');
+  await two.assertQueue('backlog');
+  await nodes.move('backlog', 0, 1);
+  await send(three, '', 'backlog', 'without a TTL');
+  await put(at(2), 'ttl', '^backlog', { 'message-ttl': 3_600_000 });
+  await send(three, '', 'backlog', 'for an hour');
   await nodes.node(1).kill();
+  await put(at(2), 'ttl', '^backlog', { 'message-ttl': 0 });
+  await lengthOf(three, 'backlog').toBe(2);
+  await send(three, '', 'backlog', 'expired');
   for (const queue of ['jobs', 'h1', 'h2']) await three.checkQueue(queue);
   await send(three, '', 'jobs', 'e');
   await lengthOf(three, 'dead').toBe(2);
@@ -307,6 +317,7 @@ test('both hold on every node, after a failover, and after kill -9 of all nodes 
   await Promise.all(nodes.ids.map((id) => nodes.start(id)));
   const one = await channelOn(at(1));
   await lengthOf(one, 'jobs').toBe(3);
+  expect(await drainQueue(one, 'backlog')).toEqual(['without a TTL', 'for an hour']);
   await expect(send(one, '', 'jobs', 'f')).rejects.toThrow('nack');
   const append = async () => (await http(at(1), 'POST v1/topics/jobs/records', { records: [{ value: 'x' }] })).status;
   await expect.poll(append, POLL_OPTIONS).toBe(429);

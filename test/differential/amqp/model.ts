@@ -154,7 +154,7 @@ function applyPolicies(state: State, queue: Queue): boolean {
   requirePlayable(dropsHead(queue) || !overflows(between));
   // RabbitMQ's quorum queues accept some messages beyond a `reject-publish` limit
   requirePlayable(!queue.quorum || dropsHead(queue));
-  // RabbitMQ applies a new TTL only to new messages
+  // behind older messages, RabbitMQ's classic queues may discard a message with a TTL of 0 at once
   const isEmpty = queue.ready.length === 0 && state.channels.every((each) => heldOf(each, queue).length === 0);
   requirePlayable(queue.messageTtl === undefined || isEmpty);
   return JSON.stringify(queue) !== JSON.stringify(before);

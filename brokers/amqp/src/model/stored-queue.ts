@@ -6,6 +6,7 @@ import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { HeldMessage, QueueSource, RecordToWrite } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
+import type { TtlHistory } from './ttl-history.ts';
 import type { UnappliedLog } from './unapplied-log.ts';
 
 export interface QueueIdentity extends QueueDeclaration {
@@ -23,6 +24,8 @@ export interface QueueIdentity extends QueueDeclaration {
   hasPolicyRoute?: boolean;
   /** The declared arguments, merged with those of the queue's policies. Replaced when a policy changes. */
   arguments: FieldTable;
+  /** Topic-backed queues only. Replaced before a policy changes the queue's TTL. */
+  ttlHistory?: TtlHistory | undefined;
 }
 
 export interface QueueStore {

@@ -9,6 +9,7 @@ import type { Consumer, Delivery, OutcomeDetails, PublishSink, QueueCounts, Subs
 import { addHeaders } from './added-headers.ts';
 import type { Backing, QueueServices } from './backing.ts';
 import { Consumers } from './consumers.ts';
+import { expiryOf } from './expiry.ts';
 import { failuresOf, type Item, type ReadyList } from './ready-list.ts';
 import { NEVER, type QueueRules } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
@@ -299,10 +300,8 @@ export class QueueDispatcher {
     return oldest;
   }
 
-  /** The queue's TTL is not stored in the item, because a policy can change it. */
   #expiryOf(item: Item | undefined): number {
-    if (item === undefined) return NEVER;
-    return Math.min(item.expiresAt, item.timestamp < 0 ? NEVER : item.timestamp + this.#spec.rules.messageTtlMs);
+    return item === undefined ? NEVER : expiryOf(this.#spec, item);
   }
 
   #drop(readyList: ReadyList, reason: 'expired' | 'maxlen'): true {

@@ -12,6 +12,7 @@ import type { Clock, MemoryShare, Shard, UnreadRange } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
 import { DEATH_REASONS, type DeathReason } from './death.ts';
+import { expiryOf } from './expiry.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
@@ -184,7 +185,7 @@ export class LogReadyList extends ReadyList {
       weight += item.weight;
       return true;
     });
-    const neverExpires = items[0]?.expiresAt === NEVER && this.#spec.rules.messageTtlMs === NEVER;
+    const neverExpires = items[0] !== undefined && expiryOf(this.#spec, items[0]) === NEVER;
     this.isHeadOnDisk = !isBusy && !isLimited && weight > MAX_IDLE_WEIGHT && neverExpires;
     if (this.isHeadOnDisk) return;
     if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {

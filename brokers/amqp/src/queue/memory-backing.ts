@@ -91,7 +91,7 @@ export class MemoryBacking implements Backing {
       message: detached(message),
       weight,
       timestamp,
-      expiresAt: timestamp + (ttlOf(properties) ?? NEVER),
+      expiresAt: timestamp + Math.min(ttlOf(properties) ?? NEVER, this.#spec.rules.messageTtlMs),
       returns: 0,
       isRedelivered: false,
     });

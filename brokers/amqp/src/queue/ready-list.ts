@@ -11,7 +11,7 @@ export interface Item {
   weight: number;
   /** Wall times in ms. */
   readonly timestamp: number;
-  /** By the message's own TTL. The dispatcher applies the queue's. */
+  /** Includes the queue's TTL only in an in-memory queue. See `expiryOf`. */
   readonly expiresAt: number;
   /** How many times consumers have requeued the message. */
   returns: number;

@@ -9,6 +9,7 @@ import {
   type PolicyEntry,
   type QueueEntry,
   type Routing,
+  ttlHistoryKeyOf,
 } from './entries.ts';
 import { loadTable, textOf } from './fields.ts';
 import { type AppliedPolicies, applyPolicies, type HostPolicies } from './policies/applied.ts';
@@ -202,6 +203,7 @@ export class Catalog {
     if (entry.kind === 'vhost') this.#hostNames.add(entry.vhost);
     else if (entry.kind === 'policy') policiesOf(host, entry).add(entry);
     else if (entry.kind === 'limit') host.limits.set(entry.name, entry.value);
+    else if (entry.kind === 'ttl-history') this.#updateTtlHistory(entry.queue);
     else if (entry.kind === 'exchange') this.#addExchange(host, entry);
     else if (entry.kind === 'binding') this.#addBinding({ ...entry, key, arguments: loadTable(entry.arguments) });
     else if (entry.unfinished === undefined) this.#addQueue(host, entry);
@@ -213,6 +215,7 @@ export class Catalog {
     if (entry.kind === 'vhost') this.#hostNames.delete(entry.vhost);
     else if (entry.kind === 'policy') policiesOf(host, entry).delete(entry.name);
     else if (entry.kind === 'limit') host.limits.delete(entry.name);
+    else if (entry.kind === 'ttl-history') this.#updateTtlHistory(entry.queue);
     else if (entry.kind === 'binding') this.#removeBinding(key);
     else if (entry.kind === 'queue') this.#removeQueue(host, entry.id);
     else {
@@ -272,8 +275,15 @@ export class Catalog {
     const queue = this.#store.open(identity);
     const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue };
     this.#byId.set(id, known);
+    this.#updateTtlHistory(id);
     if (host.queues.has(name)) this.#shadowed.add(known);
     else host.queues.set(name, known);
+  }
+
+  #updateTtlHistory(id: string): void {
+    const known = this.#byId.get(id);
+    const entry = this.#entries.get(ttlHistoryKeyOf(id));
+    if (known?.kind === 'queue') known.identity.ttlHistory = entry?.kind === 'ttl-history' ? entry.periods : undefined;
   }
 
   #removeQueue(host: KnownHost, id: string): void {

@@ -2,10 +2,11 @@
 import { createHash } from 'node:crypto';
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
+import type { TtlHistory } from '../model/ttl-history.ts';
 import type { QueueRules } from '../queue/rules.ts';
 import { comparableTable, type SavedTable } from './fields.ts';
 
-export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry | LimitEntry;
+export type Entry = HostEntry | ExchangeEntry | QueueEntry | BindingEntry | PolicyEntry | LimitEntry | TtlHistoryEntry;
 
 export interface HostMetadata {
   readonly description?: string;
@@ -85,6 +86,16 @@ export interface PolicyEntry {
   readonly user: StoredPrincipal;
 }
 
+export type PolicyName = Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>;
+
+export interface TtlHistoryEntry {
+  readonly kind: 'ttl-history';
+  readonly vhost: string;
+  /** The queue's id. */
+  readonly queue: string;
+  readonly periods: TtlHistory;
+}
+
 /** One limit of a virtual host. */
 export interface LimitEntry {
   readonly kind: 'limit';
@@ -106,8 +117,13 @@ export function keyOf(kind: 'vhost' | 'exchange' | 'queue' | 'limit', vhost: str
 }
 
 /** These keys sort before those of queues, so a starting node never serves a queue without its policy. */
-export function policyKeyOf({ vhost, name, isOperator }: Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>): string {
+export function policyKeyOf({ vhost, name, isOperator }: PolicyName): string {
   return `0-${isOperator ? 'operator-policy' : 'policy'}/${digestOf([vhost, name])}`;
+}
+
+/** These keys sort before those of policies, so a node never applies a new TTL without knowing the earlier ones. */
+export function ttlHistoryKeyOf(queueId: string): string {
+  return `-ttl-history/${queueId}`;
 }
 
 export function bindingKeyOf(source: string, destination: string, routingKey: string, table: FieldTable): string {

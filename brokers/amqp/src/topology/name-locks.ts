@@ -9,6 +9,7 @@ const MAX_PAUSE_MS = 200;
 /**
  * Serializes declarations and deletions of a queue name among all nodes that can reach each other. Meta cannot do this,
  * because in-memory queues are not stored in it. Two nodes that try at once both back off for a random time.
+ * The policy changes of a virtual host are serialized in the same way.
  */
 export class NameLocks {
   readonly #ctx: BrokerContext;
@@ -49,6 +50,6 @@ export class NameLocks {
       }
       await sleep(this.#ctx, Math.ceil(random.next() * backoff.next()));
     }
-    throw new AmqpError('RESOURCE_LOCKED', 'another node is still declaring or deleting this queue; try again');
+    throw new AmqpError('RESOURCE_LOCKED', 'another node is still changing this queue or policy; try again');
   }
 }

@@ -10,7 +10,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { HeadRow, settlesWithin } from '@robustmq/core/internal';
-import { type Entry, featureOf } from './entries.ts';
+import { type Entry, featureOf, type TtlHistoryEntry } from './entries.ts';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
@@ -32,9 +32,17 @@ const TIMEOUT_MS = 15_000;
 
 /**
  * Earlier releases skip rows of the kind `head`, and would fail on a kind or routing that they do not know. Newer
- * entries are therefore wrapped in such a row, so that a node can be rolled back.
+ * entries are therefore wrapped in such a row, so that a node can be rolled back. A TTL history has a field of its own,
+ * which releases that read `entry` skip too.
  */
-type Row = Entry | { readonly kind: 'head'; readonly entry?: Entry; readonly clusterName?: string };
+type Row =
+  | Entry
+  | {
+      readonly kind: 'head';
+      readonly entry?: Entry;
+      readonly ttlHistory?: TtlHistoryEntry;
+      readonly clusterName?: string;
+    };
 
 const codec = rowCodec<Row>('a', 1, (json) => {
   if (typeof json['kind'] !== 'string') throw new Error('a field is missing');
@@ -150,11 +158,12 @@ export class TopologyRows {
 }
 
 function rowOf(entry: Entry): Row {
+  if (entry.kind === 'ttl-history') return { kind: 'head', ttlHistory: entry };
   return featureOf(entry) === undefined ? entry : { kind: 'head', entry };
 }
 
 function entryOf(row: Row | undefined): Entry | undefined {
-  return row?.kind === 'head' ? row.entry : row;
+  return row?.kind === 'head' ? (row.entry ?? row.ttlHistory) : row;
 }
 
 function metaTimeoutError(): StorageError {

@@ -25,6 +25,7 @@ import {
   isInMemory,
   keyOf,
   type PolicyEntry,
+  type PolicyName,
   policyKeyOf,
   type QueueEntry,
   type Routing,
@@ -35,6 +36,7 @@ import { Limits } from './limits.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
+import { TtlHistories } from './policies/ttl-histories.ts';
 import { PolicyUpdates } from './policies/updates.ts';
 import { inUse, vhostDeletedError } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
@@ -81,6 +83,7 @@ export class Topology {
   readonly #locks: NameLocks;
   readonly #unfinished: UnfinishedQueues;
   readonly #policyUpdates: PolicyUpdates;
+  readonly #ttlHistories: TtlHistories;
   readonly #binds = new SharedCommits((change) => this.#commit(change));
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
@@ -95,6 +98,7 @@ export class Topology {
     this.#policyUpdates = new PolicyUpdates(ctx, this.catalog);
     this.delays = new Delays(ctx, this.catalog);
     this.#rows = new TopologyRows(meta, ctx);
+    this.#ttlHistories = new TtlHistories(ctx, this.catalog, this.#rows);
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
     this.#memory = new MemoryEntries(this.catalog, this.#peers, ctx.random);
     this.#usage = new Usage(this.#peers);
@@ -230,14 +234,14 @@ export class Topology {
     };
     check(); // a refused policy must not record the feature
     await this.requireFeature('amqp-policies');
-    do check();
-    while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
-    await this.#policiesApplied();
+    await this.#changePolicy(entry, entry, async () => {
+      do check();
+      while (!(await this.#commit({ unchanged: hostKeys(vhost), puts: [[policyKeyOf(entry), entry]] })));
+    });
   }
 
-  async deletePolicy(policy: Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>): Promise<void> {
-    await this.#commit({ deletes: [policyKeyOf(policy)] });
-    await this.#policiesApplied();
+  async deletePolicy(policy: PolicyName): Promise<void> {
+    await this.#changePolicy(policy, undefined, () => this.#commit({ deletes: [policyKeyOf(policy)] }));
   }
 
   /** @returns the exchange of this name, which another client may have declared first */
@@ -386,6 +390,7 @@ export class Topology {
       ([key, row]) => row.kind === 'queue' && row.unfinished && unfinished.push(key),
     );
     await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#unfinished.finish(key))));
+    await this.#ttlHistories.deleteOrphans();
     await this.store.releaseAbandoned(() => this.#rows.readQueueIds());
   }
 
@@ -463,7 +468,17 @@ export class Topology {
     return true;
   }
 
-  async #policiesApplied(): Promise<void> {
+  async #changePolicy(
+    policy: PolicyName,
+    next: PolicyEntry | undefined,
+    commit: () => Promise<unknown>,
+  ): Promise<void> {
+    // two concurrent changes could alter a TTL that neither alters alone
+    await this.#locks.hold(keyOf('vhost', policy.vhost), async () => {
+      await this.catchUp();
+      await this.#ttlHistories.endPeriods(policy, next);
+      await commit();
+    });
     await Promise.all([this.#policyUpdates.finished(), this.#peers?.callAll('applied', null)]);
   }
 

@@ -73,6 +73,16 @@ export class PolicySet {
     this.#ranked = this.#ranked.filter((policy) => policy.name !== name);
   }
 
+  /** A copy in which the policy of this name is replaced by `entry`, or deleted. */
+  with(name: string, entry: PolicyEntry | undefined): PolicySet {
+    const copy = new PolicySet();
+    copy.#ranked = this.#ranked;
+    copy.#version = this.#version;
+    copy.delete(name);
+    if (entry !== undefined) copy.add(entry);
+    return copy;
+  }
+
   /** `before` is an earlier result for the same name. The policies that it has ruled out are not tried again. */
   match(name: string, type: TargetType, before: Match = NO_MATCH): Match {
     const checked = before.policy === undefined || this.#ranked.includes(before.policy) ? before.version : 0;
