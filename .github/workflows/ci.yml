@@ -38,6 +38,8 @@ jobs:
           distribution: temurin
           java-version: 17
           cache: maven
+      # installs RabbitMQ 4.2 and Kubernetes
+      - uses: mamba-org/setup-micromamba@v2
       - uses: actions/cache@v4
         with:
           path: ~/.cache/robustmq
@@ -47,9 +49,6 @@ jobs:
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: sudo --preserve-env env "PATH=$PATH" .ci/run
         timeout-minutes: 90
-      # the suite `helm` installs Kubernetes with it
-      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        uses: mamba-org/setup-micromamba@v2
       # as root: some suites mount file systems and create network namespaces
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: |

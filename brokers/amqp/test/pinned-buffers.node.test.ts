@@ -36,10 +36,11 @@ test('a header in an in-memory queue pins no larger buffer', async () => {
 test('a header of a message that is delayed in memory pins no larger buffer', async () => {
   const clock = new VirtualClock();
   const enqueue = vi.fn();
-  const known = { kind: 'queue', id: 'q', identity: { node: 1 }, queue: { enqueue } };
+  const resource = { type: 'topic', name: 'q', amqp: { vhost: '/', name: 'q', topic: 'q' } };
+  const known = { kind: 'queue', id: 'q', identity: { node: 1 }, resource, queue: { enqueue } };
   const delays = new Delays(
     { clock, config: {}, metrics: noopMetrics, authorizer: { authorize: () => true } },
-    { byId: () => known },
+    { byId: () => known, resourceOf: () => resource },
   );
   await delays.enqueue(known, WITH_HEADER, 1000, { name: 'alice' }, SINK, 0);
   await clock.advance(1000);

@@ -119,7 +119,7 @@ async function expectSameAsLog(readers: Readers, subject: Subject, count: number
   }
 }
 
-/** Operands come from the rows, so that they lie on the files' bounds. */
+/** Operands come from the rows, so that some equal the files' bounds. */
 function filtersFor({ shapes, types }: Subject, rows: readonly Row[]): Filter[] {
   const condition = (column: string): Condition => {
     const value = valueAt(shapes.pick(rows), column);
