@@ -52,6 +52,7 @@ export { PacketReservation } from './net/packet-reservation.ts';
 export { QuicConnection } from './net/quic/connection.ts';
 export type { QuicStream } from './net/quic/stream.ts';
 export { reachableNodes } from './net/reachable-nodes.ts';
+export { DeferredWork } from './net/deferred-work.ts';
 export { TickBudget } from './net/tick-budget.ts';
 export { type Steps, TimeBudget } from './net/time-budget.ts';
 export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';

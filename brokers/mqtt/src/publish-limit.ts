@@ -1,3 +1,4 @@
+import { DeferredWork } from '@robustmq/broker-common/internal';
 import type { Clock, Counter } from '@robustmq/core';
 
 /** Messages per event loop iteration, or per millisecond if iterations take longer. */
@@ -12,7 +13,7 @@ export class PublishLimit {
   readonly #clock: Pick<Clock, 'monotonic'>;
   readonly #received: Counter;
   readonly #maxBytes: number;
-  readonly #waiting: { readonly read: () => void; readonly bytes: number }[] = [];
+  readonly #deferred = new DeferredWork(this, () => this.#state !== 'reached');
   #state: 'idle' | 'reading' | 'reached' = 'idle';
   #startedAt = Number.NEGATIVE_INFINITY;
   #maxReceived = 0;
@@ -27,7 +28,7 @@ export class PublishLimit {
   /** Like `TickBudget.run`, except that the number of messages is known only after the read. */
   run(read: () => void, bytes: number): boolean {
     if (this.#state === 'reached') {
-      this.#waiting.push({ read, bytes });
+      this.#deferred.add(read, bytes);
       return false;
     }
     if (this.#state === 'idle') this.#startTick();
@@ -45,15 +46,7 @@ export class PublishLimit {
     this.#state = 'reading';
     setImmediate(() => {
       this.#state = 'idle';
-      this.#readWaiting();
+      this.#deferred.resume();
     });
-  }
-
-  #readWaiting(): void {
-    while (this.#state !== 'reached') {
-      const next = this.#waiting.shift();
-      if (next === undefined) return;
-      this.run(next.read, next.bytes);
-    }
   }
 }

@@ -1,3 +1,5 @@
+import { DeferredWork } from './deferred-work.ts';
+
 /**
  * Spreads a burst of work, such as closing ten thousand connections, over ticks of the event loop. Work runs
  * immediately while the tick's budget lasts, and the rest runs in order in later ticks.
@@ -5,7 +7,7 @@
 export class TickBudget {
   readonly #budget: number;
   #left: number;
-  #waiting: { readonly work: () => void; readonly amount: number }[] = [];
+  readonly #deferred = new DeferredWork(this, () => this.#left > 0);
 
   constructor(budget: number) {
     this.#budget = budget;
@@ -18,7 +20,7 @@ export class TickBudget {
    */
   run(work: () => void, amount = 1): boolean {
     if (this.#left <= 0) {
-      this.#waiting.push({ work, amount });
+      this.#deferred.add(work, amount);
       return false;
     }
     if (this.#left === this.#budget) setImmediate(() => this.#nextTick());
@@ -29,10 +31,6 @@ export class TickBudget {
 
   #nextTick(): void {
     this.#left = this.#budget;
-    while (this.#left > 0) {
-      const next = this.#waiting.shift();
-      if (next === undefined) return;
-      this.run(next.work, next.amount);
-    }
+    this.#deferred.resume();
   }
 }
