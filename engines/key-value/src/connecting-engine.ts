@@ -13,6 +13,7 @@ import {
   StorageError,
   type Timer,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { KeyValueEngine } from './engine.ts';
 import { PROBE_INTERVAL_MS } from './health.ts';
 
@@ -40,10 +41,7 @@ export class ConnectingEngine implements StorageEngine {
   static async open(ctx: EngineContext, connector: Connector, incarnation: string): Promise<StorageEngine> {
     const pending = new ConnectingEngine(ctx, connector, incarnation);
     const attempt = pending.#attempt();
-    await new Promise<void>((resolve) => {
-      const timer = ctx.clock.timer(OPEN_WAIT_MS, resolve);
-      void attempt.then(() => timer.cancel()).then(() => resolve());
-    });
+    await settlesWithin(ctx.clock, OPEN_WAIT_MS, attempt);
     if (pending.#engine !== undefined) return pending.#engine;
     if (isUnusableStore(pending.#failure)) throw pending.#failure;
     pending.#report();

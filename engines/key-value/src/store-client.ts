@@ -1,4 +1,5 @@
 import { describeError, type EngineContext, isStorageError, StorageError } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { keyAfter, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, Condition, KeyRange, KeyValueStore } from './store.ts';
 
@@ -111,16 +112,12 @@ export class StoreClient {
     }
   }
 
-  #limit<T>(method: string, call: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#ctx.clock.timer(this.#timeoutMs, () => {
-        const message = `the store's ${method}() did not finish within ${this.#timeoutMs} ms`;
-        reject(new StorageError('TIMEOUT', message, { where: this.#ctx.instance }));
-      });
-      Promise.resolve(call)
-        .finally(() => timer.cancel())
-        .then(resolve, reject);
-    });
+  async #limit<T>(method: string, call: Promise<T>): Promise<T> {
+    // a store in JavaScript may return a plain value, or a thenable that runs its query each time it is awaited
+    const result = Promise.resolve(call);
+    if (await settlesWithin(this.#ctx.clock, this.#timeoutMs, result)) return await result;
+    const message = `the store's ${method}() did not finish within ${this.#timeoutMs} ms`;
+    throw new StorageError('TIMEOUT', message, { where: this.#ctx.instance });
   }
 
   #toStorageError(method: string, cause: unknown): StorageError {
