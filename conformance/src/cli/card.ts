@@ -11,10 +11,7 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
   const { definition } = subject;
   const { placement, append, maxBatchBytes } = definition.capabilities;
   const rows: (readonly [string, string])[] = [
-    [
-      'passed',
-      `${verdict.passed.length} (${cards.map(({ stage, passed }) => `${stage} ${passed.length}`).join(', ')})`,
-    ],
+    ['passed', passedText(cards, verdict)],
     ['failed', countAndIds(verdict.failures.map(({ id, stage }) => `${stage} ${id}`))],
     ['not claimed', countAndIds(verdict.notClaimed)],
     ...(skipped.length === 0 ? [] : [['skipped', countAndIds(skipped)] as const]),
@@ -51,6 +48,14 @@ export function testedRows({ tested }: Proof): (readonly [string, string])[] {
     ['package', `${name}, ${sha256 === undefined ? 'no digest' : `sha256 ${sha256.slice(0, SHOWN_DIGITS)}`}`],
     ['settings', Object.keys(settings).length === 0 ? 'none' : JSON.stringify(settings)],
   ];
+}
+
+/** A check counts once, and only if it failed on no stage. */
+function passedText(cards: Proof['cards'], { passed }: Verdict): string {
+  const counts = cards.map((card) => card.passed.filter((id) => passed.includes(id)).length);
+  const stages = cards.map(({ stage }, at) => `${stage} ${counts[at]}`).join(', ');
+  const inBoth = counts.reduce((sum, count) => sum + count, 0) - passed.length;
+  return `${passed.length} (${stages}${inBoth > 0 ? `; ${inBoth} of them in both` : ''})`;
 }
 
 function conclusionOf(verdict: Verdict): string {

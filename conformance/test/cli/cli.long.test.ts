@@ -19,7 +19,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(code, stderr).toBe(0);
     expect(stdout).toMatch(/skipped +\d+ \(SHARD-/);
     expect(stdout).toMatch(
-      /^memory \S+ \(package @robustmq\/engine-memory\)\n {2}passed +\d+ \(engine \d+, shard \d+\)\n {2}failed +0\n/,
+      /^memory \S+ \(package @robustmq\/engine-memory\)\n {2}passed +\d+ \(engine \d+, shard \d+; \d+ of them in both\)\n {2}failed +0\n/,
     );
     expect(stdout).toMatch(/not claimed +\d+ \(.*SHARD-020/);
     expect(stdout).toMatch(/durability +none claimed; shown: n\/a/);
