@@ -123,7 +123,7 @@ export function digestOf(topics: readonly ArchivedTopic[], otherArchives: readon
   if (topics.length > 0) hash.update(otherArchives.join());
   for (const { name, id, shardCount, settings, annotations = {}, otherInstances = [], shards } of topics) {
     hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));
-    hash.update(getTopicHold({ annotations })?.id ?? '');
+    hash.update([getTopicHold({ annotations })?.id, ...Object.keys(annotations)].join());
     for (const { shard, logStart, segments, unsealedFrom } of shards) {
       hash.update(JSON.stringify([shard, logStart, ...(unsealedFrom === undefined ? [] : [unsealedFrom])]));
       for (const segment of segments) hash.update(JSON.stringify(segment));

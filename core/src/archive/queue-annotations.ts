@@ -2,14 +2,11 @@
 import type { Topic } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 
-/** The rest of a claim needs a running queue: without one, a guard would refuse all writes. */
-const KEPT = ['amqp.queue', 'amqp.suspended-retention', 'robust.large-messages'];
-
 /** The annotations that a restore gives the topic. Undefined if no queue holds it. */
 export function annotationsToRestore(topic: Topic): Topic['annotations'] {
   const hold = getTopicHold(topic);
   if (hold === undefined) return undefined;
-  const kept = Object.entries(topic.annotations ?? {}).filter(([name]) => KEPT.includes(name));
+  const kept = Object.entries(topic.annotations ?? {}).filter(([name]) => hold.keeps?.includes(name));
   const held = Object.entries(holdAnnotations({ ...hold, isRestored: true }));
   return Object.fromEntries([...kept, ...held.map(([name, value]) => [name, String(value)])]);
 }

@@ -16,6 +16,8 @@ export interface TopicHold {
   readonly from?: readonly number[];
   /** If set, `from` is ignored and records are held for as long as this retention would keep them. */
   readonly retention?: TopicSettings['retention'];
+  /** The names of the topic's other annotations that an archive keeps with the hold. */
+  readonly keeps?: readonly string[];
   /** The reader was lost with its cluster. The reader that replaces it starts at the first held offset. */
   readonly isRestored?: true;
 }

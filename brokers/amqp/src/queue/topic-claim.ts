@@ -17,6 +17,8 @@ const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 const SUSPENDED_RETENTION_ANNOTATION = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
 const BROKER_ANNOTATION = 'amqp.broker';
+/** What an archive keeps. The rest of a claim needs a running queue: without one, a guard would refuse all writes. */
+const ARCHIVED = [CREATED_FOR_ANNOTATION, SUSPENDED_RETENTION_ANNOTATION, LARGE_MESSAGES_ANNOTATION];
 const LIMITS = ['ms', 'bytes'] as const;
 const UNLIMITED = { ms: -1, bytes: -1 } as const;
 
@@ -66,7 +68,7 @@ export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, 
   const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
   const checksPriority = isNew && rules.maxPriority > 0;
   return {
-    ...holdAnnotations({ id: identity.id, name, ...(isStream && { retention: retentionOf(rules) }) }),
+    ...holdAnnotations({ id: identity.id, name, keeps: ARCHIVED, ...(isStream && { retention: retentionOf(rules) }) }),
     [GUARDED_ANNOTATION]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
     [MAX_PRIORITY_ANNOTATION]: checksPriority ? String(rules.maxPriority) : null,
     ...(isOwnTopic ? { [LARGE_MESSAGES_ANNOTATION]: 'true' } : { [BROKER_ANNOTATION]: broker ?? null }),
@@ -77,24 +79,28 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
   return holdOn(topic)?.id === id;
 }
 
-/** The changes that a claimed topic needs after a policy has changed the queue's rules. Undefined if there are none. */
+/**
+ * The changes that a claimed topic needs after a policy has changed the queue's rules, or because an earlier release
+ * stored the hold. Undefined if there are none.
+ */
 export function claimChanges(topic: Topic, { identity, rules }: QueueSpec): TopicOverrides | undefined {
   const hold = holdOn(topic);
   if (hold?.id !== identity.id) return undefined;
+  const upgrade = hold.keeps === undefined ? { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED }) } : undefined;
   if (rules.type === 'stream') {
     const retention = retentionOf(rules);
     const changed = LIMITS.filter((limit) => hold.retention?.[limit] !== retention[limit]);
-    if (changed.length === 0) return undefined;
+    if (changed.length === 0) return upgrade;
     // an operator may have set the other limit on the topic
     const overrides = Object.fromEntries(changed.map((limit) => [limit, retention[limit]]));
     return {
-      annotations: holdAnnotations({ ...hold, retention }),
+      annotations: holdAnnotations({ ...hold, keeps: ARCHIVED, retention }),
       ...(isCreatedFor(topic, identity) && { retention: overrides }),
     };
   }
   const needsGuard = refusesWhenFull(rules) || topic.annotations?.[MAX_PRIORITY_ANNOTATION] !== undefined;
-  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return undefined;
-  return { annotations: { [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
+  if (needsGuard === (topic.annotations?.[GUARDED_ANNOTATION] !== undefined)) return upgrade;
+  return { annotations: { ...upgrade?.annotations, [GUARDED_ANNOTATION]: needsGuard ? 'true' : null } };
 }
 
 /** Claims the topic for the queue, or brings the claim up to date. Idempotent. */
@@ -160,7 +166,7 @@ export async function moveHold(
   const hold = holdOn(topic);
   if (hold?.id !== identity.id || !removesEarly(topic.settings, rules)) return;
   if (floors.every((floor, shard) => floor === (hold.from?.[shard] ?? 0))) return;
-  await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, from: floors }) });
+  await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, keeps: ARCHIVED, from: floors }) });
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Tests how a queue's rules interact with its topic's settings and with other writers. */
 import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
-import { holdOn } from '@robustmq/core/internal';
+import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
 import { closeTestNodes, openStoreOn, openTestNode } from './test-node.ts';
 
@@ -69,6 +69,17 @@ test('the topic of a queue from an earlier release gets a retention hold, and th
   });
   expect(suspended.settings).toMatchObject({ retention: { ms: 9000 }, maxMessageBytes: DEFAULT_MESSAGE_BYTES });
   expect(Object.keys(suspended.annotations)).toEqual(['robust.hold']);
+});
+
+test.each(['classic', 'stream'])("an earlier release's hold learns what an archive keeps: %s", async (type) => {
+  const { storage, store } = await openTestNode();
+  const hold = { id: 'q', name: 'q', ...(type === 'stream' && { retention: { ms: -1, bytes: -1 } }) };
+  await storage.createTopic('q', { overrides: { annotations: { 'amqp.queue': 'q', ...holdAnnotations(hold) } } });
+  const args = new Map([['x-queue-type', { type: 'S', value: Buffer.from(type) }]]);
+  store.open({ name: 'q', id: 'q', vhost: '/', durable: true, arguments: args });
+  await expect
+    .poll(() => holdOn(storage.topic('q')))
+    .toEqual({ ...hold, keeps: expect.arrayContaining(['amqp.queue']) });
 });
 
 test.each([
