@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import amqp from 'amqplib';
 import { expect, onTestFinished, test } from 'vitest';
 import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { command, portOf } from './node-fixture.ts';
-import { append, Site } from './snapshot/site.ts';
+import { command, portOf, urlOf } from './node-fixture.ts';
+import { append, Site, shardOf } from './snapshot/site.ts';
 
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 const SETS = [
@@ -91,4 +91,54 @@ test('a RocketMQ group starts at the restored messages, and pulls across the ski
   expect((await wire.must(CODES.queryOffset, queue)).extFields).toEqual({ offset: '0' });
   const pull = { ...queue, queueOffset: 2, maxMsgNums: 32, sysFlag: HAS_SUBSCRIPTION, subscription: '*' };
   expect(Buffer.from((await wire.must(CODES.pull, pull)).body).toString()).toContain('later');
+});
+
+test('a RocketMQ group starts at the restored messages of a trimmed queue, unless it asks for a time', async () => {
+  const { start } = await restoredAfter(async (old) => {
+    await old.storage.createTopic('jobs');
+    await append(old, 'jobs', ['trimmed']);
+    await shardOf(old, 'jobs').trim(1);
+  });
+  const node = await start('brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0');
+  const wire = new RemotingWire(portOf(node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  const queue = { topic: 'jobs', queueId: 0, consumerGroup: 'g' };
+  expect((await wire.must(CODES.queryOffset, queue)).extFields).toEqual({ offset: '1' });
+  const consumerDataSet = [{ groupName: 'g', consumeFromWhere: 'CONSUME_FROM_TIMESTAMP', subscriptionDataSet: [] }];
+  await wire.must(CODES.heartbeat, {}, JSON.stringify({ clientID: 'c', consumerDataSet }));
+  await expect(wire.must(CODES.queryOffset, queue)).rejects.toThrow('no offset');
+});
+
+async function receive(node, queue, waitMs = 0) {
+  const response = await fetch(`${urlOf(node)}/api/v1/queues/${queue}/receive`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ topic: 'jobs', max: 10, waitMs }),
+  });
+  return (await response.json()).messages.map(({ value }) => value);
+}
+
+/** Starts the queue, appends its name, and returns what it receives before that. */
+async function backlogOf(node, queue) {
+  const values = await receive(node, queue);
+  await append(node, 'jobs', [queue]);
+  while (!values.includes(queue)) values.push(...(await receive(node, queue, 1000)));
+  return values.slice(0, -1);
+}
+
+test('a queue without a start of its own reads a restored shard from the beginning, until that is trimmed', async () => {
+  const { start } = await restoredAfter((old) => old.storage.createTopic('jobs', { overrides: { shards: 2 } }));
+  const first = await start();
+  await append(first, 'jobs', ['c']);
+  await first.stop();
+  const node = await start();
+  expect(await backlogOf(node, 'default')).toEqual(['a', 'b', 'c']);
+  await command(['queue', 'set', 'chosen', '--from', 'latest'], { node });
+  expect(await backlogOf(node, 'chosen')).toEqual([]);
+  const shard = shardOf(node, 'jobs');
+  await shard.trim((await shard.offsets()).committed - 1);
+  expect(await backlogOf(node, 'later')).toEqual([]);
+  // nothing was restored in this shard, but its producers may return before its consumers
+  await append(node, 'jobs', ['early'], 1);
+  expect(await receive(node, 'last', 20_000)).toEqual(['early']);
 });

@@ -15,6 +15,7 @@ import { NO_TABLE, TABLE_DIRECTORY } from '../tables/settings.ts';
 import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
+import { restoreAnnotations } from '../topics/restored-start.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
@@ -163,7 +164,8 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     });
     if (isResuming && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
-    await putTopic(options, { ...topic, settings }, followsDefault);
+    const annotations = { ...topic.annotations, ...restoreAnnotations(chains.map(({ head }) => head.reserved)) };
+    await putTopic(options, { ...topic, settings, annotations }, followsDefault);
   }
   // last, so that a restore that is refused discards nothing
   for (const { reader, instance, toDiscard } of tiers)

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { lagFrom, Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { Loop, servicesOf } from '@robustmq/core/internal';
+import { Loop, servicesOf, startAfterRestore } from '@robustmq/core/internal';
 import { LateReads } from '../log/late-reads.ts';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
@@ -330,8 +330,16 @@ export class Queues {
       shards.flatMap(({ topic }, at) => (outlook.windows[at] === null ? [[topic.id, topic]] : [])),
     );
     if (unread.size === 0) return outlook;
-    const startOf = async (shard: Shard): Promise<number> =>
-      outlook.settings.from === 'earliest' ? 0 : (await shard.offsets()).lastStable;
+    let description: Promise<{ readonly own: QueueChanges } | null> | undefined;
+    const startOf = async (shard: Shard): Promise<number> => {
+      if (outlook.settings.from === 'earliest') return 0;
+      const offsets = await shard.offsets();
+      const restored = startAfterRestore(shard, offsets);
+      if (restored === undefined) return offsets.lastStable;
+      // the outlook does not say whether `latest` was chosen or is the default
+      description ??= this.#ask(queue, 'describe', {});
+      return (await description)?.own.from === 'latest' ? offsets.lastStable : restored;
+    };
     for (const topic of unread.values()) {
       const starts = await new Pace(clock).map(storage.shards(topic), startOf, MAX_CONCURRENT_LOOKUPS);
       if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooManyQueues();

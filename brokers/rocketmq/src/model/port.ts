@@ -248,6 +248,8 @@ export interface Bounds {
 export interface CountedBounds extends Bounds {
   /** The number of offsets between them, without those that were lost or that a restore skipped. */
   readonly count: number;
+  /** Where a group without an offset starts, if a restore may have lost its offset. */
+  readonly restoredStart: number | undefined;
 }
 
 export interface PullResult extends Bounds {

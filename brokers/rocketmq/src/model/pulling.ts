@@ -13,7 +13,7 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
-import { instanceAt, offsetsIfOpen, registerPools } from '@robustmq/core/internal';
+import { instanceAt, offsetsIfOpen, registerPools, startAfterRestore } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { responseBytesOf } from '../settings.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
@@ -75,8 +75,10 @@ export class PullService {
   }
 
   async bounds(caller: Caller, queue: Queue): Promise<CountedBounds> {
-    const offsets = await this.#parts.topics.requireShard(caller, 'describe', queue).offsets();
-    return { ...boundsOf(offsets), count: lagFrom(0, { ...offsets, committed: offsets.lastStable }) };
+    const shard = this.#parts.topics.requireShard(caller, 'describe', queue);
+    const offsets = await shard.offsets();
+    const count = lagFrom(0, { ...offsets, committed: offsets.lastStable });
+    return { ...boundsOf(offsets), count, restoredStart: startAfterRestore(shard, offsets) };
   }
 
   async offsetAt(caller: Caller, queue: Queue, time: number): Promise<number> {

@@ -63,6 +63,8 @@ export const pullHandlers: Handlers = {
     if (fields.setZeroIfNotFound !== 'false') {
       const bounds = await model.bounds(caller, queue).catch(ignoreRefusals('TOPIC_NOT_FOUND', 'QUEUE_NOT_FOUND'));
       if (bounds?.min === 0 && bounds.max > 0 && bounds.count <= YOUNG_QUEUE_MESSAGES) return offset(0);
+      if (bounds?.restoredStart !== undefined && !registrations.startsAtTime(group))
+        return offset(bounds.restoredStart);
     }
     return { status: Status.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue' };
   },

@@ -51,6 +51,7 @@ export function filterOf(type: string | undefined, expression: string | undefine
 
 interface Consumer {
   readonly text: string;
+  readonly consumeFromWhere: string;
   readonly subscriptions: ReadonlyMap<string, Subscription>;
   readonly joined: Promise<Membership>;
   seenAt: number;
@@ -84,6 +85,10 @@ export class Registrations {
     return this.#consumers.get(group)?.subscriptions.get(topic);
   }
 
+  startsAtTime(group: string): boolean {
+    return this.#consumers.get(group)?.consumeFromWhere === 'CONSUME_FROM_TIMESTAMP';
+  }
+
   isProducerOf(group: string): boolean {
     return this.#producers.has(group);
   }
@@ -102,7 +107,7 @@ export class Registrations {
     const changed = (): void => this.#client.sendOneWay(Request.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: group });
     const joined = model.join(caller, group, { clientId: about.connection.clientId, about: text }, changed);
     const subscriptions = new Map(about.subscriptions.map((each) => [each.topic, each]));
-    const consumer = { text, subscriptions, joined, seenAt };
+    const consumer = { text, consumeFromWhere: about.consumeFromWhere, subscriptions, joined, seenAt };
     this.#consumers.set(group, consumer);
     try {
       await joined;

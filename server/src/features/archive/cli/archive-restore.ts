@@ -114,7 +114,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
         (name) => `Nothing was restored from ${name}. See what it holds with: archive ls --engine ${name}\n`,
       ),
       'Only a snapshot has records that were not archived yet, other topics, committed offsets, users and schemas.\n',
-      'Groups and queues have lost their positions. To read the restored records, use auto.offset.reset=earliest or `queue set NAME --from earliest`.\n',
+      'Groups and queues have lost their positions. Queues, share groups and RocketMQ groups start at the restored records; Kafka consumer groups need auto.offset.reset=earliest.\n',
       'Each shard ends at its own last segment, so the last Kafka transactions may be incomplete.\n',
       `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
