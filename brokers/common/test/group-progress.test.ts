@@ -1,10 +1,11 @@
 import { silentLogger, systemRandom } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { seed } from '../../../test/support/seeds.ts';
 import { GroupProgressStore } from '../src/mqtt/fanout/group-progress.ts';
 import { OffsetRanges } from '../src/mqtt/fanout/offset-ranges.ts';
+import { ProgressSaver } from '../src/mqtt/fanout/progress-saver.ts';
 import { SharedGroup } from '../src/mqtt/fanout/shared-group.ts';
 
 const DAY_MS = 86_400_000;
@@ -33,9 +34,9 @@ test('ranges behave like a set of offsets', () => {
 
 test('progress accumulates until no member can return, and a group that ends creates no row', async () => {
   const { clock, store } = storeOn(new MemoryMeta());
-  store.save('ended', progress(range(0, 5)));
-  store.save('g', progress(range(0, 5)), 30 * DAY_MS);
-  store.save('g', progress(range(5, 8)));
+  void store.save('ended', progress(range(0, 5)));
+  void store.save('g', progress(range(0, 5)), 30 * DAY_MS);
+  void store.save('g', progress(range(5, 8)));
   expect(await store.load('ended')).toBeUndefined();
   await store.flush();
   for (const expected of [progress(range(0, 8)), undefined]) {
@@ -45,9 +46,25 @@ test('progress accumulates until no member can return, and a group that ends cre
   }
 });
 
+test('a running group is stored when it has advanced, and again after a failure', async () => {
+  const meta = new MemoryMeta();
+  const commit = vi.spyOn(meta, 'commit').mockRejectedValueOnce(new Error('no majority'));
+  const { clock, store } = storeOn(meta);
+  const group = { id: 'g', inbox: {}, until: 0, progress: () => progress(range(0, 5)) };
+  const saver = new ProgressSaver(new Map([['g', group]]), store, clock);
+  saver.start();
+  for (let round = 0; round < 10; round++) {
+    await clock.advance(5000);
+    await store.flush();
+  }
+  saver.close();
+  expect(commit).toHaveBeenCalledTimes(2);
+  expect(await store.load('g')).toEqual(progress(range(0, 5)));
+});
+
 test('a Meta that hangs blocks neither a member nor a stop', async () => {
   const { clock, store } = storeOn({ get: () => new Promise(() => {}) });
-  store.save('g', progress(range(0, 5)), 1);
+  void store.save('g', progress(range(0, 5)), 1);
   const waiting = Promise.all([store.load('g'), store.flush()]);
   await clock.advance(3000);
   expect(await waiting).toEqual([undefined, undefined]);

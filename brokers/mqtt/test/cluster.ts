@@ -75,6 +75,12 @@ export class Cluster {
     return (await readAll(storage.shard(topic, shardOf(Buffer.from(client), topic.shards)))).join('\n');
   }
 
+  /** Returns the broker's rows in Meta. */
+  async rows() {
+    const { entries } = await this.#nodes.meta.list({ prefix: 'brokers/mqtt/' });
+    return entries;
+  }
+
   async close() {
     await Promise.all([...this.#running.values()].map(({ broker }) => broker.close()));
     await this.#nodes.close();

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { isSavedRow } from '../../../core/src/snapshot/meta-rows.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 
@@ -81,6 +82,27 @@ describe('after a clean restart of a single node, a shared subscription', () => 
     expect(await (await join(node, 'early')).take(2)).toEqual(['backlog', 'new']);
   });
 });
+
+test.each([true, false])(
+  'after a kill, a member that was offline gets only what the others left unacknowledged (single node: %s)',
+  async (isAlone) => {
+    const node = await cluster.start(1, { isAlone });
+    await (await join(node, 'early', { qos: 1 })).leave();
+    const late = await join(node, 'late', { qos: 1 });
+    await publish(node, ['open']);
+    await late.next();
+    await expectOnly(node, late, texts(0, 5));
+    await expect
+      .poll(async () => (await cluster.rows()).map(({ value }) => Buffer.from(value)).join())
+      .toContain('[[1,6]]');
+    // a restored snapshot uses the offsets after its cut again
+    expect((await cluster.rows()).filter(({ key }) => isSavedRow(key))).toEqual([]);
+    await node.kill();
+    const restarted = await cluster.start(1, { isAlone });
+    await publish(restarted, ['new']);
+    expect(await (await join(restarted, 'early')).take(2)).toEqual(['open', 'new']);
+  },
+);
 
 test('a QoS 2 message whose member disconnects just before it is sent is delivered once', async () => {
   const node = await cluster.start(1, { isAlone: true });

@@ -18,12 +18,14 @@ const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   // a restored cluster uses offsets again, so it must begin new Iceberg tables
   'table',
 ]);
+/** What shared subscriptions have consumed. Read after the cut, it could cover offsets that a restore uses again. */
+const CONSUMED_OFFSETS_PREFIX = 'brokers/mqtt/shared/';
 /** The value of this row only grows, so a change during the snapshot is harmless. */
 const PRODUCER_IDS_KEY = 'producer-ids';
 const MAX_TRIES = 10;
 
 export function isSavedRow(key: string): boolean {
-  return !EXCLUDED_PREFIXES.has(firstPart(key));
+  return !EXCLUDED_PREFIXES.has(firstPart(key)) && !key.startsWith(CONSUMED_OFFSETS_PREFIX);
 }
 
 /**
@@ -54,7 +56,7 @@ async function* savedEntries(meta: Meta): AsyncGenerator<MetaEntry> {
     if (!more || last === undefined) return;
     // skip all keys with this prefix, since there may be a million
     const afterPrefix = `${firstPart(last)}/\uffff`;
-    after = isSavedRow(last) || !last.includes('/') || afterPrefix < last ? last : afterPrefix;
+    after = !EXCLUDED_PREFIXES.has(firstPart(last)) || !last.includes('/') || afterPrefix < last ? last : afterPrefix;
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * What a shared subscription has consumed, stored in Meta as `shared/<hash>` when its node stops or hands it over. The
- * members' sessions say where the group resumes, and this row says what it skips from there. An outdated or missing row
- * therefore causes duplicates, never a loss.
+ * What a shared subscription has consumed, stored in Meta as `shared/<hash>`. The members' sessions say where the group
+ * resumes, and this row says what it skips from there. An outdated or missing row therefore causes duplicates, never a
+ * loss. Snapshots must leave these rows out (core/src/snapshot/meta-rows.ts).
  */
 import {
   type Clock,
@@ -63,7 +63,7 @@ const codec = rowCodec<Row>('g', 1, (json) => json as unknown as Row);
 export class GroupProgressStore {
   readonly #options: GroupProgressOptions;
   /** The last pending write of each group. */
-  readonly #writing = new Map<string, Promise<void>>();
+  readonly #writing = new Map<string, Promise<boolean>>();
 
   constructor(options: GroupProgressOptions) {
     this.#options = options;
@@ -81,16 +81,22 @@ export class GroupProgressStore {
     }
   }
 
-  /** Adds to the stored progress, and keeps it for at least `keepMs`. Without that, it only updates an existing row. */
-  save(id: string, progress: GroupProgress, keepMs?: number): void {
+  /**
+   * Adds to the stored progress, and keeps it for at least `keepMs`. Without that, it only updates an existing row.
+   * @returns false if that failed
+   */
+  save(id: string, progress: GroupProgress, keepMs?: number): Promise<boolean> {
     const { logger } = this.#options;
-    const writing: Promise<void> = Promise.resolve(this.#writing.get(id))
+    const writing: Promise<boolean> = Promise.resolve(this.#writing.get(id))
       .then(() => this.#write(id, progress, keepMs))
-      .catch((err) =>
-        logger.warn({ err, group: id }, 'cannot store the progress of a shared subscription; it may repeat messages'),
-      )
+      .then(() => true)
+      .catch((err) => {
+        logger.warn({ err, group: id }, 'cannot store the progress of a shared subscription; it may repeat messages');
+        return false;
+      })
       .finally(() => this.#writing.get(id) === writing && this.#writing.delete(id));
     this.#writing.set(id, writing);
+    return writing;
   }
 
   /** Waits a limited time for the pending writes of one group, or of all. */
@@ -99,7 +105,6 @@ export class GroupProgressStore {
     await settlesWithin(this.#options.clock, TIMEOUT_MS, Promise.all(pending));
   }
 
-  /** Rows are created only when nodes stop or join, so it is enough to call this at each start. */
   async deleteExpired(): Promise<void> {
     const { meta, clock, random, logger } = this.#options;
     try {

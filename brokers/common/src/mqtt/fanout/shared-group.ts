@@ -144,13 +144,14 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     this.#history.claim(receipt);
   }
 
+  /** @internal */
+  progress(holders: ReadonlyMap<string, readonly ShardOffset[]> = new Map()): GroupProgress {
+    return this.#history.progress(this.#feed.positions(this.inbox), [...this.#returned, ...this.#held()], holders);
+  }
+
   /** Stops the group on this node. `holders`: the messages of members that stay connected, by receipt. */
-  end(holders: ReadonlyMap<string, readonly ShardOffset[]> = new Map()): GroupProgress {
-    const progress = this.#history.progress(
-      this.#feed.positions(this.inbox),
-      [...this.#returned, ...this.#held()],
-      holders,
-    );
+  end(holders?: ReadonlyMap<string, readonly ShardOffset[]>): GroupProgress {
+    const progress = this.progress(holders);
     this.#claimTimer?.cancel();
     this.#members.length = 0;
     this.#feed.leave(this.inbox);

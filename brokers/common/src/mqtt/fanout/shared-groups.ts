@@ -1,6 +1,7 @@
 import type { Clock, Shard } from '@robustmq/core';
 import type { GroupProgressStore } from './group-progress.ts';
 import type { LiveFeed } from './live-feed.ts';
+import { ProgressSaver } from './progress-saver.ts';
 import { type GiveBack, type GroupMember, type ShardOffset, SharedGroup } from './shared-group.ts';
 import type { Subscription } from './subscription.ts';
 
@@ -9,6 +10,7 @@ export class SharedGroups {
   /** In a cluster: makes other nodes hand over a group that starts here. Never rejects. */
   takeOver: ((id: string) => Promise<void>) | undefined;
   readonly #store: GroupProgressStore | undefined;
+  readonly #saver: ProgressSaver | undefined;
   readonly #takeovers = new WeakMap<SharedGroup, Promise<void> | undefined>();
   readonly #feed: LiveFeed;
   readonly #clock: Clock;
@@ -20,6 +22,7 @@ export class SharedGroups {
   /** `queues` counts failed deliveries, and writes dead letters. */
   constructor(feed: LiveFeed, clock: Clock, queues?: GiveBack, store?: GroupProgressStore) {
     this.#store = store;
+    this.#saver = store && new ProgressSaver(this.#groups, store, clock);
     this.#queues = queues;
     this.#feed = feed;
     this.#clock = clock;
@@ -48,6 +51,7 @@ export class SharedGroups {
     if (group === undefined) {
       group = new SharedGroup(this.#feed, id, this.#queues);
       this.#groups.set(id, group);
+      this.#saver?.start();
       this.#takeovers.set(group, this.takeOver?.(id));
     }
     if (clientId !== undefined) group.forget(clientId);
@@ -102,6 +106,7 @@ export class SharedGroups {
 
   /** Hands over all groups. Call this after the members on this node have left. */
   async close(): Promise<void> {
+    this.#saver?.close();
     this.#removeEmptyGroups();
     for (const group of this.#groups.values()) this.#end(group, group.until - this.#clock.monotonic());
     await this.#store?.flush();
@@ -117,7 +122,7 @@ export class SharedGroups {
     this.#empty.delete(group.id);
     this.#groups.delete(group.id);
     const progress = group.end(holders);
-    if (keepMs !== undefined || progress.consumed.length > 0) this.#store?.save(group.id, progress, keepMs);
+    if (keepMs !== undefined || progress.consumed.length > 0) void this.#store?.save(group.id, progress, keepMs);
   }
 
   #removeEmptyGroups(): void {
