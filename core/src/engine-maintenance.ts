@@ -2,6 +2,7 @@ import { Lanes } from './async/lanes.ts';
 import type { SegmentConfigs, UnfinishedMaintenance } from './engine.ts';
 import { isStorageError } from './errors.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
+import { DEFAULT_ERASE_WITHIN_MS } from './shard/segment-age.ts';
 import type { EngineInstance } from './storage-options.ts';
 
 /** Requests that an engine may make to its store in one call of `maintain`. */
@@ -58,7 +59,7 @@ export class EngineMaintenance {
   }
 
   async #maintain(instance: EngineInstance): Promise<void> {
-    const { clock, logger } = this.#environment;
+    const { clock, logger, tuning } = this.#environment;
     const { name, engine } = instance;
     let left: UnfinishedMaintenance | undefined;
     try {
@@ -66,6 +67,7 @@ export class EngineMaintenance {
         requestBudget: MAINTENANCE_REQUESTS,
         signal: this.#signal,
         configs: this.#configs(name),
+        eraseWithinMs: tuning.eraseWithinMs ?? DEFAULT_ERASE_WITHIN_MS,
         unfinished: (work) => {
           left = work;
         },

@@ -7,6 +7,11 @@ export interface MaintainOptions {
   readonly signal: AbortSignal;
   /** For engines that apply changed topic settings to existing segments. */
   readonly configs?: SegmentConfigs;
+  /**
+   * `storage.eraseWithinMs`, for engines whose own log keeps deleted records. Erase them within a quarter of it after
+   * `delete`. Older releases do not provide it.
+   */
+  readonly eraseWithinMs?: number;
   /** Call this before `maintain` resolves if work that is due remains. Older releases do not provide it. */
   readonly unfinished?: (work: UnfinishedMaintenance) => void;
 }

@@ -6,7 +6,7 @@ import { DEFAULT_SEGMENT_MS } from '../topics/policy.ts';
 import { maxSegmentAgeMs } from './tiering.ts';
 
 const MIN_AGE_MS = 1000;
-const DEFAULT_ERASE_WITHIN_MS = 86_400_000;
+export const DEFAULT_ERASE_WITHIN_MS = 86_400_000;
 
 export function isTooOld(ageMs: number, topic: Topic, { engine }: EngineInstance, tuning: StorageTuning): boolean {
   if (ageMs >= maxSegmentAgeMs(topic.settings)) return true;

@@ -130,8 +130,9 @@ export class JournalEngine implements StorageEngine {
     return segments.map(({ id }) => id);
   }
 
-  maintain(options: MaintainOptions): Promise<void> {
-    return this.#parts.upkeep.runRound(new Map(this.#writers), options);
+  async maintain(options: MaintainOptions): Promise<void> {
+    const { store, upkeep } = this.#parts;
+    await Promise.all([store.maintain?.(options), upkeep.runRound(new Map(this.#writers), options)]);
   }
 
   close(): Promise<void> {

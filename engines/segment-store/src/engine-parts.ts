@@ -8,6 +8,7 @@ import type { SegmentTable } from './segment-table.ts';
 import type { SegmentStoreSettings } from './settings.ts';
 import type { LogReads } from './wal/log-reads.ts';
 import type { Wal } from './wal/wal.ts';
+import type { WalFiles } from './wal/wal-files.ts';
 import type { WriteBack } from './write-back.ts';
 
 export interface EngineParts {
@@ -22,6 +23,9 @@ export interface EngineParts {
   readonly space: DiskSpace;
   readonly writeBack: WriteBack;
   readonly wal: Wal;
+  readonly files: WalFiles;
+  /** The directory has never been opened before. */
+  readonly isNew: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;

@@ -215,6 +215,8 @@ async function openLocked(
     space,
     writeBack,
     wal,
+    files,
+    isNew: known === undefined,
     direct,
     checkpointer,
     logReads,

@@ -3,6 +3,7 @@ import {
   type EngineHealth,
   type IngestOptions,
   type IngestResult,
+  type MaintainOptions,
   type Recovered,
   type SegmentId,
   type SegmentReader,
@@ -29,6 +30,7 @@ import { SparseIndex } from './segment/sparse-index.ts';
 import { bodyOf, checkLog, exists, readFooter, snapshotOf, stateOf } from './segment/stored.ts';
 import { SegmentCopies } from './segment-copies.ts';
 import { encodeBody } from './wal/bodies.ts';
+import { WalEraser } from './wal-eraser.ts';
 
 export interface StoreUsage {
   /** WAL bytes that are not yet in synced segment files. */
@@ -54,12 +56,14 @@ export class SegmentStoreEngine implements SegmentStore {
   /** Dependencies shared by all writers. */
   readonly #services: WriterServices;
   readonly #locks = new IdLocks();
+  readonly #eraser: WalEraser;
   readonly copies: SegmentCopies;
   #health: EngineHealth = { status: 'ok', detail: '' };
   #closing: Promise<void> | undefined;
 
   constructor(parts: EngineParts) {
     this.#parts = parts;
+    this.#eraser = new WalEraser(parts);
     this.incarnation = parts.incarnation;
     this.#services = { ...parts, state: (segment) => this.#state(segment) };
     this.copies = new SegmentCopies({
@@ -130,6 +134,10 @@ export class SegmentStoreEngine implements SegmentStore {
     }
     for (const segment of table.all()) take(segment.id);
     return [...ids].sort().slice(0, limit);
+  }
+
+  async maintain({ eraseWithinMs }: MaintainOptions): Promise<void> {
+    if (eraseWithinMs !== undefined) this.#eraser.runIfDue(eraseWithinMs);
   }
 
   close(): Promise<void> {
@@ -279,6 +287,7 @@ export class SegmentStoreEngine implements SegmentStore {
       table.remove(open);
       writeBack.drop(open);
     });
+    this.#eraser.segmentDeleted();
     if (open !== undefined) {
       await open.writing?.catch(() => {});
       // a later write by the checkpointer would be mistaken for data of the next segment with this name
@@ -300,7 +309,7 @@ export class SegmentStoreEngine implements SegmentStore {
         where: this.#parts.dir,
         outcome: 'unknown',
       });
-      await wal.stopWaiting(shutdownError);
+      await Promise.all([this.#eraser.close(), wal.stopWaiting(shutdownError)]);
       await direct?.settledSoFar();
       await writeBack.stop();
       await checkpointer.close();

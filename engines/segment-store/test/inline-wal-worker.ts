@@ -99,6 +99,7 @@ export class WalWorker {
     for (const message of this.#inbox.splice(0)) {
       this.#waitsForMessage = false;
       if (message.kind === 'file') writer.grant(message.file);
+      else if (message.kind === 'leave') writer.leave(message.sequence);
       else if (message.kind === 'stop') this.#running = false;
       else if (message.kind === 'resume') {
         this.#failed = false;

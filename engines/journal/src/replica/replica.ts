@@ -26,7 +26,7 @@ const MAX_READERS = 256;
 /** The part of the segment store that a replica uses. */
 export type CopyStore = Pick<
   SegmentStore,
-  'incarnation' | 'create' | 'recover' | 'ingest' | 'openReader' | 'delete' | 'list' | 'copies'
+  'incarnation' | 'create' | 'recover' | 'ingest' | 'openReader' | 'delete' | 'list' | 'maintain' | 'copies'
 >;
 
 export interface ReplicaOptions {

@@ -58,6 +58,8 @@ export type ToWorker =
    * file.
    */
   | { readonly kind: 'resume'; readonly position: number; readonly published: number; readonly ringOffset: number }
+  /** Treat the files up to this sequence number as full, whenever another is granted. */
+  | { readonly kind: 'leave'; readonly sequence: number }
   /** Disk space may be available again. */
   | { readonly kind: 'retry' }
   | { readonly kind: 'stop' };

@@ -43,6 +43,7 @@ export class GroupWriter {
   #end: number;
   #offset = 0;
   #sequence = 0;
+  #leaveThrough = 0;
 
   constructor(fs: SyncFileSystem, start: WorkerStart) {
     this.#fs = fs;
@@ -69,6 +70,10 @@ export class GroupWriter {
     this.#granted.push(file);
   }
 
+  leave(sequence: number): void {
+    this.#leaveThrough = sequence;
+  }
+
   resume(position: number, ringOffset: number): void {
     // the main thread has retired every file that it granted before it learned of the failure
     this.#granted.length = 0;
@@ -91,7 +96,8 @@ export class GroupWriter {
    */
   ensureSpace(bytes: number): void {
     const needed = groupFileBytes(bytes);
-    if (this.#file === undefined || this.#offset + needed > this.#start.fileBytes) {
+    const isLeaving = this.#sequence <= this.#leaveThrough && this.#granted.length > 0;
+    if (this.#file === undefined || isLeaving || this.#offset + needed > this.#start.fileBytes) {
       const next = this.#granted[0];
       if (next === undefined) throw new NoSpaceError();
       const fd = this.#mapNoSpace(() => this.#open(next));

@@ -20,6 +20,8 @@ export interface WalFile {
   present: boolean;
   /** It was retired before any group was committed in it. */
   isEmpty?: boolean;
+  /** It is being erased, and must not be granted again until that is done. */
+  isHeld?: boolean;
   state: 'preparing' | 'free' | 'granted' | 'used' | 'retired';
 }
 
@@ -56,7 +58,7 @@ export class WalFiles {
 
   /** Grants an existing free file; `undefined` if all are in use. */
   grant(): FileGrant | undefined {
-    const file = this.#files.find((one) => one.state === 'free');
+    const file = this.#files.find(isAvailable);
     return file === undefined ? undefined : this.#grant(file);
   }
 
@@ -79,7 +81,7 @@ export class WalFiles {
   }
 
   get hasFree(): boolean {
-    return this.#files.some((file) => file.state === 'free');
+    return this.#files.some(isAvailable);
   }
 
   get hasRetired(): boolean {
@@ -164,7 +166,8 @@ export class WalFiles {
   }
 
   get spare(): boolean {
-    return this.hasFree || this.#mayGrow;
+    // a held file counts, because it returns without another checkpoint
+    return this.#files.some((file) => file.state === 'free') || this.#mayGrow;
   }
 
   /** Sequence number of the lowest granted file, which is where the next group goes if nothing was written yet. */
@@ -179,6 +182,10 @@ export class WalFiles {
     return this.#files
       .filter((file) => file.sequence >= sequence && (file.state === 'used' || file.state === 'retired'))
       .sort((a, b) => a.sequence - b.sequence);
+  }
+
+  oldestFirst(): WalFile[] {
+    return this.#files.filter((file) => file.state !== 'preparing').sort((a, b) => a.sequence - b.sequence);
   }
 
   #markPresent(file: WalFile): void {
@@ -197,4 +204,8 @@ export function walFileName(number: number): string {
 
 export function isWalFileName(name: string): boolean {
   return /^\d{6,}\.wal$/.test(name);
+}
+
+function isAvailable({ state, isHeld }: WalFile): boolean {
+  return state === 'free' && isHeld !== true;
 }

@@ -85,8 +85,10 @@ export class Wal {
   /** The worker is waiting for disk space. */
   #isDiskFull = false;
   #shutdownError: StorageError | undefined;
-  /** The log has moved past its first file. */
+  /** The log has filled a file. */
   #hasLeftFirstFile = false;
+  /** The files up to this sequence number are left before they are full. */
+  #leaveThrough = 0;
   /** Preparing a file has failed, so it is not retried immediately. */
   #prepareFailed = false;
 
@@ -220,6 +222,17 @@ export class Wal {
     this.#grant();
   }
 
+  /** Moves the log one file further if it is not past this one yet, and if another file is available. */
+  async leave(sequence: number): Promise<void> {
+    if (this.#durable.sequence > sequence) return;
+    const { files, worker } = this.#options;
+    const file = worker.grantsOut < 2 ? (files.grant() ?? files.grantEmpty()) : undefined;
+    if (file !== undefined) worker.send({ kind: 'file', file });
+    this.#leaveThrough = sequence;
+    worker.send({ kind: 'leave', sequence });
+    await this.write('mark', { number: 0, epoch: 0, offset: 0 });
+  }
+
   retryRoom(): void {
     this.#options.worker.send({ kind: 'retry' });
   }
@@ -283,7 +296,7 @@ export class Wal {
     }
     if (message.kind === 'left') {
       files.left(message.sequence, message.zeroedBytes);
-      this.#hasLeftFirstFile = true;
+      this.#hasLeftFirstFile ||= message.sequence > this.#leaveThrough;
       this.#prepareFailed = false;
       this.#grant();
     } else if (message.kind === 'full') {

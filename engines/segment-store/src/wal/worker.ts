@@ -66,6 +66,7 @@ function readMessages(): void {
   for (let got = receiveMessageOnPort(start.port); got !== undefined; got = receiveMessageOnPort(start.port)) {
     const message: ToWorker = got.message;
     if (message.kind === 'file') writer.grant(message.file);
+    else if (message.kind === 'leave') writer.leave(message.sequence);
     else if (message.kind === 'stop') running = false;
     else if (message.kind === 'resume') {
       failed = false;
