@@ -23,8 +23,9 @@ export interface EngineParts {
   readonly space: DiskSpace;
   readonly writeBack: WriteBack;
   readonly wal: Wal;
+  /** @internal */
   readonly files: WalFiles;
-  /** The directory has never been opened before. */
+  /** @internal The directory has never been opened before. */
   readonly isNew: boolean;
   readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
