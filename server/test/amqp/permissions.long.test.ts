@@ -22,6 +22,7 @@ async function addUser(node, patterns, tags = '') {
 async function runAll(node, lines) {
   for (const line of lines.split('; '))
     if (line === 'user delete app') expect((await http(node, 'DELETE users/app')).status).toBe(204);
+    else if (line.startsWith('new ')) await addUser(node, {}, line.slice(4));
     else await run(node, line);
 }
 
@@ -84,6 +85,9 @@ test.each([
   'acl add deny app write topic amq.default',
   'acl add deny app read topic from; user delete app',
   'user delete app; acl add deny * write topic to',
+  'acl add deny app read topic from; user delete app; new management',
+  'acl add deny app read topic from; user delete app; new management; user delete app',
+  'acl add deny * write topic to; user delete app; new administrator',
 ])("a policymaker's earlier policy moves no dead letter after `%s`", (line) => {
   const logger = recordingLogger();
   return withNode({ sets, world: { logger } }, async (node) => {
@@ -107,6 +111,7 @@ test.each([
   'acl add deny app read topic amq.topic',
   'acl add deny app write topic amq.fanout',
   'acl add deny app write topic to; user delete app',
+  'acl add deny app read mqtt-topic #; user delete app',
 ])("a policymaker's alternate exchange takes no message after `%s`", (line) => {
   const logger = recordingLogger();
   return withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'], world: { logger } }, async (node) => {
@@ -134,6 +139,20 @@ test.each([
     await expect.poll(() => drainQueue(admin, 'to'), POLL_OPTIONS).toEqual(['held']);
   });
 });
+
+test("a policymaker's alternate exchange publishes to no MQTT name that is denied to it, unlike a later namesake's", () =>
+  withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'] }, async (node) => {
+    await runAll(node, 'new policymaker; acl add deny app write mqtt-topic doors/#');
+    const policy = { pattern: '^amq.direct$', definition: { 'alternate-exchange': 'amq.topic' } };
+    expect(await statusOf(node, 'PUT policies/%2F/p', policy)).toBe(201);
+    const publish = async (key) => send(await channelOn(node), 'amq.direct', key, 'x');
+    await publish('lamps.on');
+    await expect(publish('doors.open')).rejects.toThrow();
+    await runAll(node, 'user delete app; new policymaker');
+    await expect(publish('doors.open')).rejects.toThrow();
+    expect(await statusOf(node, 'PUT policies/%2F/p', policy)).toBe(204);
+    await publish('doors.open');
+  }));
 
 test("a deleted policymaker's routes keep working where no rule denied them", () =>
   withNode({ sets }, async (node) => {

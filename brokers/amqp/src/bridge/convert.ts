@@ -15,7 +15,7 @@ import { isShortString } from '../v10/field-values.ts';
 import { ENCODED_BODY } from '../v10/read-message.ts';
 import { publishedReplyTo } from '../v10/reply-to.ts';
 import { bytesOf, textOf } from '../v091/codec/text.ts';
-import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from './names.ts';
+import { REPLY_TOPIC_HEADER, swapSeparators, TOPIC_EXCHANGE } from './names.ts';
 
 const CORRELATION_HEADER = 'x-correlation-id';
 /** RabbitMQ's content type for a body that is encoded as AMQP 1.0 sections. */
@@ -23,11 +23,6 @@ const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 const MAX_SHORT_STRING_BYTES = 255;
 const MAX_MQTT_STRING_BYTES = 65_535;
 const MAX_EXPIRY_SECONDS = 2 ** 32 - 1;
-
-/** Turns an MQTT topic name into a routing key, and back. */
-export function swapSeparators(name: string): string {
-  return name.replace(/[./]/g, (separator) => (separator === '.' ? '/' : '.'));
-}
 
 export function toAmqp({ topic, payload, qos, properties: given }: MqttMessage): Message {
   const properties: { -readonly [Name in keyof Properties]: Properties[Name] } = { deliveryMode: qos === 0 ? 1 : 2 };

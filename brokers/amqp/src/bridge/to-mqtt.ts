@@ -6,9 +6,9 @@ import { AmqpError } from '../errors.ts';
 import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
 import { asAmqpError } from '../topology/refusals.ts';
 import type { PublishingClient, RoutedMessage } from '../topology/routed.ts';
-import { swapSeparators, toMqtt } from './convert.ts';
+import { toMqtt } from './convert.ts';
 import { withoutQueueOn } from './from-mqtt.ts';
-import { TOPIC_EXCHANGE } from './names.ts';
+import { swapSeparators, TOPIC_EXCHANGE } from './names.ts';
 
 /** Adds MQTT to the destinations of a message that was routed through `amq.topic`. */
 export function addMqtt(

@@ -1,4 +1,5 @@
 /** The routes for policies and operator policies, and their form in queues, exchanges and definitions. */
+import { Access } from '@robustmq/broker-common';
 import type { TaggedResource } from '@robustmq/broker-common/internal';
 import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
@@ -148,7 +149,9 @@ function parsePolicy(call: Call, key: { vhost: string; name: unknown; isOperator
   if (definition.size === 0) throw badRequest('definition must have at least one key, such as {"max-length": 1000}');
   checkDefinition(name, definition);
   const user = storedPrincipal(call.request.principal);
-  const scope = !call.may('alter') && ({ isConfined: true } as const);
+  const { accessControl } = call.managed.ctx;
+  const userGeneration = accessControl instanceof Access ? accessControl.generationOf(user.name) : 0;
+  const scope = !call.may('alter') && ({ isConfined: true, userGeneration } as const);
   return {
     ...key,
     ...scope,

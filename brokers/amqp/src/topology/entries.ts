@@ -84,6 +84,8 @@ export interface PolicyEntry {
   readonly definition: SavedTable;
   /** The user who set the policy. If the policy is confined, this user's deny rules apply to its routes. */
   readonly user: StoredPrincipal;
+  /** Distinguishes the author of a confined policy from other users that have had its name. */
+  readonly userGeneration?: number;
 }
 
 export type PolicyName = Pick<PolicyEntry, 'vhost' | 'name' | 'isOperator'>;

@@ -84,7 +84,7 @@ export function* route(
     const next = detourFrom(exchange, detour);
     if (next !== undefined) detours = (detours ?? new Map()).set(alternate, next);
   }
-  const refusal = detours && (yield* detourRefusal(ctx, detours));
+  const refusal = detours && (yield* detourRefusal(ctx, detours, first, message.routingKey));
   if (refusal !== undefined) return { queues: [...queues].filter((queue) => !detours?.has(queue)), refusal, delay };
   return { queues: [...queues], passed: exchanges, delay };
 }

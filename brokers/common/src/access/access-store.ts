@@ -83,7 +83,7 @@ export class AccessStore {
   #meta: Meta | undefined;
   #users: FollowedRows<UserRow> | undefined;
   #deletedUsers: FollowedRows<DeletedUserRow> | undefined;
-  readonly #formerRules = new WeakMap<readonly Rule[], RuleBook>();
+  readonly #formerRules = new WeakMap<readonly Rule[], RuleBook[]>();
   #rules: FollowedRows<Rule> | undefined;
   #quotas: FollowedRows<Quota> | undefined;
   readonly #quotaTracker: QuotaTracker;
@@ -170,12 +170,18 @@ export class AccessStore {
     return !this.hasUser(user) && this.#deletedUsers?.get(deletedUserKey(user)) !== undefined;
   }
 
-  /** The deny rules for topics that were deleted with this user, unless the user exists again. */
-  formerRulesOf(user: string): RuleBook | undefined {
-    const denials = this.hasUser(user) ? undefined : this.#deletedUsers?.get(deletedUserKey(user))?.denials;
+  generationOf(user: string): number {
+    return this.#deletedUsers?.get(deletedUserKey(user))?.generations ?? 0;
+  }
+
+  /** The deny rules that were deleted with this generation of the user, or with a later one. */
+  formerRulesOf(user: string, generation: number): RuleBook | undefined {
+    const denials = this.#deletedUsers?.get(deletedUserKey(user))?.denials;
     if (denials === undefined) return undefined;
-    if (!this.#formerRules.has(denials)) this.#formerRules.set(denials, new RuleBook(denials));
-    return this.#formerRules.get(denials);
+    const books = this.#formerRules.get(denials) ?? [];
+    this.#formerRules.set(denials, books);
+    books[generation] ??= new RuleBook(denials.filter((rule) => (rule.generation ?? 0) >= generation));
+    return books[generation];
   }
 
   isDeletedPrincipal({ name, isReadmitted }: KnownPrincipal): boolean {
@@ -273,9 +279,12 @@ export class AccessStore {
   async deleteUser(name: string): Promise<boolean> {
     const users = this.#requireOpen(this.#users);
     const existed = users.get(name) !== undefined;
-    const row = deletedUserRow(name, [...this.storedRules()]);
+    const rules = [...this.storedRules()];
     // record the deletion first, so that a crash in between cannot leave the name usable
-    if (existed) await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), () => row);
+    if (existed)
+      await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), (row) =>
+        deletedUserRow(name, rules, row),
+      );
     await users.change(name, () => undefined);
     await this.amqp.delete(name);
     for (const rule of [...this.storedRules()]) if (rule.user === name) await this.deleteRule(rule);

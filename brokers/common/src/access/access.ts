@@ -94,10 +94,16 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
   }
 
-  /** Whether a deny rule matches. For a deleted user, the rules for topics that were deleted with it count too. */
-  isDenied(principal: Principal, operation: Operation, resource: Resource): boolean {
-    return [this.#store.ruleBook, this.#store.formerRulesOf(principal.name)].some(
-      (rules) => rules?.decide(principal, this.roleOf(principal), operation, resource).rule?.effect === 'deny',
+  /** Distinguishes a user from the deleted users of the same name. */
+  generationOf(user: string): number {
+    return this.#store.generationOf(user);
+  }
+
+  /** Whether a deny rule matches. If that generation of the user was deleted, the rules deleted with it count too. */
+  isDenied(principal: Principal, operation: Operation, resource: Resource, generation = 0): boolean {
+    const role = generation < this.generationOf(principal.name) ? 'none' : this.roleOf(principal);
+    return [this.#store.ruleBook, this.#store.formerRulesOf(principal.name, generation)].some(
+      (rules) => rules?.decide(principal, role, operation, resource).rule?.effect === 'deny',
     );
   }
 

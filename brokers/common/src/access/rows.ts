@@ -88,19 +88,31 @@ export function deletedUserKey(name: string): string {
   return name.length <= 150 ? name : `*${digestOf(name)}`;
 }
 
+/** The row stays when a user of that name is created again. Such a user is the name's next generation. */
 export interface DeletedUserRow {
-  /** The user's deny rules for topics. They still limit what outlives the user, such as an AMQP policy. */
-  readonly denials?: readonly Rule[];
+  /** How many users of this name were deleted. */
+  readonly generations?: number;
+  /** Their deny rules for topics and MQTT names. They still limit what outlives a user, such as an AMQP policy. */
+  readonly denials?: readonly Denial[];
 }
+
+/** It applies to this generation and the earlier ones. */
+type Denial = Rule & { readonly generation?: number };
 
 const MAX_DENIALS_BYTES = 32 * 1024;
 
-/** If the user's deny rules do not fit in a row, one rule for all topics replaces them. */
-export function deletedUserRow(user: string, rules: readonly Rule[]): DeletedUserRow {
-  const denials = rules.filter((rule) => rule.user === user && rule.effect === 'deny' && rule.resource === 'topic');
-  if (denials.length === 0) return {};
-  if (Buffer.byteLength(JSON.stringify(denials)) <= MAX_DENIALS_BYTES) return { denials };
-  return { denials: [{ effect: 'deny', user, host: '*', operation: 'all', resource: 'topic', name: '*' }] };
+/** If the deny rules do not fit in a row, one rule for all topics replaces those of earlier generations, or all. */
+export function deletedUserRow(user: string, rules: readonly Rule[], before: DeletedUserRow = {}): DeletedUserRow {
+  const generation = before.generations ?? 0;
+  const own = rules
+    .filter((rule) => rule.user === user && rule.effect === 'deny' && ['topic', 'mqtt-topic'].includes(rule.resource))
+    .map((rule) => ({ ...rule, generation }));
+  const merged = new Map([...(before.denials ?? []), ...own].map((rule) => [ruleKey(rule), rule]));
+  const denyAll: Rule = { effect: 'deny', user, host: '*', operation: 'all', resource: 'topic', name: '*' };
+  const denials = [[...merged.values()], [{ ...denyAll, generation: generation - 1 }, ...own]].find(
+    (all) => Buffer.byteLength(JSON.stringify(all)) <= MAX_DENIALS_BYTES,
+  );
+  return { generations: generation + 1, denials: denials ?? [{ ...denyAll, generation }] };
 }
 
 export const deletedUserCodec: RowCodec<DeletedUserRow> = rowCodec('G', 1, (json) => json);
