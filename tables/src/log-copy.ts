@@ -21,6 +21,7 @@ import type { DataFile } from './iceberg/manifest.ts';
 import type { SkipCounts, TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
 import { byDay, extendBackfill } from './upkeep/merge-backfill.ts';
+import { canChangeColumnsAtOnce, changeColumns } from './upkeep/refresh-entries.ts';
 import { settle, type VersionInForce } from './values/version-in-force.ts';
 
 /** A table that is far behind commits after this long, and lets other tables have their turn. */
@@ -37,6 +38,8 @@ export interface CopyPlan {
   readonly ends: LogEnds;
   /** Rows of earlier days are past the table's retention. */
   readonly firstKeptDay: number;
+  /** A repeated copy commits its rows even if the columns change again, so that the table always advances. */
+  readonly isRepeated?: true;
 }
 
 /** The offsets of a shard that remain to be copied. */
@@ -56,6 +59,8 @@ interface ReadRange extends ShardBatches {
 export class LogCopy {
   /** Why a shard could not be read. The other shards are still copied. */
   failure: unknown;
+  /** True if the snapshot has only the new columns, and none of the records. */
+  mustRepeat = false;
   readonly #context: TableContext;
   readonly #plan: CopyPlan;
   readonly #draft: Draft;
@@ -122,6 +127,8 @@ export class LogCopy {
     };
     // transaction markers and aborted records advance the positions without a new version
     if (files.length === 0) return { ...base, ...progress };
+    this.mustRepeat = !this.#plan.isRepeated && canChangeColumnsAtOnce(draft);
+    if (this.mustRepeat) return await changeColumns(draft);
     await draft.add(files.sort(byDay));
     const backfill = extendBackfill(base.backfill, files, clock.wall());
     const isCompactionDue = base.isCompactionDue === true || hasManyManifests(draft);

@@ -268,6 +268,7 @@ export class TableWriter {
       copy = new LogCopy(this.#context, plan, draft);
       return copy.run();
     });
+    if (copy?.mustRepeat) return await this.#copy(table, { ...plan, isRepeated: true }, startedAt);
     this.lag = totalLag(plan.ends, table.row.next);
     this.#copied(startedAt, { ...plan.ends, failure: plan.ends.failure ?? copy?.failure });
     if (copy?.hasMore) this.#copiedAt = Number.NEGATIVE_INFINITY;

@@ -125,6 +125,11 @@ test.each(['this release', 'a633bc55'])(
     expect([sum('added-records'), sum('deleted-records')]).toEqual([601, 600]);
     expect(snapshots.filter(({ summary }) => summary.operation !== 'replace')).toHaveLength(1);
     if (writer === 'this release')
+      for (const snapshot of snapshots) {
+        const outdated = store.plan('t', snapshot).files.filter(({ snapshotId }) => !ids.includes(snapshotId));
+        expect(outdated.length, 'no snapshot has files that were added with other columns').toBe(0);
+      }
+    if (writer === 'this release')
       for (const { path } of store.plan('t', snapshots[0]).manifests)
         expect(store.files.get(`t/${path}`).includes('writer_bounds'), 'the first typed commit hides bounds').toBe(
           true,
