@@ -140,7 +140,7 @@ test.each([
   });
 });
 
-test("a policymaker's alternate exchange publishes to no MQTT name that is denied to it, unlike a later namesake's", () =>
+test("a policymaker's alternate exchange reaches no denied MQTT name until a new user sets the policy", () =>
   withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'] }, async (node) => {
     await runAll(node, 'new policymaker; acl add deny app write mqtt-topic doors/#');
     const policy = { pattern: '^amq.direct$', definition: { 'alternate-exchange': 'amq.topic' } };
