@@ -158,5 +158,6 @@ export { startAfterRestore } from './topics/restored-start.ts';
 export { resolveSettings, settingsOfPolicy } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';
+export { type LinksOf, linkParticipants } from './transactions/links.ts';
 export { unpooledCopy } from './unpooled-copy.ts';
 export { CORE_VERSION } from './version.ts';

@@ -327,6 +327,15 @@ class NodeStorage implements InternalStorage {
     return (await this.#environment.meta.get(liveKey(topicId))) === undefined;
   }
 
+  /** @internal */
+  isArchived({ settings }: Topic): boolean {
+    return instancesOf(settings).some((name) => {
+      const instance = this.#environment.engines.get(name);
+      // this node may have failed to open the instance
+      return instance === undefined || instance.engine.shelf !== undefined;
+    });
+  }
+
   topics(): Iterable<Topic> {
     return this.#table.all();
   }

@@ -65,6 +65,8 @@ export interface ArchivedSegment
   /** Transactions whose abort marker is in this segment. */
   readonly aborted?: readonly AbortedTransaction[];
   readonly compacted?: true;
+  /** The segment has a commit marker that names other shards. */
+  readonly linked?: true;
   /** The log had no records from this offset up to `base`, because they had been lost or skipped. */
   readonly gapFrom?: number;
   readonly place: ArchivePlace;

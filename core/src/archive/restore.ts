@@ -6,6 +6,7 @@
  */
 
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+import { forEachBatch } from '../batch/check.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -15,16 +16,20 @@ import { NO_TABLE, TABLE_DIRECTORY } from '../tables/settings.ts';
 import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
+import { skipProducerIds } from '../topics/producer-ids.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
+import type { ScanSegment } from './hide-producers.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
+import { hidePartialTransactions } from './partial-transactions.ts';
+import { archivedBatches } from './read-segments.ts';
 import {
   RESTORE_MARKER_KEY,
   type RestoreMarker,
@@ -76,6 +81,8 @@ export interface RestoreReport {
   readonly topics: readonly RestoredTopic[];
   /** With `erasesUnlisted`: how many objects will be deleted. An engine may not support this. */
   readonly discarded?: number;
+  /** The ids of the segments that are too damaged to be checked for partial transactions, if any. */
+  readonly unchecked?: readonly string[];
 }
 
 export interface RestoredTopic {
@@ -99,6 +106,8 @@ export interface RestoredShard {
   readonly bytes: number;
   /** Offsets between `logStart` and `next` that are not in the archive. */
   readonly holes: readonly { readonly base: number; readonly end: number }[];
+  /** The offset from which the transactions of some producers are hidden, because one was archived only in part. */
+  readonly hiddenFrom?: number;
 }
 
 type Tier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
@@ -140,17 +149,23 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
   options.missing?.(missingRanges(tiers, lost));
   const tierOf = tierLookup(tiers);
   const joined = joinTiers(tiers, ({ id }) => !lost.has(id));
+  const unchecked = new Set<string>();
+  const archived = joined.map(({ topic }) => topic);
+  const hidden = await hidePartialTransactions(archived, scanner(tierOf, unchecked), options.clock);
+  // a later restore must not take the transactions of a new producer for those of an old one
+  if (hidden.maxProducerId >= 0) await skipProducerIds(meta, random, hidden.maxProducerId + 1);
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
     options.progress?.('topics', topics.length, joined.length);
     const elapsedMs = options.clock.wall() - newest.manifest.writtenAt;
     const settings = settingsFor(topic, newest.instance, options);
-    const chains = Array.from({ length: topic.shardCount }, (_, shard) =>
-      restoredChain(
-        topic.shards.find((candidate) => candidate.shard === shard),
-        { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf },
-      ),
-    );
+    const chains = Array.from({ length: topic.shardCount }, (_, shard) => {
+      const found = topic.shards.find((candidate) => candidate.shard === shard);
+      const change = found && hidden.shards.get(found);
+      const whole = found && { ...found, segments: (change ?? found).segments };
+      const chain = restoredChain(whole, { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf });
+      return { ...chain, ...(change && { hiddenFrom: change.from }) };
+    });
     const changed = changedSettings(topic.settings, settings);
     const followsDefault = followsDefaultEngine(topic, options);
     const hold = getTopicHold(topic);
@@ -172,7 +187,11 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     if (toDiscard.length > 0) await reader.discard?.(metaOfInstance(meta, instance), toDiscard);
   await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
   const discarded = tiers.reduce((sum, { toDiscard }) => sum + toDiscard.length, 0);
-  return { topics, ...(options.erasesUnlisted === true && { discarded }) };
+  return {
+    topics,
+    ...(options.erasesUnlisted === true && { discarded }),
+    ...(unchecked.size > 0 && { unchecked: [...unchecked] }),
+  };
 }
 
 function tiersOf({ reader, manifest, instance, otherTiers = [] }: RestoreOptions): Tier[] {
@@ -272,6 +291,20 @@ async function adoptAll(
   return incarnation;
 }
 
+/** A damaged segment does not stop the restore, but is added to `unchecked`. */
+function scanner(tierOf: (segment: ArchivedSegment) => Tier, unchecked: Set<string>): ScanSegment {
+  return async (segment, visit) => {
+    try {
+      for await (const chunk of archivedBatches(tierOf(segment).reader, [segment], 0))
+        forEachBatch(chunk, (header, at) => visit(header, chunk, at));
+    } catch (error) {
+      if (!isStorageError(error, 'CORRUPT')) throw error;
+      unchecked.add(segment.id);
+    }
+    return !unchecked.has(segment.id);
+  };
+}
+
 /** Makes the next manifest's number higher than that of any document in the store, finished or not. */
 async function putManifestRow(
   { meta, random, reader, manifest, instance }: RestoreOptions,
@@ -363,7 +396,10 @@ function settingsFor({ id, settings }: ArchivedTopic, newest: string, options: R
   };
 }
 
-function reportOf({ head, rows }: RestoredChain, shard: number): RestoredShard {
+function reportOf(
+  { head, rows, hiddenFrom }: RestoredChain & Pick<RestoredShard, 'hiddenFrom'>,
+  shard: number,
+): RestoredShard {
   const sealedRows = rows.filter(({ state }) => state === 'SEALED');
   return {
     shard,
@@ -372,5 +408,6 @@ function reportOf({ head, rows }: RestoredChain, shard: number): RestoredShard {
     segments: sealedRows.length,
     bytes: sealedRows.reduce((sum, row) => sum + row.bytes, 0),
     holes: rows.filter(({ state }) => state === 'LOST').map(({ base, end }) => ({ base, end })),
+    ...(hiddenFrom !== undefined && { hiddenFrom }),
   };
 }

@@ -13,6 +13,7 @@ import { RecordCursor } from '../batch/records-cursor.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { countWhile } from '../search.ts';
 import type { AbortedTransaction, BegunTransaction } from '../transactions/aborted.ts';
+import { hasLinks } from '../transactions/control-batch.ts';
 
 export interface HeadRow {
   readonly epoch: number;
@@ -79,6 +80,8 @@ export interface SegmentRow {
    * The oldest 1,000 transactions that are open at `end` and not known to be committed. Used if their markers are lost.
    */
   readonly uncommitted?: readonly BegunTransaction[];
+  /** The segment has a commit marker that names other shards. */
+  readonly linked?: true;
   /** For a compacted segment: no older record of any of its keys is in it or before it. */
   readonly compacted?: boolean;
   /** For an internal topic: the number of records, and how many of them are tombstones. */
@@ -168,7 +171,7 @@ export function epochStarts(rows: readonly SegmentRow[]): EpochStart[] {
 
 type StatsFields = Pick<
   SegmentRow,
-  'bytes' | 'minTs' | 'maxTs' | 'appendMaxTs' | 'crc' | 'records' | 'deletions' | 'aborted'
+  'bytes' | 'minTs' | 'maxTs' | 'appendMaxTs' | 'crc' | 'records' | 'deletions' | 'aborted' | 'linked'
 >;
 
 /** The statistics that the chain stores about a segment's content, accumulated batch by batch. */
@@ -179,6 +182,7 @@ export class SegmentStats {
   maxTs = -1;
   appendMaxTs = 0;
   crc = 0;
+  linked = false;
   readonly aborted: AbortedTransaction[] = [];
   /** Counted only on request, since it requires scanning every record. */
   readonly #deletions: { records: number; deletions: number } | undefined;
@@ -196,6 +200,7 @@ export class SegmentStats {
     stats.maxTs = facts.maxTs;
     stats.appendMaxTs = facts.appendMaxTs;
     stats.crc = facts.crc;
+    stats.linked = facts.linked === true;
     stats.aborted.push(...(aborted ?? []));
     return stats;
   }
@@ -207,6 +212,7 @@ export class SegmentStats {
     if (header.maxTimestamp > this.maxTs) this.maxTs = header.maxTimestamp;
     if (now > this.appendMaxTs) this.appendMaxTs = Math.floor(now);
     this.crc = headerDigest(this.crc, bytes, at);
+    this.linked ||= hasLinks(header, bytes, at);
     if (this.#deletions === undefined) return;
     this.#deletions.records += header.recordCount;
     this.#deletions.deletions += deletionsIn(header, bytes, at);
@@ -218,7 +224,16 @@ export class SegmentStats {
 
   fields(): StatsFields {
     const { bytes, minTs, maxTs, appendMaxTs, crc, aborted } = this;
-    return { bytes, minTs, maxTs, appendMaxTs, crc, ...this.#deletions, ...(aborted.length > 0 ? { aborted } : {}) };
+    return {
+      bytes,
+      minTs,
+      maxTs,
+      appendMaxTs,
+      crc,
+      ...this.#deletions,
+      ...(aborted.length > 0 ? { aborted } : {}),
+      ...(this.linked && { linked: true }),
+    };
   }
 }
 

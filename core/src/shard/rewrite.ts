@@ -150,6 +150,8 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
 function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransaction[] {
   const { uncommitted = [], end } = row;
   if (uncommitted.length === 0 || !log.isDecided(row)) return uncommitted;
+  // without its marker, a restore could not tell whether the other shards have their part of a transaction
+  if (log.open?.stats.linked || log.rows.some(({ base, linked }) => linked && base >= end)) return uncommitted;
   const aborted = abortedIn(log.rows, log.open?.stats.aborted ?? [], { from: end - 1, to: end });
   const firsts = new Set(aborted.map(({ first }) => first));
   return uncommitted.filter(({ first }) => firsts.has(first));

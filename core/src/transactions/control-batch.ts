@@ -4,9 +4,10 @@
  *     key    version int16 (0) | type int16: 0 abort, 1 commit
  *     value  version int16 (0) | coordinator epoch int32
  *
- * If the transaction has a number, it is stored in decimal in a header of that record. Clients ignore it.
+ * If the transaction has a number, it is stored in decimal in a header of that record. Two more headers hold its
+ * links (see links.ts). Clients ignore all three.
  */
-import { BATCH_HEADER_BYTES } from '../batch/header.ts';
+import { BATCH_HEADER_BYTES, type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 
@@ -15,19 +16,53 @@ export type Ending = 'commit' | 'abort';
 const ABORT = 0;
 const COMMIT = 1;
 const NUMBER_HEADER = 'robust.txn';
+const LINKS_HEADER = 'robust.txn.links';
+const FIRST_HEADER = 'robust.txn.first';
+/** Fixed, because a marker's size is accounted for before the offset is known. */
+const FIRST_DIGITS = 16;
 
-export interface EndedBy {
+export const UNKNOWN_END = -1;
+
+/** Another shard of the same transaction. */
+export interface Link {
+  readonly topicId: string;
+  readonly shard: number;
+  /** The transaction's records there are below this offset. -1 if the shard did not answer. */
+  readonly end: number;
+}
+
+export interface LinkedCommit {
+  readonly producerId: number;
+  readonly transaction: number;
+  readonly timestamp: number;
+  /** The offset of the transaction's first record in the marker's shard, or of the marker if there is none. */
+  readonly first: number;
+  readonly links: readonly Link[];
+}
+
+type StoredLinks = Record<string, [shard: number, end: number][]>;
+
+export interface EndedBy extends Partial<Pick<LinkedCommit, 'first' | 'links'>> {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly ending: Ending;
   readonly transaction?: number;
 }
 
-export function encodeEnd({ producerId, producerEpoch, ending, transaction }: EndedBy, timestamp: number): Uint8Array {
+export function encodeEnd(end: EndedBy, timestamp: number): Uint8Array {
+  const { producerId, producerEpoch, ending, transaction, first = 0, links = [] } = end;
   const key = Buffer.alloc(4);
   key.writeInt16BE(ending === 'commit' ? COMMIT : ABORT, 2);
   const producer = { id: producerId, epoch: producerEpoch, sequence: -1 };
   const headers = transaction === undefined ? [] : [{ key: NUMBER_HEADER, value: Buffer.from(String(transaction)) }];
+  if (links.length > 0) {
+    const stored: StoredLinks = {};
+    for (const link of links) stored[link.topicId] = [...(stored[link.topicId] ?? []), [link.shard, link.end]];
+    headers.push(
+      { key: FIRST_HEADER, value: Buffer.from(String(first).padStart(FIRST_DIGITS, '0')) },
+      { key: LINKS_HEADER, value: Buffer.from(JSON.stringify(stored)) },
+    );
+  }
   return encodeBatch([{ timestamp, key, value: Buffer.alloc(6), headers }], {
     producer,
     transactional: true,
@@ -48,8 +83,29 @@ export function endingOf(bytes: Uint8Array, at: number): Ending | undefined {
 
 /** The number of the transaction that the control batch at `at` ends, or 0 if it has none. */
 export function transactionOf(bytes: Uint8Array, at: number): number {
-  const cursor = new RecordCursor(bytes, at);
-  const digits = cursor.next() ? cursor.headers().find(({ key }) => key === NUMBER_HEADER)?.value : undefined;
-  const number = Number(Buffer.from(digits ?? []).toString());
+  const number = Number(textOf(bytes, at, NUMBER_HEADER));
   return Number.isSafeInteger(number) ? number : 0;
+}
+
+export function hasLinks(header: BatchHeader, bytes: Uint8Array, at: number): boolean {
+  return isControl(header) && isTransactional(header) && textOf(bytes, at, LINKS_HEADER) !== '';
+}
+
+/** Undefined unless the batch at `at` is a marker with links. */
+export function linkedCommitOf(header: BatchHeader, bytes: Uint8Array, at: number): LinkedCommit | undefined {
+  if (!hasLinks(header, bytes, at)) return undefined;
+  const stored: StoredLinks = JSON.parse(textOf(bytes, at, LINKS_HEADER));
+  return {
+    producerId: header.producerId,
+    transaction: transactionOf(bytes, at),
+    timestamp: header.maxTimestamp,
+    first: Number(textOf(bytes, at, FIRST_HEADER)),
+    links: Object.entries(stored).flatMap(([topicId, ends]) => ends.map(([shard, end]) => ({ topicId, shard, end }))),
+  };
+}
+
+function textOf(bytes: Uint8Array, at: number, name: string): string {
+  const cursor = new RecordCursor(bytes, at);
+  const value = cursor.next() ? cursor.headers().find(({ key }) => key === name)?.value : undefined;
+  return Buffer.from(value ?? []).toString();
 }

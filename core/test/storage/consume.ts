@@ -5,9 +5,9 @@ import { endingOf } from '../../src/transactions/control-batch.ts';
  * Reads like a Kafka consumer: skips a producer's records from the first offset of an aborted transaction until its
  * marker.
  */
-export async function consume(shard) {
+export async function consume(shard, start = 0) {
   const found = { newest: new Map(), batches: 0, listed: 0 };
-  for (let at = 0; ; ) {
+  for (let at = start; ; ) {
     const read = await shard.read(at, { maxBytes: 5000, isolation: 'stable' });
     const aborted = read.aborted.toSorted((a, b) => a.first - b.first);
     const skipped = new Set();

@@ -1,7 +1,7 @@
 import { type HostOptions, StateHost } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
 import { type Counter, Pace, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { type LinksOf, linkParticipants, settlesWithin } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
 import type { EndOffsetsCommand, GroupCommand } from '../groups/commands.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../settings.ts';
@@ -98,15 +98,17 @@ export class TransactionHost {
 
   async #end(id: string, transaction: Transaction): Promise<void> {
     const { partitions, groups, number } = transaction;
+    const { storage, clock } = this.#options;
+    const linksOf = await linkParticipants(storage, clock, outcomeOf(transaction) === 'commit' ? partitions : {});
     const notifications = [
       ...groups.map((group) => () => this.#notifyGroup(group, transaction)),
       ...Object.entries(partitions).flatMap(([topicId, indexes]) =>
-        indexes.map((index) => () => this.#notifyShard(topicId, index, transaction)),
+        indexes.map((index) => () => this.#notifyShard(topicId, index, transaction, linksOf)),
       ),
     ];
     // collect errors, so that an unavailable participant does not block readers of the others
     const errors: unknown[] = [];
-    await new Pace(this.#options.clock).map(
+    await new Pace(clock).map(
       notifications,
       (notify) => notify().catch((error: unknown) => errors.push(error)),
       MAX_CONCURRENT_NOTIFICATIONS,
@@ -118,11 +120,12 @@ export class TransactionHost {
     this.#ended[outcomeOf(transaction)].value++;
   }
 
-  async #notifyShard(topicId: string, index: number, transaction: Transaction): Promise<void> {
+  async #notifyShard(topicId: string, index: number, transaction: Transaction, linksOf: LinksOf): Promise<void> {
     const { storage } = this.#options;
     const { producerId, producerEpoch, number } = transaction;
     const topic = storage.topicById(topicId);
-    const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number };
+    const links = linksOf(topicId, index);
+    const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number, links };
     if (topic !== undefined) await storage.shard(topic, index).endTransaction(end);
     else if ((await storage.isDeleted?.(topicId)) === false)
       throw new StorageError('TOPIC_UNKNOWN', `this node does not know topic ${topicId} yet`);

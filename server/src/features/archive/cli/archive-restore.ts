@@ -68,7 +68,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
   const isSkipped = ({ lostFrom, unsealedIn }: MissingRange): boolean =>
     skipped.length > 0 && lostFrom === undefined && unsealedIn === undefined;
   const lateJson = late.length > 0 && { appendedLater: late };
-  const { topics, discarded } = await withProgress(io, (showProgress) =>
+  const { topics, discarded, unchecked } = await withProgress(io, (showProgress) =>
     restore(stores, skipped, {
       erasesUnlisted: flags.has('erase-unlisted'),
       stray: (object) => orphans.add(object),
@@ -98,6 +98,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     topics,
     unlisted: orphans.summary(),
     discarded,
+    unchecked,
     missing,
     ...lateJson,
     notRestored,
@@ -115,10 +116,26 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
       ),
       'Only a snapshot has records that were not archived yet, other topics, committed offsets, users and schemas.\n',
       'Groups and queues have lost their positions. Queues, share groups and RocketMQ groups start at the restored records; Kafka consumer groups need auto.offset.reset=earliest.\n',
-      'Each shard ends at its own last segment, so the last Kafka transactions may be incomplete.\n',
+      transactionsText(topics, unchecked),
       `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
   );
+}
+
+function transactionsText(topics: RestoreReport['topics'], unchecked: readonly string[] = []): string {
+  const names = topics
+    .filter(({ shards }) => shards.some(({ hiddenFrom }) => hiddenFrom !== undefined))
+    .map(({ name }) => name);
+  return [
+    ...names.map(
+      (name) =>
+        `Topic ${name} has Kafka transactions that are hidden, because they or earlier ones of their producers were archived only in part. Read them with isolation.level=read_uncommitted.\n`,
+    ),
+    ...unchecked.map(
+      (id) => `Segment ${id} is damaged, so its shard's transactions may be incomplete. Run: archive verify\n`,
+    ),
+    'The last Kafka transactions may be incomplete if release 0.1.0 committed them, or if their topics had no archive at that time.\n',
+  ].join('');
 }
 
 async function restore(
