@@ -1,0 +1,96 @@
+/** What the mirror reports and accepts. All of it is plain JSON. */
+
+export interface MirrorStatus {
+  readonly sources: readonly SourceStatus[];
+  /** The mirrored and the promoted topics, by name. */
+  readonly topics: readonly MirroredTopicStatus[];
+}
+
+/** A configured source, as the answering node sees it. */
+export interface SourceStatus {
+  readonly name: string;
+  readonly state: 'connecting' | 'connected' | 'unreachable';
+  readonly clusterId?: string | undefined;
+  /** Why it is unreachable, which includes a refused login. */
+  readonly error?: string | undefined;
+  /** Why the groups' positions were not copied the last time. */
+  readonly groupsError?: string | undefined;
+  /** Topics that match, but are not mirrored: the name is taken here, the engine is not durable, ... */
+  readonly skipped: readonly { readonly topic: string; readonly reason: string }[];
+}
+
+export interface MirroredTopicStatus extends MirrorLag {
+  readonly topic: string;
+  readonly source: string;
+  readonly state: 'following' | 'stopped' | 'promoting' | 'promoted';
+  /** `cause` is a {@link StopCause}, `restored` or `lost`. */
+  readonly stop?: { readonly cause: string; readonly message: string } | undefined;
+  /** A failure that the mirror retries by itself. */
+  readonly error?: string | undefined;
+  readonly settingsNotTaken: readonly SettingNotTaken[];
+  /** Empty once the topic is promoted. */
+  readonly shards: readonly MirroredShardStatus[];
+}
+
+/** A topic has the sum of its shards' records and the maximum of their seconds. Absent: unknown. */
+export interface MirrorLag {
+  /** Offsets up to the source's last known high watermark. */
+  readonly lagRecords?: number | undefined;
+  /** For how long the source may have had records that are not here. It grows while the source does not answer. */
+  readonly lagSeconds?: number | undefined;
+}
+
+export interface MirroredShardStatus extends MirrorLag {
+  readonly shard: number;
+  readonly node: number;
+  readonly end?: number | undefined;
+  readonly sourceEnd?: number | undefined;
+  readonly error?: string | undefined;
+}
+
+export interface SettingNotTaken {
+  /** Kafka's name, and the source's value. */
+  readonly name: string;
+  readonly value: string;
+  readonly reason: string;
+}
+
+export type StopCause = 'other-cluster' | 'recreated' | 'deleted' | 'truncated' | 'overtaken' | 'invalid-batch';
+
+export interface PromoteOptions {
+  /** Promotes what has been copied, even if the source is still written or unreachable, or the mirror has stopped. */
+  readonly force?: boolean | undefined;
+}
+
+export interface PromotedTopic {
+  readonly topic: string;
+  /** By shard: where the copied records end. */
+  readonly ends: readonly number[];
+}
+
+export interface ResumeOptions {
+  /** Continues at the source's log start, without the records that it deleted before they were copied. */
+  readonly acceptGap?: boolean | undefined;
+}
+
+/**
+ * One for each node: `openMirror({ sources, storage, nodes, node, clock, random, logger, metrics })` of
+ * `@robustmq/broker-kafka/internal/mirror`. It returns at once, and contacts the sources in the background.
+ */
+export interface MirrorControl {
+  /** Asks the owners of all shards. The shards of a node that does not answer have an `error`. */
+  status(): Promise<MirrorStatus>;
+  /** From memory, with only the shards that this node owns. For metrics and warnings. */
+  localStatus(): MirrorStatus;
+  /**
+   * Makes the topics writable, together. Topics that are already promoted are only reported.
+   * @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if one never was a mirror; MIRROR_NOT_READY with the reason
+   */
+  promote(topics: readonly string[], options?: PromoteOptions): Promise<PromotedTopic[]>;
+  /**
+   * Lets a stopped mirror follow again. It stops again if the cause remains.
+   * @throws TOPIC_UNKNOWN, INVALID_ARGUMENT, SEGMENT_LOST, MIRROR_NOT_READY
+   */
+  resume(topic: string, options?: ResumeOptions): Promise<void>;
+  close(): Promise<void>;
+}
