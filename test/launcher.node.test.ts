@@ -5,32 +5,63 @@ import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../tools/docs/docs.ts';
 
-test.each([
-  ['22.18.0', 'server/src/cli.ts', /Node 24.0 or newer/],
-  ['22.9.0', 'built/server/dist/cli.js', /Node 22.18 or newer/],
-  ['22.18.0', 'built/server/dist/cli.js', /^runs/],
-])("with the machine's Node %s and %s the launcher says %s", (version, cli, expectedOutput) => {
-  const root = mkdtempSync(join(tmpdir(), 'robust-launcher-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
+/** Creates a clone or an installed package whose server is this program. */
+function stage(root: string, kind: 'clone' | 'package', program = 'console.log("runs");'): void {
+  const [server, cli] = kind === 'clone' ? ['server', 'src/cli.ts'] : ['built/server', 'dist/cli.js'];
   cpSync(join(ROOT, 'bin'), join(root, 'bin'), { recursive: true });
-  mkdirSync(dirname(join(root, cli)), { recursive: true });
-  writeFileSync(join(root, cli), 'console.log("runs");');
-  const versionStub = join(root, 'version.cjs');
-  writeFileSync(versionStub, `Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
-  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--require ${versionStub}` };
-  const { stdout, stderr } = spawnSync(join(root, 'bin/robust-server'), { env, encoding: 'utf8' });
-  expect(stdout + stderr).toMatch(expectedOutput);
+  cpSync(join(ROOT, 'server/bin'), join(root, server, 'bin'), { recursive: true });
+  const manifest = join(root, server, 'package.json');
+  if (kind === 'clone') cpSync(join(ROOT, 'server/package.json'), manifest);
+  else writeFileSync(manifest, '{ "type": "module", "exports": { ".": "./dist/index.js" } }');
+  write(join(root, server, cli), program);
+}
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text, { mode: 0o755 });
+}
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'robust launcher '));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+function outputIn(cwd: string, NODE_OPTIONS = ''): string {
+  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS };
+  const { stdout, stderr } = spawnSync('bin/robust-server', { cwd, env, encoding: 'utf8' });
+  return stdout + stderr;
+}
+
+test.each([
+  ['22.18.0', 'clone', /Node 24.0 or newer/],
+  ['22.9.0', 'package', /Node 22.18 or newer/],
+  ['22.18.0', 'package', /^runs/],
+] as const)("with the machine's Node %s, the launcher of a %s says %s", (version, kind, expectedOutput) => {
+  const root = temporaryFolder();
+  stage(root, kind);
+  write(join(root, 'version.cjs'), `Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
+  expect(outputIn(root, '--require ./version.cjs')).toMatch(expectedOutput);
+});
+
+test.each([
+  ['prefers the Node from npm', 'node_modules/node/bin/node', '#!/bin/sh\necho from npm', 'from npm\n'],
+  ['ignores a Node that cannot run here', 'node_modules/node/bin/node', '#!/missing/loader.so', 'runs\n'],
+  ["ignores a clone's old build", 'server/dist/cli.js', 'console.log("old");', 'runs\n'],
+])('the launcher %s', (_, path, text, expectedOutput) => {
+  const root = temporaryFolder();
+  stage(root, 'clone');
+  write(join(root, path), text);
+  expect(outputIn(root)).toBe(expectedOutput);
 });
 
 test('the launcher finds its files through a chain of symbolic links, without readlink -f', () => {
-  const home = mkdtempSync(join(tmpdir(), 'robust launcher '));
-  onTestFinished(() => rmSync(home, { recursive: true }));
+  const home = temporaryFolder();
   const at = (path: string): string => {
     mkdirSync(dirname(join(home, path)), { recursive: true });
     return join(home, path);
   };
-  cpSync(join(ROOT, 'bin'), at('lib/robustmq/bin'), { recursive: true });
-  writeFileSync(at('lib/robustmq/server/src/cli.ts'), 'console.log("runs");');
+  stage(at('lib/robustmq'), 'clone');
   symlinkSync('../robustmq/bin/robust-server', at('lib/.bin/robust-server'));
   symlinkSync(at('lib/.bin'), at('linked/folder'));
   symlinkSync(at('linked/folder/robust-server'), at('command'));
@@ -49,14 +80,10 @@ describe("the npm package's command, which the image also runs", () => {
     const file = argv[3] === '-c' ? process.getBuiltinModule('fs').readFileSync(argv[4], 'utf8') : undefined;
     console.log(JSON.stringify({ pid, flags, tuning, args: argv.slice(2), file, hasChannel: 'send' in process }));`;
 
-  /** Runs a shell command in a folder with both launchers, where the server only reports how it was started. */
+  /** Runs a shell command in a clone whose server only reports how it was started. */
   function launch(command: string, { env, stdio }: SpawnSyncOptions = {}) {
-    const cwd = mkdtempSync(join(tmpdir(), 'robust launcher '));
-    onTestFinished(() => rmSync(cwd, { recursive: true }));
-    for (const path of ['bin', 'server/bin', 'server/package.json'])
-      cpSync(join(ROOT, path), join(cwd, path), { recursive: true });
-    mkdirSync(join(cwd, 'server/src'));
-    writeFileSync(join(cwd, 'server/src/cli.ts'), REPORT);
+    const cwd = temporaryFolder();
+    stage(cwd, 'clone', REPORT);
     const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
     const child = spawnSync('bash', ['--norc', '-c', `exec ${command}`], { cwd, env: { PATH, ...env }, stdio });
     expect(`${child.stderr}`).toBe('');
@@ -65,9 +92,10 @@ describe("the npm package's command, which the image also runs", () => {
     return report;
   }
 
-  test.each([{}, { MALLOC_ARENA_MAX: '7', UV_THREADPOOL_SIZE: '3' }])('is tuned like the launcher, given %j', (env) => {
+  test.each([{}, { MALLOC_ARENA_MAX: '7', UV_THREADPOOL_SIZE: '3' }])('is tuned like a clone, given %j', (env) => {
     const packaged = launch(`node ${PACKAGED} start 'a b'`, { env });
     expect(packaged).toEqual(launch("bin/robust-server start 'a b'", { env }));
+    expect(packaged.flags).toContain('--max-semi-space-size=16');
     expect(packaged.tuning).toMatchObject({ MALLOC_ARENA_MAX: '2', ...env });
   });
 
