@@ -78,13 +78,13 @@ test('the host name of an unresponsive member is soon resolved again', async () 
 
 test("a certificate that does not match the endpoint's IP address is rejected", async () => {
   const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
-  const own = { cert: readFileSync(pem('server')), key: readFileSync(pem('server-key')) };
-  const server = createTlsServer(own).listen(0, '127.0.0.2');
+  const own = { cert: readFileSync(pem('no-ip')), key: readFileSync(pem('no-ip-key')) };
+  const server = createTlsServer(own).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close());
-  const access = { endpoints: [`https://127.0.0.2:${server.address().port}`], tls: { authorities: pem('authority') } };
+  const access = { endpoints: [`https://127.0.0.1:${server.address().port}`], tls: { authorities: pem('no-ip') } };
   const etcd = new EtcdConnection(access, { clock: systemClock, key: 'k' });
   onTestFinished(() => etcd.close());
   const refusal = () => etcd.call('KV/Range', { key: Buffer.from('k') }).catch(({ message }) => message);
-  await expect.poll(refusal, { timeout: 20_000 }).toContain("127.0.0.2 is not in the cert's list");
+  await expect.poll(refusal, { timeout: 20_000 }).toContain("127.0.0.1 is not in the cert's list");
 });

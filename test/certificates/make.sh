@@ -17,4 +17,6 @@ signed stranger /CN=stranger 'extendedKeyUsage=clientAuth' stranger-authority
 openssl x509 -in authority.pem -signkey authority-key.pem -days -1 -out expired-authority.pem
 # without a common name, and its own authority
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 -subj /O=Meters -addext subjectAltName=DNS:meter-2,DNS:other -keyout nameless-key.pem -out nameless.pem
+# without an IP address, and its own authority
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 -subj /CN=localhost -addext subjectAltName=DNS:localhost -keyout no-ip-key.pem -out no-ip.pem
 rm -f request.pem ./*authority-key.pem ./*.srl
