@@ -1,8 +1,7 @@
 import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { copyFile } from 'node:fs/promises';
-import { connect } from 'node:net';
-import { isIP } from 'node:net';
+import { connect, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
@@ -38,7 +37,9 @@ test('each address of localhost gets a renewed certificate', () =>
     const addresses = Object.values(networkInterfaces()).flatMap((list) => list.map(({ address }) => address));
     // macOS has no 127.0.0.2, and many Linux containers have no IPv6
     const hosts = ['127.0.0.1', addresses.includes('::1') ? '::1' : '127.0.0.2'];
-    const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue(hosts.map((address) => ({ address, family: isIP(address) })));
+    const lookup = vi
+      .spyOn(dns, 'lookup')
+      .mockResolvedValue(hosts.map((address) => ({ address, family: isIP(address) })));
     onTestFinished(() => lookup.mockRestore());
     const tls = { certificate: join(folder, 'c.pem'), key: join(folder, 'k.pem') };
     const install = (name) =>

@@ -1,10 +1,6 @@
 // Packs every public workspace for release: `npm run pack`, or `node tools/release/pack.mjs DIRECTORY` after `tsc -b`.
 // In the repository, `exports` point to the source, so development needs no build. Node never strips types under
 // node_modules, so the packed manifest points to dist.
-//
-// With --into-root, the packages are staged in the folders that the root's dependencies name (file:built/NAME). This is
-// the root's `prepare` script. npm sets npm_package_resolved for it when it packs the root (npm pack, a git URL), but
-// not after `npm ci`.
 import { execFileSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -24,13 +20,7 @@ import { publishedPackages } from './published.ts';
 
 const root = JSON.parse(readFileSync('package.json', 'utf8'));
 
-if (process.argv[2] === '--into-root') {
-  rmSync('built', { recursive: true, force: true });
-  for (const { folder, manifest } of publishedPackages()) {
-    const place = root.dependencies[manifest.name];
-    if (place !== undefined) stagePackage(folder, manifest, place.slice('file:'.length));
-  }
-} else packAll(resolve(process.argv[2] ?? 'packed'));
+packAll(resolve(process.argv[2] ?? 'packed'));
 
 function packAll(out) {
   mkdirSync(out, { recursive: true });

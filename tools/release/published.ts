@@ -6,6 +6,9 @@ const ROOT = join(import.meta.dirname, '../..');
 /** A `package.json` of this repository. */
 export interface SourceManifest {
   readonly name: string;
+  readonly version: string;
+  readonly license: string;
+  readonly files?: readonly string[];
   readonly private?: boolean;
   readonly workspaces?: readonly string[];
   readonly exports?: Readonly<Record<string, string>>;

@@ -8,7 +8,6 @@ import { delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { npmInstall } from './npm-install.ts';
 import { tryAsAuthor } from './try-author.ts';
-import { tryRootInstall } from './try-root.ts';
 
 interface Step {
   readonly promise: string;
@@ -16,7 +15,7 @@ interface Step {
 }
 
 const ROOT = join(import.meta.dirname, '../..');
-// `--short` tests only the oldest Node version that each installation method supports
+// `--short` tests only the oldest supported Node version
 const { values, positionals } = parseArgs({ options: { short: { type: 'boolean' } }, allowPositionals: true });
 const [directory = 'packed', ...majors] = positionals;
 const isShort = values.short === true;
@@ -49,8 +48,6 @@ const TSCONFIG = {
 let failures = 0;
 const nodeMajors = majors.length > 0 ? majors : ['22', ...newest];
 for (const major of nodeMajors) failures += tryOn(major);
-// Node 20 is the oldest that may run npm here, and 24 is the version that the package bundles
-if (majors.length === 0) for (const major of ['20', ...newest]) failures += tryRootOn(major);
 process.exitCode = failures === 0 ? 0 : 1;
 
 function tryOn(major: string): number {
@@ -68,21 +65,6 @@ function tryOn(major: string): number {
     const failed = results.filter((result) => !result).length;
     const seconds = Math.round((performance.now() - began) / 1000);
     console.log(`packed on Node ${major}: passed ${results.length - failed}, ${seconds} s, failed ${failed}`);
-    return failed;
-  } finally {
-    rmSync(home, { recursive: true, maxRetries: 3 });
-  }
-}
-
-/** Tests the whole repository installed as one package. */
-function tryRootOn(major: string): number {
-  const home = mkdtempSync(join(tmpdir(), `robust-root-${major}-`));
-  try {
-    const env = { ...process.env, PATH: `${dirname(nodeOf(major, home))}${delimiter}${process.env.PATH}` };
-    const sources = major === '20' && !isShort ? (['tarball', 'git'] as const) : (['tarball'] as const);
-    const isOldNode = Number(major) < 22;
-    const failed = sources.filter((from) => !tryRootInstall({ folder: join(home, from), env, from, isOldNode })).length;
-    console.log(`as one package on Node ${major}: passed ${sources.length - failed}, failed ${failed}`);
     return failed;
   } finally {
     rmSync(home, { recursive: true, maxRetries: 3 });

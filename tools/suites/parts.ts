@@ -243,8 +243,13 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands strace'],
     run: 'vitest run --project fsync',
   },
+  installs: {
+    what: 'the root package installs and runs with npm, pnpm and Yarn',
+    needs: ['package-managers', 's3-servers minio', 'azurite', 'commands git'],
+    run: 'vitest run --project installs',
+  },
   packed: {
-    what: 'the packed packages, separately and as one, on Node 20, 22 and 24',
+    what: 'the separately packed packages on Node 22 and 24',
     run: 'npm run pack && node tools/release/publish-checks.ts packed && node tools/release/try-packed.ts packed',
   },
   coverage: {

@@ -65,6 +65,7 @@ export const ALL: readonly Step[] = [
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
   { suite: 'year', minutes: 45 },
+  { suite: 'installs', minutes: 40 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
   { suite: 'applications', minutes: 25 },

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 
 const SENTENCE = `RobustMQ needs Node 22.18 or newer, but this is Node ${process.versions.node}.`;
 const { exports } = createRequire(import.meta.url)('robustmq/package.json');
-for (const key of Object.keys(exports).filter((each) => each !== './package.json')) {
+for (const key of Object.keys(exports).filter((each) => !/json$|\*/.test(each))) {
   const program = `import 'robustmq${key.slice(1)}';`;
   // one process per entry point, because a module that has failed once fails the same way for every later import
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });

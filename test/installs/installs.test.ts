@@ -1,0 +1,129 @@
+// Installs the root package as users do. The programs in user/ run in the user's folder, and print "ok" at their end.
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { ROOT } from '../../tools/docs/docs.ts';
+import { freePort } from '../support/free-port.ts';
+import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
+import { startMinio } from '../support/servers/s3-server.ts';
+import { Project } from './project.ts';
+
+const MAX_INSTALL_MB = 100;
+const OK = 'ok\n';
+const NPX = 'npx --no-install robust-server';
+const home = mkdtempSync(join(tmpdir(), 'robust-installs-'));
+const { version, exports, devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+const tarball = process.env.ROBUST_TEST_TARBALL ?? join(home, `robustmq-${version}.tgz`);
+
+beforeAll(() => {
+  if (tarball.startsWith(home)) execFileSync('npm', ['pack', '--pack-destination', home], { cwd: ROOT });
+});
+afterAll(() => rmSync(home, { recursive: true }));
+
+describe('with npm 11 on Node 24, without install scripts', () => {
+  const project = new Project(mkdtempSync(join(home, 'user-')), 'npm-11', 24).withPrograms();
+  beforeAll(async () => void (await project.run(`npm install --ignore-scripts ${tarball}`)));
+
+  test(`the install takes at most ${MAX_INSTALL_MB} MB of disk`, async () => {
+    const megabytes = (Number.parseInt(await project.run('du -sk node_modules'), 10) * 1024) / 1e6;
+    console.log(`installed: ${megabytes.toFixed(1)} MB`);
+    expect(megabytes).toBeLessThanOrEqual(MAX_INSTALL_MB);
+  });
+
+  test('the bundled libraries have their licenses', async () => {
+    const output = await project.run('cat node_modules/robustmq/built/THIRD-PARTY.md');
+    for (const text of ['## @aws-sdk/client-s3', '## @azure/identity', '## minio', 'Amazon.com'])
+      expect(output).toContain(text);
+  });
+
+  test('every entry point exports the same names as its source', async () => {
+    const names: Record<string, string[]> = JSON.parse(await project.run('node entries.mjs --aliases'));
+    expect(Object.keys(names)).toContain('core/engine');
+    for (const [entry, found] of Object.entries(names))
+      expect(found, entry).toEqual(Object.keys(await import(`@robustmq/${entry}`)).toSorted());
+  });
+
+  test('worker threads, lazily loaded libraries and an installed engine work', async () => {
+    expect(await project.run('node features.mjs', { META_PORT: `${await freePort()}` })).toBe(OK);
+  });
+
+  test('the bundled SDKs store records in MinIO and Azurite, and fetch credentials', async () => {
+    const minio = await startMinio();
+    onTestFinished(() => minio.stop());
+    const azurite = await startAzurite();
+    onTestFinished(() => azurite.stop());
+    const { endpoint, accessKeyId, secretAccessKey } = minio;
+    const STORES = JSON.stringify({ endpoint, accessKeyId, secretAccessKey, azure: accountSettings(azurite) });
+    expect(await project.run('node clouds.mjs', { STORES, CERTIFICATES: join(ROOT, 'test/certificates') })).toBe(OK);
+  });
+
+  test('after another install and npm ci, the types of every entry point hold under both names', async () => {
+    await project.run(`npm install --ignore-scripts @types/node@${devDependencies['@types/node']}`);
+    await project.run('npm ci --ignore-scripts && node entries.mjs --aliases');
+    const entries = Object.keys(exports).filter((key) => /^\.\/[\w/-]+$/.test(key));
+    const aliases = entries.filter((key) => key !== './testing').map((key) => `@robustmq${key.slice(1)}`);
+    const specifiers = ['robustmq', ...entries.map((key) => `robustmq${key.slice(1)}`), ...aliases];
+    project.write('types.ts', specifiers.map((name, i) => `export type * as e${i} from '${name}';`).join('\n'));
+    const flags = '--noEmit --strict --skipLibCheck false --module nodenext --target es2023 --types node';
+    expect(await project.run(`${join(ROOT, 'node_modules/.bin/tsc')} ${flags} types.ts`)).toBe('');
+  });
+});
+
+test.each([
+  ['npm-11', 22, 'npm install --ignore-scripts ', NPX, 'node entries.mjs --aliases'],
+  ['npm-12', 24, 'npm install ', NPX, 'node entries.mjs --aliases'],
+  ['pnpm-10', 22, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
+  ['pnpm-11', 24, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
+  ['yarn-1', 24, 'yarn add ', 'yarn --silent robust-server', 'node entries.mjs --aliases'],
+  ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'yarn node entries.mjs'],
+] as const)('%s on Node %i installs the tarball, and runs a node', async (manager, node, install, command, program) => {
+  const project = newProject(manager, node).withPrograms();
+  await project.run(install + tarball);
+  expect(await project.run(`node command.mjs ${command}`)).toBe(OK);
+  expect(await project.run(program)).toContain('"startNode"');
+});
+
+test('npm-10 on Node 20 brings Node 24, and an import on Node 20 names the version that it needs', async () => {
+  const project = newProject('npm-10', 20).withPrograms();
+  await project.run(`npm install ${tarball}`);
+  expect(await project.run('node command.mjs node_modules/.bin/robust-server')).toBe(OK);
+  expect(await project.run('npx --no-install node entries.mjs --aliases')).toContain('"startNode"');
+  await project.run('node old-node.mjs');
+});
+
+test("the README's commands work in a clone with npm-12 on Node 22", async () => {
+  const project = newProject('npm-12', 22);
+  copyWorkingTree(project.folder);
+  await project.run('npm ci');
+  const program = `node ${join(import.meta.dirname, 'user/command.mjs')} bin/robust-server`;
+  expect(await project.run(program, { START_COMMAND: 'npm --silent start --' })).toBe(OK);
+  expect(await project.run('npm test -- test/launcher.node.test.ts')).toContain('passed');
+});
+
+test.each([
+  ['npm-12', 22, '--allow-git=root'],
+  ['npm-11', 20, ''],
+] as const)('a git URL installs with %s on Node %i', async (manager, node, option) => {
+  const project = newProject(manager, node).withPrograms();
+  const repository = join(project.folder, '../repository');
+  copyWorkingTree(repository);
+  const commit = await project.run(`cd ${repository} && git init -q && git add --all &&
+    git -c user.name=test -c user.email=test@localhost commit -qm all && git rev-parse HEAD`);
+  await project.run(`npm install ${option} git+file://${repository}`);
+  expect(await project.run(`node command.mjs ${NPX}`)).toBe(OK);
+  expect(await project.run(`${NPX} --version --commit`)).toContain(commit.slice(0, 8));
+});
+
+function newProject(manager: string, node: 20 | 22 | 24): Project {
+  const folder = mkdtempSync(join(home, 'user-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return new Project(folder, manager, node);
+}
+
+/** Unlike `git clone`, this also works without `.git`, or in a checkout owned by another user. */
+function copyWorkingTree(to: string): void {
+  const excluded = ['.git', 'node_modules', 'dist', 'built', 'packed', 'data', '.cache'];
+  cpSync(ROOT, to, { recursive: true, filter: (path) => path === ROOT || !excluded.includes(basename(path)) });
+}
