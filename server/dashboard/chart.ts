@@ -8,7 +8,7 @@ import { LiveContext } from './live.ts';
 
 export interface ChartProps {
   readonly title: string;
-  readonly lines: Readonly<Record<string, keyof Point>>;
+  readonly lines: Readonly<Record<string, (point: Point) => number>>;
   format(value: number): string;
 }
 
@@ -35,7 +35,7 @@ export function Chart({ title, lines, format }: ChartProps): View {
     };
   }, [lines, format]);
   useEffect(() => {
-    const values = Object.values(lines).map((line) => (points ?? []).map((point) => point[line]));
+    const values = Object.values(lines).map((line) => (points ?? []).map(line));
     plot.current?.setData([(points ?? []).map(({ time }) => time / 1000), ...values]);
   }, [lines, points]);
   return card(title, h('div', { ref: place }));

@@ -1,7 +1,9 @@
 import { h } from 'preact';
-import { useContext } from 'preact/hooks';
+import { useContext, useMemo } from 'preact/hooks';
 import type { ClusterSummaryJson } from '../src/features/cluster/cluster-routes.ts';
 import type { Events } from '../src/features/dashboard/event-routes.ts';
+import type { Point } from '../src/features/dashboard/history.ts';
+import { Connect } from './connect.ts';
 import { url, useJson } from './api.ts';
 import { Chart, type ChartProps } from './chart.ts';
 import { nodeTable } from './cluster-nodes.ts';
@@ -11,32 +13,18 @@ import { type Live, LiveContext } from './live.ts';
 import { MemoryCard } from './memory.ts';
 import { LargestBacklogs } from './queues.ts';
 
-const CHARTS: readonly ChartProps[] = [
-  { title: 'Records/s', lines: { written: 'writtenRecords' }, format: count },
-  { title: 'Bytes/s', lines: { written: 'writtenBytes', read: 'readBytes' }, format: size },
-  {
-    title: 'Connections',
-    lines: {
-      MQTT: 'mqttConnections',
-      Kafka: 'kafkaConnections',
-      AMQP: 'amqpConnections',
-      RocketMQ: 'rocketmqConnections',
-    },
-    format: count,
-  },
-  { title: 'Archive throughput', lines: { moved: 'movedBytes' }, format: size },
-  { title: 'Event loop', lines: { busy: 'busy' }, format: (share) => `${count(100 * share)} %` },
-  { title: 'Memory', lines: { resident: 'residentBytes' }, format: size },
-];
-
 export function Overview(): View {
-  const { status, isLost } = useContext(LiveContext);
+  const { status, isLost, points } = useContext(LiveContext);
+  const plugIns = Object.keys(points?.at(-1)?.plugInConnections ?? {});
+  // a chart is rebuilt whenever it gets other lines
+  const charts = useMemo(() => chartsOf(plugIns).map((chart) => h(Chart, chart)), [plugIns.join()]);
   if (status === undefined) return note('Loading…');
   const listeners = status.listeners.map(({ protocol, host, port }) => `${protocol} ${host}:${port}`);
-  const charts = CHARTS.map((chart) => h(Chart, chart));
   return [
     h('h1', null, `Node ${status.nodeId}`),
     !isLost && card('Needs attention', attention(status)),
+    // a starting node has not opened its listeners yet
+    status.ready && h(Connect, status),
     status.isCluster && h(Cluster, null),
     h(LargestBacklogs, null),
     h('div', { class: 'grid' }, charts),
@@ -51,6 +39,28 @@ export function statusBadge({ status, isLost }: Live): readonly [text: string, k
   if (status === undefined) return ['Connecting', 'muted'];
   if (!status.ready) return ['Not ready', 'bad'];
   return status.warnings.length === 0 ? ['Ready', 'good'] : ['Ready, with warnings', 'warn'];
+}
+
+function chartsOf(plugIns: readonly string[]): ChartProps[] {
+const ofPlugIns = plugIns.map((name) => [name, (point: Point) => point.plugInConnections?.[name] ?? 0]);
+return [
+  { title: 'Records/s', lines: { written: (point) => point.writtenRecords }, format: count },
+  { title: 'Bytes/s', lines: { written: (point) => point.writtenBytes, read: (point) => point.readBytes }, format: size },
+  {
+    title: 'Connections',
+    lines: {
+      MQTT: (point) => point.mqttConnections,
+      Kafka: (point) => point.kafkaConnections,
+      AMQP: (point) => point.amqpConnections,
+      RocketMQ: (point) => point.rocketmqConnections,
+...Object.fromEntries(ofPlugIns),
+    },
+    format: count,
+  },
+  { title: 'Archive throughput', lines: { moved: (point) => point.movedBytes }, format: size },
+  { title: 'Event loop', lines: { busy: (point) => point.busy }, format: (share) => `${count(100 * share)} %` },
+  { title: 'Memory', lines: { resident: (point) => point.residentBytes }, format: size },
+];
 }
 
 /** Uses the same wording as `/readyz`. */

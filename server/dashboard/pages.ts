@@ -30,7 +30,7 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['schemas', { title: 'Schemas', show: schemas }],
   ['tables', { title: 'Tables', show: tables }],
   ['clients', { title: 'Clients', section: 'Operations', show: clients }],
-  ['engines', { title: 'Engines', show: async () => h((await import('./engines.ts')).Engines, null) }],
+  ['engines', { title: 'Engines', show: engines }],
   ['cluster', { title: 'Cluster', show: async () => h((await import('./cluster.ts')).Cluster, null) }],
   ['access', { title: 'Access', needs: 'alter', show: async (rest) => (await import('./access.ts')).accessPage(rest) }],
 ]);
@@ -79,4 +79,9 @@ async function tables([name]: readonly string[]): Promise<View> {
 
 async function clients([id]: readonly string[]): Promise<View> {
   return id ? h((await import('./client.ts')).Client, { id }) : h((await import('./clients.ts')).Clients, null);
+}
+
+async function engines([instance]: readonly string[]): Promise<View> {
+  if (instance) return h((await import('./topics.ts')).Topics, { engine: instance });
+  return h((await import('./engines.ts')).Engines, null);
 }

@@ -7,18 +7,19 @@ import { useRates } from './live.ts';
 import { useMay } from './permissions.ts';
 import { useSearchList } from './search-list.ts';
 
-export function Topics(): View {
+/** With `engine`, lists only the topics that use that instance. */
+export function Topics({ engine }: { readonly engine?: string }): View {
   const { search, searchField, empty, show } = useSearchList<UsageJson>({
     noun: 'topics',
     route: ['usage'],
-    query: (text) => ({ internal: text.startsWith('__') ? 1 : undefined }),
+    query: (text) => ({ engine, internal: text.startsWith('__') ? 1 : undefined }),
   });
   // a user who may create only some names gets the link by searching for one of them
   const mayCreate = useMay('topic', search)('create');
-  const create = mayCreate && h('a', { class: 'button', href: hrefOf('new-topic', search) }, 'New topic');
-  const none = empty('No topics yet. A topic is a log of messages, and the first message sent to a name creates one.');
+  const create = mayCreate && !engine && h('a', { class: 'button', href: hrefOf('new-topic', search) }, 'New topic');
+  const none = empty(engine ? 'No topics use this instance.' : 'No topics yet. A topic is a log of messages, and the first message sent to a name creates one.');
   return [
-    h('h1', null, 'Topics'),
+    h('h1', null, engine ? `Topics on ${engine}` : 'Topics'),
     h(
       'section',
       null,

@@ -97,7 +97,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   dashboard: {
     what: 'each dashboard task in Chromium; alerts and panels in Prometheus',
-    needs: ['dashboard'],
+    needs: ['dashboard', 'commands kcat mosquitto_pub'],
     run: 'vitest run --project dashboard',
   },
   tables: {

@@ -1,6 +1,6 @@
 /** Collects the stored bytes of topics from the owners of their shards, and prices them. */
 import { Pace, type Topic } from '@robustmq/core';
-import { archiveTiers } from '@robustmq/core/internal';
+import { archiveTiers, instancesOf } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 import { withAbsentOwners } from '../../admin/node-reports.ts';
 import type { TopicExtension } from '../topics/topic-extension.ts';
@@ -70,6 +70,23 @@ function usageOf(
     perMonth: [...stored, ...copies.flatMap(([, costs]) => costs)].reduce((sum, { perMonth = 0 }) => sum + perMonth, 0),
     requestCost: reports.reduce((sum, { requestCost }) => sum + requestCost, 0),
   };
+}
+
+/** The topics whose settings name each engine instance, or that still have segments or a table on it. */
+export async function topicsByInstance(context: AdminContext, topics: readonly Topic[]): Promise<ReadonlyMap<string, ReadonlySet<Topic>>> {
+  const storage = context.storage();
+  const found = new Map<string, Set<Topic>>();
+  const add = (instance: string, topic: Topic): void =>
+    void found.set(instance, (found.get(instance) ?? new Set<Topic>()).add(topic));
+  const pace = new Pace(context.clock);
+  for (const topic of topics) {
+    await pace.step();
+    for (const instance of instancesOf(topic.settings)) add(instance, topic);
+    for (const extension of context.topicExtensions)
+      for (const { instance } of Object.values(extension.stored?.(topic) ?? {}).flat()) add(instance, topic);
+  }
+  for (const { instance, shards } of await storage.stored(topics)) for (const { topic } of shards) add(instance, topic);
+  return found;
 }
 
 /** The stored bytes and request cost of these topics, by topic id. */

@@ -1,5 +1,5 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { visibleReport } from '../../admin/hidden-topics.ts';
@@ -9,13 +9,16 @@ import { ENGINES, USAGE } from '../../admin/paths.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
 import { compareText, type ListOrder, sortedPage } from '../../admin/sorted-page.ts';
 import { type SpaceUsage, spaceUsageOf } from '../../node/engine-facts.ts';
+import { EngineChanges } from '../engines/engine-changes.ts';
+import type { TemplateJson } from '../engines/templates.ts';
 import { type TableUsageJson, tableCosts } from '../tables/table-cost.ts';
 import { visibleTables } from '../tables/table-lookup.ts';
 import { countedTraffic, type TrafficJson } from './counted-traffic.ts';
 import { priceCaveats, type StoredCost, storagePrices, storedCost } from './prices.ts';
-import { ownStored, type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
+import { ownStored, type TopicUsageJson, topicsByInstance, usageOfTopics } from './topic-usage.ts';
 
 const MAX_TOPICS = 100;
+const FIRST_TOPICS = { search: '', skip: 0, limit: 8 };
 
 export interface UsageJson {
   /** Total number of matching topics; `topics` is one page of them. */
@@ -34,6 +37,8 @@ export interface UsageJson {
 
 export interface EnginesJson {
   readonly engines: readonly EngineJson[];
+  /** What can be added and removed. Set for a user who may alter the cluster. */
+  readonly changeable?: { readonly templates: readonly TemplateJson[]; readonly added: readonly string[] };
   readonly silent?: readonly number[];
 }
 
@@ -49,6 +54,8 @@ export interface EngineJson {
   readonly storedBytes: number | undefined;
   /** Deleted bytes that are still in the store. Only set with `?stored`, for engines that report them. */
   readonly deletedBytes?: number | undefined;
+  /** The number of topics that use the instance, and the first names. Only set with `?topics`. */
+  readonly topics?: { readonly total: number; readonly names: readonly string[] } | undefined;
   /** This and the following fields describe only the responding node. */
   readonly health: EngineHealth | undefined;
   readonly fill: SpaceUsage | undefined;
@@ -61,6 +68,7 @@ export interface EngineJson {
 type UsageRequest = {
   Querystring: {
     topic?: string;
+    engine?: string;
     search?: string;
     internal?: string;
     keptTables?: string;
@@ -81,6 +89,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
       summary: 'Bytes and cost of topics, by engine instance',
       query: {
         topic: 'Only this topic',
+        engine: 'Only topics that use this engine instance, which requires reading all segments',
         search: 'Substring of the name',
         internal: 'If present, includes internal topics',
         keptTables: 'If present, includes the tables of all deleted topics, summed by store',
@@ -93,21 +102,16 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
     }),
     async (request): Promise<UsageJson> => {
       allow(request, 'describe');
-      const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
+      const { topic: only, engine, search = '', internal, skip = '0', limit = '50' } = request.query;
       const storage = context.storage();
       const wanted = {
         search: only === undefined ? search.toLowerCase() : '',
         skip: parseCount('skip', skip),
         limit: parseLimit(limit, MAX_TOPICS),
       };
-      const order: ListOrder<Topic> = {
-        compare: (a, b) => compareText(a.name, b.name),
-        textOf: ({ name }) => name,
-        isListed: (topic) =>
-          (!topic.internal || (internal ?? only) !== undefined) &&
-          mayDo(request, 'describe', { type: 'topic', name: topic.name }),
-      };
-      const topics = only === undefined ? storage.topics() : [storage.topic(only) ?? []].flat();
+      const order = visibleTopics(request, { withInternal: (internal ?? only) !== undefined });
+      const named = only === undefined ? storage.topics() : [storage.topic(only) ?? []].flat();
+      const topics = engine === undefined ? named : ((await topicsByInstance(context, [...named])).get(engine) ?? []);
       const { page, total } = await sortedPage(context.clock, topics, order, wanted);
       const tables = request.query.keptTables === undefined ? [] : visibleTables(request, context);
       const kept = tables.filter(({ state, topicId }) => state === 'kept' && storage.topicById(topicId) === undefined);
@@ -126,11 +130,11 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
     },
   );
 
-  app.get<{ Querystring: { stored?: string } }>(
+  app.get<{ Querystring: { stored?: string; topics?: string } }>(
     ENGINES,
     documented({
       summary: 'Engine instances: health, usage, budget, price',
-      query: { stored: 'If present, includes the bytes stored on each, which requires counting all segments' },
+      query: { stored: 'If present, includes the bytes stored on each, which requires counting all segments', topics: 'If present, includes the first topics that use each, which requires reading all segments' },
       responses: { 200: 'the instances' },
     }),
     async (request): Promise<EnginesJson> => {
@@ -140,10 +144,13 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
         request.query.stored === undefined
           ? undefined
           : withAbsentOwners(await reports.all(ownStored, undefined), storage, storage.topics());
+      const users = request.query.topics === undefined ? undefined : await topicsByInstance(context, [...storage.topics()]);
+      const order = visibleTopics(request, { withInternal: false });
       const [perGb, status] = [storagePrices(context.engines(), storage), context.status()];
       const engines = context.engines().map(async (engine): Promise<EngineJson> => {
         const { name, definition } = engine;
         const metric = (family: string): number | undefined => metrics.sums(family, 'instance').get(name);
+        const topics = users && (await sortedPage(context.clock, users.get(name) ?? [], order, FIRST_TOPICS));
         return {
           instance: name,
           use: definition.name,
@@ -154,6 +161,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
           perGbMonth: perGb.get(name),
           storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
           deletedBytes: stored && (await storage.unerasedBytes(name)),
+          topics: topics && { total: topics.total, names: topics.page.map((topic) => topic.name) },
           health: status.engines.find(({ instance }) => instance === name)?.health,
           fill: await spaceUsageOf(engine, metrics),
           putsLeft: metric('robust_objects_budget_puts_left'),
@@ -162,9 +170,18 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
         };
       });
       const shown = visibleReport(request, storage, await Promise.all(engines));
-      return { engines: shown, ...(stored?.silent && { silent: stored.silent }) };
+      const changes = mayDo(request, 'alter', { type: 'cluster' }) ? context.services.find(EngineChanges) : undefined;
+      return { engines: shown, ...(changes && { changeable: { templates: changes.templates(), added: changes.addedNames() } }), ...(stored?.silent && { silent: stored.silent }) };
     },
   );
+}
+
+function visibleTopics(request: FastifyRequest, { withInternal }: { readonly withInternal: boolean }): ListOrder<Topic> {
+  return {
+    compare: (a, b) => compareText(a.name, b.name),
+    textOf: ({ name }) => name,
+    isListed: ({ name, internal }) => (withInternal || !internal) && mayDo(request, 'describe', { type: 'topic', name }),
+  };
 }
 
 async function deletedCosts(context: AdminContext): Promise<StoredCost[]> {

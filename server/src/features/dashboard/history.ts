@@ -18,6 +18,8 @@ export interface Point {
   readonly kafkaConnections: number;
   readonly amqpConnections: number;
   readonly rocketmqConnections: number;
+  /** By the instance name of each broker plug-in that uses `serveProtocol`. Older nodes do not send it. */
+  readonly plugInConnections?: Readonly<Record<string, number>>;
   readonly residentBytes: number;
   /** Event loop utilization, from 0 to 1. */
   readonly busy: number;
@@ -66,6 +68,7 @@ export class History {
       kafkaConnections: total('robust_kafka_connections'),
       amqpConnections: total('robust_amqp_connections'),
       rocketmqConnections: total('robust_rocketmq_connections'),
+      plugInConnections: Object.fromEntries(this.#metrics.sums('robust_protocol_connections', 'protocol')),
       residentBytes: readResidentBytes(),
       busy: Math.round(1000 * this.#busy()) / 1000,
     });

@@ -17,7 +17,7 @@ import { type ProbeContext, withProbeObject } from '../../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';
 import type { AddedEngine, AddedEngineRows, AddedEnginesRow } from './rows.ts';
-import { findTemplate, findTwinInFile, instantiate, isSameLocation, refused } from './templates.ts';
+import { describeTemplate, type TemplateJson, findTemplate, findTwinInFile, instantiate, isSameLocation, refused } from './templates.ts';
 
 /** Removed instances count too, because the row keeps them. */
 const MAX_NAMES = 100;
@@ -66,6 +66,15 @@ export class EngineChanges {
     this.#options = options;
     this.#service = new Service(options.nodes, 'engines.change', { request: JSON_CODEC, response: JSON_CODEC });
     this.#service.serve((request) => this.#handle(request));
+  }
+
+  templates(): TemplateJson[] {
+    return (this.#options.added.config.engineTemplates ?? []).map(describeTemplate);
+  }
+
+  /** Includes the instances that this node could not open. */
+  addedNames(): string[] {
+    return this.#options.rows.current.instances.map(({ name }) => name);
   }
 
   async export(): Promise<JsonObject> {

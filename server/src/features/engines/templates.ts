@@ -28,6 +28,20 @@ export const REQUEST_SETTINGS: readonly string[] = [
   'prices',
 ];
 
+/** What a form needs to know about a template. It has none of the template's values. */
+export interface TemplateJson {
+  readonly name: string;
+  readonly use: string;
+  /** The settings that a request may give. */
+  readonly settings: readonly string[];
+}
+
+export function describeTemplate({ name, definition, source, config }: ConfiguredEngine): TemplateJson {
+  const known = source === 'first-party' ? (definition.configSchema.properties ?? {}) : {};
+  const settings = REQUEST_SETTINGS.filter((one) => Object.hasOwn(known, one) && !Object.hasOwn(config, one));
+  return { name, use: definition.name, settings };
+}
+
 /** The messages quote no value, because it may be a secret. @throws INVALID_ARGUMENT */
 export function checkRequestSettings(settings: JsonObject): void {
   for (const [name, value] of Object.entries(settings)) {
