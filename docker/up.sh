@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A node with MinIO, Prometheus and Grafana: docker/up.sh. Three nodes that are one cluster, with MinIO: docker/up.sh cluster.
 # Ends with docker/up.sh [cluster] down (-v removes what was stored, too).
+# docker/up.sh image only builds robustmq/server:dev.
 # Images are pulled where that works; where not, they are built from Debian's packages and Go modules (root).
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -46,6 +47,7 @@ cp "$node" "$work/server/node"
 cp "$here/server.Dockerfile" "$work/server/Dockerfile"
 cp "$here/create-bucket.mjs" "$work/server/"
 build server
+[ "${1:-}" != image ] || exit 0
 
 export MINIO_IMAGE=${MINIO_IMAGE:-quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z}
 if ! here_or_pulled "$MINIO_IMAGE"; then

@@ -60,13 +60,20 @@ export function Connect({ listeners, isCluster }: Pick<Events['status'], 'listen
   const forClients = listeners.filter(({ setting }) => !NODE_SETTING.test(setting));
   const nameOf = ({ protocol }: Listener): string => protocol.replace(TRANSPORT_SUFFIX, '');
   const names = new Set([...BUILT_IN.keys(), ...forClients.map(nameOf)]);
-  const protocols = [...names].map((name) => protocolHelp(name, forClients.filter((one) => nameOf(one) === name)));
+  const protocols = [...names].map((name) =>
+    protocolHelp(
+      name,
+      forClients.filter((one) => nameOf(one) === name),
+    ),
+  );
   const content =
     isCluster && forClients.length === 0
       ? note('This node serves no clients. Open the dashboard of a node with the broker role.')
       : [
           h('div', { class: 'grid protocols' }, protocols),
-          note('If the node requires a login, give the client a user and password. All protocols share the same users.'),
+          note(
+            'If the node requires a login, give the client a user and password. All protocols share the same users.',
+          ),
         ];
   const summary = h('summary', null, h('b', null, TITLE));
   return h('section', { 'aria-label': TITLE }, h('details', { open }, summary, content));
@@ -84,7 +91,11 @@ function protocolHelp(name: string, listeners: readonly Listener[]): View {
 
 function addressLine(listener: Listener): View {
   const { host, address } = endpointOf(listener);
-  return note([h('code', null, address), ` · ${listener.protocol}`, LOOPBACK.test(host) && " · from the node's machine"]);
+  return note([
+    h('code', null, address),
+    ` · ${listener.protocol}`,
+    LOOPBACK.test(host) && " · from the node's machine",
+  ]);
 }
 
 /** A listener on all interfaces is reachable under the name that the browser used. */

@@ -1,8 +1,8 @@
 import { Fragment, h } from 'preact';
 import { useState } from 'preact/hooks';
-import { AddEngine, RemoveEngine } from './engine-changes.ts';
 import type { EngineJson, EnginesJson } from '../src/features/cost/usage-routes.ts';
 import { url, useJson } from './api.ts';
+import { AddEngine, RemoveEngine } from './engine-changes.ts';
 import { BILLED_GB, count, money, size } from './format.ts';
 import { card, link, note, type View, whenLoaded } from './layout.ts';
 

@@ -3,10 +3,10 @@ import { useContext, useMemo } from 'preact/hooks';
 import type { ClusterSummaryJson } from '../src/features/cluster/cluster-routes.ts';
 import type { Events } from '../src/features/dashboard/event-routes.ts';
 import type { Point } from '../src/features/dashboard/history.ts';
-import { Connect } from './connect.ts';
 import { url, useJson } from './api.ts';
 import { Chart, type ChartProps } from './chart.ts';
 import { nodeTable } from './cluster-nodes.ts';
+import { Connect } from './connect.ts';
 import { count, duration, size } from './format.ts';
 import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
@@ -42,25 +42,29 @@ export function statusBadge({ status, isLost }: Live): readonly [text: string, k
 }
 
 function chartsOf(plugIns: readonly string[]): ChartProps[] {
-const ofPlugIns = plugIns.map((name) => [name, (point: Point) => point.plugInConnections?.[name] ?? 0]);
-return [
-  { title: 'Records/s', lines: { written: (point) => point.writtenRecords }, format: count },
-  { title: 'Bytes/s', lines: { written: (point) => point.writtenBytes, read: (point) => point.readBytes }, format: size },
-  {
-    title: 'Connections',
-    lines: {
-      MQTT: (point) => point.mqttConnections,
-      Kafka: (point) => point.kafkaConnections,
-      AMQP: (point) => point.amqpConnections,
-      RocketMQ: (point) => point.rocketmqConnections,
-...Object.fromEntries(ofPlugIns),
+  const ofPlugIns = plugIns.map((name) => [name, (point: Point) => point.plugInConnections?.[name] ?? 0]);
+  return [
+    { title: 'Records/s', lines: { written: (point) => point.writtenRecords }, format: count },
+    {
+      title: 'Bytes/s',
+      lines: { written: (point) => point.writtenBytes, read: (point) => point.readBytes },
+      format: size,
     },
-    format: count,
-  },
-  { title: 'Archive throughput', lines: { moved: (point) => point.movedBytes }, format: size },
-  { title: 'Event loop', lines: { busy: (point) => point.busy }, format: (share) => `${count(100 * share)} %` },
-  { title: 'Memory', lines: { resident: (point) => point.residentBytes }, format: size },
-];
+    {
+      title: 'Connections',
+      lines: {
+        MQTT: (point) => point.mqttConnections,
+        Kafka: (point) => point.kafkaConnections,
+        AMQP: (point) => point.amqpConnections,
+        RocketMQ: (point) => point.rocketmqConnections,
+        ...Object.fromEntries(ofPlugIns),
+      },
+      format: count,
+    },
+    { title: 'Archive throughput', lines: { moved: (point) => point.movedBytes }, format: size },
+    { title: 'Event loop', lines: { busy: (point) => point.busy }, format: (share) => `${count(100 * share)} %` },
+    { title: 'Memory', lines: { resident: (point) => point.residentBytes }, format: size },
+  ];
 }
 
 /** Uses the same wording as `/readyz`. */

@@ -17,7 +17,11 @@ export function Topics({ engine }: { readonly engine?: string }): View {
   // a user who may create only some names gets the link by searching for one of them
   const mayCreate = useMay('topic', search)('create');
   const create = mayCreate && !engine && h('a', { class: 'button', href: hrefOf('new-topic', search) }, 'New topic');
-  const none = empty(engine ? 'No topics use this instance.' : 'No topics yet. A topic is a log of messages, and the first message sent to a name creates one.');
+  const none = empty(
+    engine
+      ? 'No topics use this instance.'
+      : 'No topics yet. A topic is a log of messages, and the first message sent to a name creates one.',
+  );
   return [
     h('h1', null, engine ? `Topics on ${engine}` : 'Topics'),
     h(

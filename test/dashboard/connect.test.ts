@@ -40,9 +40,16 @@ test('each example of an empty node stores a message, and the next visit starts 
   await open('');
   await help('MQTT').waitFor();
   await takeScreenshot('connect');
-  expect(await card('Connect a client').locator('h2').allInnerTexts()).toEqual(['MQTT', 'Kafka', 'AMQP', 'RocketMQ', 'stomp']);
+  expect(await card('Connect a client').locator('h2').allInnerTexts()).toEqual([
+    'MQTT',
+    'Kafka',
+    'AMQP',
+    'RocketMQ',
+    'stomp',
+  ]);
   for (const name of ['Kafka', 'MQTT']) await run('sh', '-c', await example(name));
-  for (const name of ['AMQP', 'RocketMQ']) await run(process.execPath, '--input-type=module', '-e', await example(name));
+  for (const name of ['AMQP', 'RocketMQ'])
+    await run(process.execPath, '--input-type=module', '-e', await example(name));
   const get = async (path) => (await fetch(`${url}api/v1/${path}`)).json();
   const { topics } = await get('usage');
   const found = await Promise.all(topics.map(({ name }) => get(`topics/${name}/search?contains=world`)));

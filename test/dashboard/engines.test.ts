@@ -47,32 +47,42 @@ test('an instance is added, and can be removed only while no topic uses it', asy
   await fetch(`${url}api/v1/topics/orders`, { method: 'DELETE' });
   await confirm('Remove', 'fast');
   await card('fast').waitFor({ state: 'detached' });
-  await expect.poll(() => readFile(join(folder, 'audit'), 'utf8'), POLL_OPTIONS).toMatch(/POST \S+added-engines.*DELETE \S+added-engines\/fast/s);
+  await expect
+    .poll(() => readFile(join(folder, 'audit'), 'utf8'), POLL_OPTIONS)
+    .toMatch(/POST \S+added-engines.*DELETE \S+added-engines\/fast/s);
 });
 
 test("the form asks for the settings that a template leaves open, and shows the store's refusal", () =>
   withStore((store) => {
     const minio = JSON.stringify({ ...connectionTo(store), prefix: 'fixed/' });
-    return withNode({ sets: ['engineTemplates.disk.use=local-file', `engineTemplates.minio=${minio}`] }, async (node) => {
-      await page.goto(`${urlOf(node)}/#/engines`);
-      await page.getByText('Add an instance').click();
-      await field('Template').selectOption('minio');
-      await field('Name').fill('cold');
-      await field('Bucket').fill('missing');
-      expect(await page.locator('form label').allInnerTexts()).toEqual(['Name', 'Template', 'Bucket', 'Storage class']);
-      await press('Add instance');
-      await expectText(/bucket/i, page.getByRole('alert'));
-      await field('Bucket').fill('archive');
-      await press('Add instance');
-      await expectText(/s3 · durability/, card('cold'));
-      expect(await (await fetch(`${urlOf(node)}/api/v1/engines`)).text()).not.toMatch(/hidden-|fixed/);
-      await page.goto('about:blank');
-    });
+    return withNode(
+      { sets: ['engineTemplates.disk.use=local-file', `engineTemplates.minio=${minio}`] },
+      async (node) => {
+        await page.goto(`${urlOf(node)}/#/engines`);
+        await page.getByText('Add an instance').click();
+        await field('Template').selectOption('minio');
+        await field('Name').fill('cold');
+        await field('Bucket').fill('missing');
+        expect(await page.locator('form label').allInnerTexts()).toEqual([
+          'Name',
+          'Template',
+          'Bucket',
+          'Storage class',
+        ]);
+        await press('Add instance');
+        await expectText(/bucket/i, page.getByRole('alert'));
+        await field('Bucket').fill('archive');
+        await press('Add instance');
+        await expectText(/s3 · durability/, card('cold'));
+        expect(await (await fetch(`${urlOf(node)}/api/v1/engines`)).text()).not.toMatch(/hidden-|fixed/);
+        await page.goto('about:blank');
+      },
+    );
   }));
 
 test('an instance lists its first topics and links to all, including one that left only old segments', async () => {
   await cli('pub moved one');
-  await cli('topic alter moved --engine memory --yes');
+  await cli('topic alter moved --engine memory');
   for (let i = 1; i <= 9; i++) await cli(`topic create t${i} --engine memory`);
   await cli('topic create secret');
   await open('engines');

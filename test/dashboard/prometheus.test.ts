@@ -163,7 +163,11 @@ function expectToPass(cwd, tests) {
 
 test("each panel's query returns data from a real node", () =>
   inFolder(async (cwd) => {
-    const node = await startBusyNode(['engines.journal.use=journal', `brokers.stomp.use=${join(ROOT, 'examples/robust-broker-stomp')}`, ...['amqp', 'rocketmq', 'rocketmq.remoting', 'stomp'].map((name) => `brokers.${name}.port=0`)]);
+    const node = await startBusyNode([
+      'engines.journal.use=journal',
+      `brokers.stomp.use=${join(ROOT, 'examples/robust-broker-stomp')}`,
+      ...['amqp', 'rocketmq', 'rocketmq.remoting', 'stomp'].map((name) => `brokers.${name}.port=0`),
+    ]);
     onTestFinished(node.stop);
     const consumer = node.kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
     await node.api('topics/orders', { settings: { table: { to: 'directory' } } }, 'PATCH');

@@ -3,6 +3,7 @@
  * as `kafka` or `commands kcat`. A script does nothing if everything is already installed.
  */
 import { spawnSync } from 'node:child_process';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 
 /** Exits if a script fails. The script prints the reason. */
@@ -17,4 +18,9 @@ export function install(...needs: readonly string[]): void {
 export function installCommand(need: string): readonly string[] {
   const [name, ...args] = need.split(' ');
   return [join(import.meta.dirname, `${name}.sh`), ...args];
+}
+
+/** The path of a program that `conda.sh FOLDER` has installed. */
+export function condaProgram(folder: string, name: string = folder): string {
+  return join(process.env.ROBUST_CACHE || join(homedir(), '.cache/robustmq'), folder, 'bin', name);
 }

@@ -232,6 +232,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands kcat', 'postgres'],
     run: 'tsc -b && vitest run --project examples',
   },
+  publishing: {
+    what: 'the files of npm run release, and actionlint on every workflow; publishes nothing',
+    needs: ['actionlint', 'helm'],
+    run: 'vitest run --project publishing',
+  },
   released: {
     what: 'data and engines of earlier versions work unchanged',
     needs: ['commands kcat mosquitto_pub xz'],

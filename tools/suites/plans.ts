@@ -116,5 +116,7 @@ export const ALL: readonly Step[] = [
   { suite: 's3-model', flags: ['--seeds', '10000', '--seconds', '15'], minutes: 3 },
   { suite: 'hdfs-model', flags: ['--seeds', '10000', '--seconds', '10'], minutes: 3 },
   { suite: 'root', minutes: 25 },
+  // alone, because it rewrites packed/, which other suites read
+  { suite: 'publishing', alone: true, minutes: 12 },
   { suite: 'fsync', minutes: 4 },
 ];

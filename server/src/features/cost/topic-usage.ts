@@ -73,14 +73,17 @@ function usageOf(
 }
 
 /** The topics whose settings name each engine instance, or that still have segments or a table on it. */
-export async function topicsByInstance(context: AdminContext, topics: readonly Topic[]): Promise<ReadonlyMap<string, ReadonlySet<Topic>>> {
+export async function topicsByInstance(
+  context: AdminContext,
+  topics: readonly Topic[],
+): Promise<ReadonlyMap<string, ReadonlySet<Topic>>> {
   const storage = context.storage();
   const found = new Map<string, Set<Topic>>();
   const add = (instance: string, topic: Topic): void =>
     void found.set(instance, (found.get(instance) ?? new Set<Topic>()).add(topic));
   const pace = new Pace(context.clock);
   for (const topic of topics) {
-    await pace.step();
+    await pace.turn();
     for (const instance of instancesOf(topic.settings)) add(instance, topic);
     for (const extension of context.topicExtensions)
       for (const { instance } of Object.values(extension.stored?.(topic) ?? {}).flat()) add(instance, topic);

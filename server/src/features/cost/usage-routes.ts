@@ -134,7 +134,10 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
     ENGINES,
     documented({
       summary: 'Engine instances: health, usage, budget, price',
-      query: { stored: 'If present, includes the bytes stored on each, which requires counting all segments', topics: 'If present, includes the first topics that use each, which requires reading all segments' },
+      query: {
+        stored: 'If present, includes the bytes stored on each, which requires counting all segments',
+        topics: 'If present, includes the first topics that use each, which requires reading all segments',
+      },
       responses: { 200: 'the instances' },
     }),
     async (request): Promise<EnginesJson> => {
@@ -144,7 +147,8 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
         request.query.stored === undefined
           ? undefined
           : withAbsentOwners(await reports.all(ownStored, undefined), storage, storage.topics());
-      const users = request.query.topics === undefined ? undefined : await topicsByInstance(context, [...storage.topics()]);
+      const users =
+        request.query.topics === undefined ? undefined : await topicsByInstance(context, [...storage.topics()]);
       const order = visibleTopics(request, { withInternal: false });
       const [perGb, status] = [storagePrices(context.engines(), storage), context.status()];
       const engines = context.engines().map(async (engine): Promise<EngineJson> => {
@@ -171,16 +175,24 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
       });
       const shown = visibleReport(request, storage, await Promise.all(engines));
       const changes = mayDo(request, 'alter', { type: 'cluster' }) ? context.services.find(EngineChanges) : undefined;
-      return { engines: shown, ...(changes && { changeable: { templates: changes.templates(), added: changes.addedNames() } }), ...(stored?.silent && { silent: stored.silent }) };
+      return {
+        engines: shown,
+        ...(changes && { changeable: { templates: changes.templates(), added: changes.addedNames() } }),
+        ...(stored?.silent && { silent: stored.silent }),
+      };
     },
   );
 }
 
-function visibleTopics(request: FastifyRequest, { withInternal }: { readonly withInternal: boolean }): ListOrder<Topic> {
+function visibleTopics(
+  request: FastifyRequest,
+  { withInternal }: { readonly withInternal: boolean },
+): ListOrder<Topic> {
   return {
     compare: (a, b) => compareText(a.name, b.name),
     textOf: ({ name }) => name,
-    isListed: ({ name, internal }) => (withInternal || !internal) && mayDo(request, 'describe', { type: 'topic', name }),
+    isListed: ({ name, internal }) =>
+      (withInternal || !internal) && mayDo(request, 'describe', { type: 'topic', name }),
   };
 }
 

@@ -17,7 +17,15 @@ import { type ProbeContext, withProbeObject } from '../../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';
 import type { AddedEngine, AddedEngineRows, AddedEnginesRow } from './rows.ts';
-import { describeTemplate, type TemplateJson, findTemplate, findTwinInFile, instantiate, isSameLocation, refused } from './templates.ts';
+import {
+  describeTemplate,
+  findTemplate,
+  findTwinInFile,
+  instantiate,
+  isSameLocation,
+  refused,
+  type TemplateJson,
+} from './templates.ts';
 
 /** Removed instances count too, because the row keeps them. */
 const MAX_NAMES = 100;

@@ -1,0 +1,57 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CORE_VERSION } from '../../core/src/version.ts';
+import { condaProgram } from '../../tools/install/install.ts';
+import { publishedPackages } from '../../tools/release/published.ts';
+
+const OUT = 'packed/release';
+const IMAGE = 'registry.example.com/robustmq';
+const manifests = publishedPackages().map(({ manifest }) => manifest);
+const release = (...flags: string[]) => spawnSync('npm', ['run', 'release', '--', ...flags], { encoding: 'utf8' });
+const run = (program: string, ...args: string[]) => execFileSync(program, args, { cwd: OUT, encoding: 'utf8' });
+const nameIn = (tarball: string) => JSON.parse(run('tar', '-xOzf', tarball, 'package/package.json')).name;
+
+beforeAll(() => {
+  const { status, stdout, stderr } = release('--image', IMAGE);
+  expect(status, stdout + stderr).toBe(0);
+});
+afterAll(() => rmSync(OUT, { recursive: true, force: true }));
+
+test('the checksums cover every other file', () => {
+  const files = readdirSync(OUT).filter((file) => file !== 'SHA256SUMS');
+  expect(run('sha256sum', '--check', 'SHA256SUMS')).toBe(
+    files
+      .toSorted()
+      .map((file) => `${file}: OK\n`)
+      .join(''),
+  );
+});
+
+test("the workflow's patterns select each public package, and not the root tarball", () => {
+  const [, patterns] = /for file in (.+); do/.exec(readFileSync('.github/workflows/release.yml', 'utf8'));
+  const files = run('bash', '-c', `cd .. && realpath ${patterns}`).trim().split('\n');
+  expect(files.map(nameIn).toSorted()).toEqual(manifests.map(({ name }) => name).toSorted());
+  expect(nameIn(`robustmq-${CORE_VERSION}.tgz`)).toBe('robustmq');
+});
+
+test("the chart runs the release's image", () => {
+  const objects = run(condaProgram('helm'), 'template', 'mq', `chart-robustmq-${CORE_VERSION}.tgz`);
+  expect(objects).toContain(`${IMAGE}:${CORE_VERSION}`);
+});
+
+test('the list has direct, indirect and Go dependencies, and no development tools', () => {
+  const table = readFileSync(`${OUT}/dependencies.tsv`, 'utf8');
+  for (const [name, version] of manifests.flatMap(({ dependencies = {} }) => Object.entries(dependencies)))
+    if (!name.startsWith('@robustmq/')) expect(table).toContain(`npm\t${name}\t${version}\t`);
+  expect(table).toMatch(/^npm\tfind-my-way\t[\d.]+\tMIT$/m);
+  expect(table).toMatch(/^go\tgo\.etcd\.io\/raft\/v3\tv3/m);
+  expect(table).not.toMatch(/\t(vitest|kafkajs|@robustmq\/core)\t/);
+});
+
+test('a tag of another version is refused', () => {
+  expect(release('--tag', 'v0.0.1')).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining(`Use the tag v${CORE_VERSION}`),
+  });
+});
