@@ -25,7 +25,8 @@ const BUILT_IN: ReadonlyMap<string, Protocol> = new Map(
     amqp: {
       title: 'AMQP',
       example: ({ address }) => `import amqp from 'amqplib';
-const client = await amqp.connect('amqp://${address}');
+const url = 'amqp://${address}';
+const client = await amqp.connect(url);
 const channel = await client.createConfirmChannel();
 await channel.assertQueue('jobs');
 channel.sendToQueue('jobs', Buffer.from('world'));
@@ -35,9 +36,12 @@ await client.close();`,
     rocketmq: {
       title: 'RocketMQ',
       example: ({ address }) => `import { Producer } from 'rocketmq-client-nodejs';
-const client = new Producer({ endpoints: '${address}', namespace: '' });
+const client = new Producer({
+  endpoints: '${address}', namespace: '',
+});
 await client.startup();
-await client.send({ topic: 'hello', body: Buffer.from('world') });
+const body = Buffer.from('world');
+await client.send({ topic: 'hello', body });
 await client.shutdown();`,
     },
   }),
@@ -94,7 +98,7 @@ function addressLine(listener: Listener): View {
   return note([
     h('code', null, address),
     ` · ${listener.protocol}`,
-    LOOPBACK.test(host) && " · from the node's machine",
+    LOOPBACK.test(host) && ' · local only',
   ]);
 }
 

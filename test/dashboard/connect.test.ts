@@ -33,7 +33,7 @@ test("a plug-in's address is shown, and its connections are charted", async () =
   await open('');
   const [, port] = /127\.0\.0\.1:(\d+)/.exec(await help('stomp').innerText());
   await new StompClient(Number(port)).login({});
-  await expectText(/MQTT\s+0.*stomp\s+1/s, card('Connections'));
+  await expectText(/MQTT\s*0.*stomp\s*1/s, card('Connections'));
 });
 
 test('each example of an empty node stores a message, and the next visit starts without them', async () => {

@@ -82,7 +82,7 @@ test("the form asks for the settings that a template leaves open, and shows the 
 
 test('an instance lists its first topics and links to all, including one that left only old segments', async () => {
   await cli('pub moved one');
-  await cli('topic alter moved --engine memory');
+  await cli('topic alter moved --engine memory --allow-weaker-durability');
   for (let i = 1; i <= 9; i++) await cli(`topic create t${i} --engine memory`);
   await cli('topic create secret');
   await open('engines');
