@@ -95,11 +95,7 @@ function protocolHelp(name: string, listeners: readonly Listener[]): View {
 
 function addressLine(listener: Listener): View {
   const { host, address } = endpointOf(listener);
-  return note([
-    h('code', null, address),
-    ` · ${listener.protocol}`,
-    LOOPBACK.test(host) && ' · local only',
-  ]);
+  return note([h('code', null, address), ` · ${listener.protocol}`, LOOPBACK.test(host) && ' · local only']);
 }
 
 /** A listener on all interfaces is reachable under the name that the browser used. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { connectionTo, withStore } from '../../server/test/engine-stores.ts';
-import { command, urlOf, withNode } from '../../server/test/node-fixture.ts';
+import { command } from '../../server/test/node-fixture.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { POLL_OPTIONS, startPage } from './browser-page.ts';
 
@@ -53,31 +53,28 @@ test('an instance is added, and can be removed only while no topic uses it', asy
 });
 
 test("the form asks for the settings that a template leaves open, and shows the store's refusal", () =>
-  withStore((store) => {
+  withStore(async (store) => {
     const minio = JSON.stringify({ ...connectionTo(store), prefix: 'fixed/' });
-    return withNode(
-      { sets: ['engineTemplates.disk.use=local-file', `engineTemplates.minio=${minio}`] },
-      async (node) => {
-        await page.goto(`${urlOf(node)}/#/engines`);
-        await page.getByText('Add an instance').click();
-        await field('Template').selectOption('minio');
-        await field('Name').fill('cold');
-        await field('Bucket').fill('missing');
-        expect(await page.locator('form label').allInnerTexts()).toEqual([
-          'Name',
-          'Template',
-          'Bucket',
-          'Storage class',
-        ]);
-        await press('Add instance');
-        await expectText(/bucket/i, page.getByRole('alert'));
-        await field('Bucket').fill('archive');
-        await press('Add instance');
-        await expectText(/s3 · durability/, card('cold'));
-        expect(await (await fetch(`${urlOf(node)}/api/v1/engines`)).text()).not.toMatch(/hidden-|fixed/);
-        await page.goto('about:blank');
-      },
-    );
+    const sets = ['engineTemplates.disk.use=local-file', `engineTemplates.minio=${minio}`];
+    const other = new ServerProcess({ data: join(folder, 'other'), sets });
+    try {
+      await other.ready();
+      const base = `http://127.0.0.1:${other.ports.admin}`;
+      await page.goto(`${base}/#/engines`);
+      await page.getByText('Add an instance').click();
+      await field('Template').selectOption('minio');
+      await field('Name').fill('cold');
+      await field('Bucket').fill('missing');
+      expect(await page.locator('form label').allInnerTexts()).toEqual(['Name', 'Template', 'Bucket', 'Storage class']);
+      await press('Add instance');
+      await expectText(/bucket/i, page.getByRole('alert'));
+      await field('Bucket').fill('archive');
+      await press('Add instance');
+      await expectText(/s3 · durability/, card('cold'));
+      expect(await (await fetch(`${base}/api/v1/engines`)).text()).not.toMatch(/hidden-|fixed/);
+    } finally {
+      await other.kill();
+    }
   }));
 
 test('an instance lists its first topics and links to all, including one that left only old segments', async () => {
