@@ -21,7 +21,7 @@ for (const name of ['SIGINT', 'SIGTERM'] as const)
   });
 // when the reader of stdout has exited (`| head`), a command may exit too, but a node must keep running. Neither may
 // write the error to the broken pipe.
-const isNode = /^(start|cluster init|cluster join)( |$)/.test(words);
+const isNode = /^(start|demo|cluster init|cluster join)( |$)/.test(words);
 let hangupListener = (): void => {};
 // sent by log rotation, `systemctl reload`, and a closing terminal: a node reloads its configuration and keeps running
 if (isNode) process.on('SIGHUP', () => hangupListener());
@@ -40,6 +40,8 @@ process.exitCode = await runCommand(process.argv.slice(2), {
   out: (text) => process.stdout.write(text),
   error: (text) => process.stderr.write(text),
   isTerminal: process.stderr.isTTY,
+  isOutputTerminal: process.stdout.isTTY,
+  columns: process.stderr.columns,
   signal: stop.signal,
   onHangup: (listener) => {
     hangupListener = listener;

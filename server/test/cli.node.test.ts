@@ -14,6 +14,23 @@ test("every command's help lists its flags", async () => {
   }
 });
 
+test('on a terminal, the help fits one screen and leads to every command', async () => {
+  const help = async (...words) => (await command(words, { isTerminal: true })).out;
+  const screen = await help('--help');
+  expect(screen).toMatch(/^(.{0,80}\n){1,23}$/);
+  const listed = screen.match(/(?<=^ {2})[a-z]+(, [a-z]+)*/gm).flatMap((line) => line.split(', '));
+  const names = (await allCommands()).map(({ name }) => name);
+  expect(new Set(listed)).toEqual(new Set(names.map((name) => name.split(' ')[0])));
+  for (const name of names) expect(await help(name.split(' ')[0], '--help')).toContain(` ${name} `);
+  expect(await help('help', 'topic', 'create')).toContain('--shards');
+});
+
+test('in a pipe or with --all, the help lists every command', async () => {
+  const { out } = await command(['--help']);
+  for (const { name } of await allCommands()) expect(out).toContain(`\n  ${name}  `);
+  expect((await command(['--help', '--all'], { isTerminal: true })).out).toBe(out);
+});
+
 test('the manual page and each completion script list every command and flag', async () => {
   const texts = await Promise.all(
     [['man'], ['completion', 'bash'], ['completion', 'zsh'], ['completion', 'fish']].map((words) => command(words)),

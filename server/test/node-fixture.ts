@@ -98,6 +98,7 @@ export async function command(
     cwd: options.cwd ?? tmpdir(),
     stdin: Object.assign(inputOf(options.stdin ?? ''), { isTTY: options.isTerminal === true }),
     isTerminal: options.isTerminal === true,
+    isOutputTerminal: options.isTerminal === true,
     out: (text) => {
       out += text;
     },

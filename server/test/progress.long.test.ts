@@ -16,6 +16,23 @@ test.each([
   expect(printed.join('')).toBe(expected);
 });
 
+test.each([
+  [{ isTerminal: true }, 0.25, '\r\x1b[K[#####---------------]  25% copying'],
+  [{ isTerminal: true, columns: 0 }, 1.5, '\r\x1b[K[####################] 100% copying'],
+  [{ isTerminal: true, columns: 33 }, -1, '\r\x1b[K[--------------------]   0% copy'],
+  [{ isTerminal: true }, Number.NaN, '\r\x1b[Kcopying'],
+  [{ isTerminal: false, columns: 3 }, 0.25, 'copying\n'],
+])('only a terminal gets a bar, on a line that fits it: %o, %d', async (terminal, fraction, expected) => {
+  let now = 0;
+  const printed = [];
+  const run = async (report) => {
+    now = 1000;
+    report('copying', fraction);
+  };
+  await withProgress({ ...terminal, error: (text) => printed.push(text) }, run, { monotonic: () => now });
+  expect(printed[0]).toBe(expected);
+});
+
 test('the status of a thousand shards shows a total, plus the failing and most lagging shards', () => {
   const none = { segments: 0, bytes: 0 };
   const shards = Array.from({ length: 1000 }, (_, shard) => ({

@@ -63,6 +63,10 @@ export interface Io {
   error(text: string): void;
   /** Whether standard error is a terminal. */
   readonly isTerminal?: boolean;
+  /** Whether standard output is a terminal. */
+  readonly isOutputTerminal?: boolean;
+  /** The width of standard error's terminal. */
+  readonly columns?: number;
   /** Aborted by the first SIGINT or SIGTERM. */
   readonly signal: AbortSignal;
   /** Registers a listener for SIGHUP. */

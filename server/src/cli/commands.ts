@@ -20,6 +20,7 @@ const cluster = featureCommands.findIndex(([prefixes]) => prefixes.includes('clu
 
 const ENTRIES: readonly CommandEntry[] = [
   [['start'], () => import('./commands/start.ts').then((m) => [m.start])],
+  [['demo'], () => import('./commands/demo.ts').then((m) => [m.demo])],
   [['status'], () => import('./commands/status.ts').then((m) => [m.status])],
   [['check'], () => import('./commands/check.ts').then((m) => [m.check])],
   [['config'], () => import('./commands/config.ts').then((m) => [m.configPrint, m.configSchema, m.configInit])],

@@ -1,11 +1,28 @@
+import { FEATURE_HELP } from '../features/registry.ts';
 import { type Command, EXIT } from './command.ts';
+
+const HEADING = `RobustMQ: one broker, many protocols, storage engines chosen per topic.
+
+Usage: robust-server COMMAND [flags]`;
+
+/** A test checks that this names the first word of every command, and fits 24 rows of 80 columns. */
+export const SHORT_OVERVIEW: string = `${HEADING}
+
+  demo                       Try a temporary node with generated traffic
+  start, status              Start a node, or show its state${FEATURE_HELP}
+  config, check              Write, print and check a configuration
+  explain, clock, rollback   Look up an error; handle clock jumps and rollbacks
+  completion, man, systemd   Print shell completion, the man page, a unit file
+
+  COMMAND --help             Show the subcommands or flags of a command
+  --help --all               List every command
+  --version [--commit]       Show the version
+`;
 
 export function overview(commands: readonly Command[]): string {
   const width = Math.max(...commands.map((command) => command.name.length));
   const lines = commands.map((command) => `  ${command.name.padEnd(width)}  ${command.summary}`);
-  return `RobustMQ: one broker, many protocols, storage engines chosen per topic.
-
-Usage: robust-server COMMAND [flags]
+  return `${HEADING}
 
 ${lines.join('\n')}
 

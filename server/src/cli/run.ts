@@ -3,7 +3,7 @@ import { buildName } from '../build-name.ts';
 import { VERSION } from '../version.ts';
 import { type Command, EXIT, type Io } from './command.ts';
 import { allCommands, commandsMatching } from './commands.ts';
-import { commandHelp, overview } from './help.ts';
+import { commandHelp, overview, SHORT_OVERVIEW } from './help.ts';
 import { findCommand, parseArguments, usage } from './parse.ts';
 
 /** Runs one command and returns its exit code. */
@@ -26,7 +26,10 @@ async function dispatch(words: readonly string[], io: Io): Promise<number> {
     return EXIT.ok;
   }
   if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
-    io.out(overview(await allCommands()));
+    const named = words.slice(1).filter((word) => !word.startsWith('-'));
+    if ((await commandsMatching(named)).length > 0) return dispatch([...named, '--help'], io);
+    // scripts parse the full list, so only a terminal gets the short one
+    io.out(io.isOutputTerminal && !words.includes('--all') ? SHORT_OVERVIEW : overview(await allCommands()));
     return first === undefined ? EXIT.usage : EXIT.ok;
   }
   const found = findCommand(words, await commandsMatching(words));

@@ -146,3 +146,17 @@ export async function allErrors(): Promise<Explanations> {
   ]);
   return Object.assign({}, ...lists.map(({ ERRORS }) => ERRORS));
 }
+
+/** The features' lines in the one-screen `--help`. */
+export const FEATURE_HELP = `
+  pub, sub, later            Publish, read and schedule records
+  topic, schema, table       Manage topics, their schemas and Iceberg tables
+  engines, cost              Manage storage engines, and see what they cost
+  archive, snapshot          Back up, verify and restore
+  group, queue, dead         Manage consumer groups, queues and dead letters
+  client, quota              List, disconnect and throttle clients
+  session, retained, bridge  Inspect MQTT sessions, retained messages, bridges
+  user, acl, import          Manage or import users and access rules
+  cluster                    Create a cluster; add, drain and remove nodes`;
+
+export { DEMO_TOPIC } from './tables/demo-topic.ts';

@@ -72,7 +72,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     restore(stores, skipped, {
       erasesUnlisted: flags.has('erase-unlisted'),
       stray: (object) => orphans.add(object),
-      progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
+      progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`, done / of),
       missing: (ranges) => {
         missing = ranges;
         if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;

@@ -2,7 +2,7 @@ import { type Amount, type ErrorJson, StorageError, verifyArchive } from '@robus
 import { formatUnit } from '@robustmq/core/config';
 import { errorToJson } from '@robustmq/core/internal';
 import { type Call, type Command, EXIT } from '../../../cli/command.ts';
-import { roughSize, withProgress } from '../../../cli/progress.ts';
+import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import { headline, STORE_FLAGS, type Store, tiersJson, warnOfMissing, withStores } from './archive-store.ts';
 import { Orphans } from './orphans.ts';
@@ -60,7 +60,7 @@ function print({ io }: Call, { store, checked, wrong, strays }: Result): void {
   for (const line of distinctHints(wrong)) io.error(line);
 }
 
-async function verify(store: Store, signal: AbortSignal, showProgress: (text: string) => void): Promise<Result> {
+async function verify(store: Store, signal: AbortSignal, showProgress: ShowProgress): Promise<Result> {
   const all = store.manifest.topics
     .flatMap(({ shards }) => shards)
     .reduce((sum, { segments }) => sum + segments.length, 0);
@@ -76,7 +76,7 @@ async function verify(store: Store, signal: AbortSignal, showProgress: (text: st
     const { topic, shard, segment, error } = finding;
     checked.segments++;
     checked.bytes += segment.bytes;
-    showProgress(`${checked.segments} of ${all} segments checked, ${roughSize(checked.bytes)}`);
+    showProgress(`${checked.segments} of ${all} segments checked, ${roughSize(checked.bytes)}`, checked.segments / all);
     if (error === undefined) continue;
     const { id, base, end } = segment;
     wrong.push({ topic, shard, segment: id, base, end, ...errorToJson(error) });

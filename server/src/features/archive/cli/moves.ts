@@ -32,18 +32,24 @@ export function fetchArchiveStatus(call: Call): Promise<ArchiveJson> {
 export function waitForMoves(call: Call): Promise<void> {
   const { signal } = call.io;
   return withProgress(call.io, async (showProgress) => {
+    let maxBytes = 0;
     for (let idlePolls = 0; idlePolls < IDLE_POLLS; ) {
       await keepAlive(() => sleep({ clock: systemClock, signal }, POLL_INTERVAL_MS));
       if (signal.aborted)
         throw new RobustError('ABORTED', 'the wait was interrupted; the node continues moving segments');
       const { shards, silent } = await fetchArchiveStatus(call);
       const { segments, bytes } = sumOf(shards.map(({ waiting }) => waiting));
-      const left = roughSize(shards.reduce((sum, { moving }) => sum - (moving?.bytes ?? 0), bytes));
+      const left = shards.reduce((sum, { moving }) => sum - (moving?.bytes ?? 0), bytes);
+      maxBytes = Math.max(maxBytes, bytes);
       const failed = shards.find((shard) => shard.failed)?.failed;
       idlePolls = segments === 0 && silent === undefined ? idlePolls + 1 : 0;
       if (silent !== undefined) showProgress(`Waiting for node ${silent.join(', ')}, which is not responding`);
       else if (segments > 0)
-        showProgress(`Segments remaining: ${segments}, ${left}${failed ? `; ${failed.code}, retrying` : ''}`);
+        showProgress(
+          `Segments remaining: ${segments}, ${roughSize(left)}${failed ? `; ${failed.code}, retrying` : ''}`,
+          // an error needs the room of the bar
+          failed ? undefined : 1 - left / maxBytes,
+        );
     }
   });
 }

@@ -26,7 +26,7 @@ import {
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
-import { roughSize, withProgress } from '../../../cli/progress.ts';
+import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import type { NodeStatus } from '../../../node/readiness.ts';
 import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
@@ -71,10 +71,7 @@ const create: Command = {
   },
 };
 
-async function followProgress(
-  lines: AsyncIterable<string>,
-  showProgress: (text: string) => void,
-): Promise<SnapshotJson> {
+async function followProgress(lines: AsyncIterable<string>, showProgress: ShowProgress): Promise<SnapshotJson> {
   let cause: unknown;
   try {
     for await (const text of lines) {
@@ -82,7 +79,10 @@ async function followProgress(
       if ('snapshot' in line) return line.snapshot;
       if ('error' in line) throw new RobustError(line.error.code, line.error.message, line.error);
       const { shardsDone, shards, bytes, newBytes } = line.progress;
-      showProgress(`${shardsDone} of ${shards} shards, ${roughSize(bytes)}; ${roughSize(newBytes)} stored`);
+      showProgress(
+        `${shardsDone} of ${shards} shards, ${roughSize(bytes)}; ${roughSize(newBytes)} stored`,
+        shardsDone / shards,
+      );
     }
   } catch (error) {
     if (error instanceof RobustError) throw error;
@@ -127,7 +127,7 @@ const verify: Command = {
       const damage = await withProgress(call.io, (showProgress) =>
         verifySnapshot(folder, manifest, (bytes) => {
           call.io.signal.throwIfAborted();
-          showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} checked`);
+          showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} checked`, bytes / manifest.bytes);
         }),
       );
       printResult(call, { name, damage }, () =>
@@ -154,7 +154,8 @@ const restore: Command = {
           folder,
           manifest,
           signal: call.io.signal,
-          progress: (bytes) => showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`),
+          progress: (bytes) =>
+            showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
         }),
       );
       const snapshot = snapshotJson(manifest);
@@ -235,7 +236,7 @@ async function pruneAndPrint(folder: SnapshotFolder, names: readonly string[], c
     pruneSnapshots(folder, names, {
       ...SYSTEM_DEPENDENCIES,
       signal: call.io.signal,
-      progress: (done, of) => showProgress(`${done} of ${of} files deleted`),
+      progress: (done, of) => showProgress(`${done} of ${of} files deleted`, done / of),
     }),
   );
   const lines = [...names.map((name) => `Deleted snapshot ${name}\n`), `Deleted ${files} unused files\n`];

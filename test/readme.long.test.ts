@@ -1,0 +1,66 @@
+/** Runs the README's examples in a folder that looks like a clone. tables/manual.test.ts runs the one with DuckDB. */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { codeBlocksOf } from './support/manual-section.ts';
+import { ServerProcess } from './support/server-process.ts';
+
+const blocksOf = (heading: string) => codeBlocksOf('../README.md', heading).map(({ text }) => text);
+const [rules, move] = blocksOf('Choose an engine for each topic');
+const [tiers, forecast] = blocksOf('Archive to S3 by cost');
+const [engine, instance] = blocksOf('Write an engine');
+
+let cwd: string;
+let server: ServerProcess;
+beforeAll(async () => {
+  cwd = mkdtempSync(join(tmpdir(), 'robust-readme-'));
+  for (const name of ['bin', 'node_modules']) symlinkSync(join(import.meta.dirname, '..', name), join(cwd, name));
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
+  writeFileSync(join(cwd, 'robust.yaml'), rules + instance);
+  writeFileSync(join(cwd, 'tiers.yaml'), tiers);
+  writeFileSync(join(cwd, 'my-engine.js'), engine);
+  server = new ServerProcess({ cwd, data: 'data', config: 'robust.yaml', sets: ['storage.maintenanceIntervalMs=200'] });
+  await server.ready();
+});
+afterAll(async () => {
+  await server?.stop();
+  rmSync(cwd, { recursive: true });
+});
+
+async function run(script: string): Promise<string> {
+  const env = {
+    PATH: process.env.PATH,
+    HOME: cwd,
+    ROBUST_ADMIN_URL: `http://127.0.0.1:${server.ports.admin}`,
+    npm_config_offline: 'true',
+    npm_config_update_notifier: 'false',
+  };
+  return (await promisify(execFile)('sh', ['-ec', script], { cwd, env })).stdout;
+}
+
+test('the first example reads the record that it publishes', async () => {
+  expect(await run(blocksOf('Publish and read')[0])).toBe('Published 1 record to greetings.\nhello\n');
+});
+
+test('a rule puts a topic in memory, and its record then moves to the disk', async () => {
+  const [publish, alter, describe] = move.split('\n');
+  expect(await run(`${publish}\n${describe}`)).toMatch(/OPEN +memory/);
+  expect(await run(`${alter}\n${describe}`)).toMatch(/SEALED +local/);
+});
+
+test('the forecast prices both tiers without credentials', async () => {
+  const output = await run(forecast);
+  for (const tier of ['warm', 'cold']) expect(output).toMatch(new RegExp(`${tier} .*\\d\\.\\d\\d`));
+});
+
+test("the README's engine stores a topic", async () => {
+  const lines = ['topic create t --engine mine', 'pub t stored', 'sub t --from start --count 1'];
+  expect(await run(lines.map((line) => `bin/robust-server ${line}`).join('\n'))).toMatch(/^stored$/m);
+});
+
+test("the README's engine passes the conformance checks of a store", async () => {
+  expect(await run(blocksOf('Check an engine')[0])).toMatch(/All MUST (of this run )?passed/);
+}, 300_000);
