@@ -110,6 +110,18 @@ export {
   settleMeta,
 } from './meta/state-machine.ts';
 export { WatchHub } from './meta/watch-hub.ts';
+export { type Mirrors, mirrorsOf, type SourceTopic } from './mirror/mirrors.ts';
+export { mirrorRefusal } from './mirror/refusal.ts';
+export type {
+  CopyOptions,
+  MirrorOrigin,
+  MirrorPosition,
+  MirrorPromotion,
+  MirrorStop,
+  Promoted,
+  SourceSettings,
+  TopicMirror,
+} from './mirror/state.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';

@@ -37,6 +37,7 @@ import type { EngineErasure, SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { layoutOf } from './layout/layout-of.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
+import { Mirrors } from './mirror/mirrors.ts';
 import { AppendFences } from './shard/append-fences.ts';
 import { liveKey } from './shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
@@ -61,7 +62,7 @@ import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { TopicTable } from './topics/table.ts';
-import { instancesOf } from './topics/tiers.ts';
+import { instancesOf, maxBatchBytesOf } from './topics/tiers.ts';
 import { topicEvents } from './topics/topic-events.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
 import type { Timer } from './world.ts';
@@ -154,6 +155,7 @@ class NodeStorage implements InternalStorage {
       pause: () => sleep(this.#environment, 1000),
     });
     this.#changes = new TopicChanges(this.#environment, this.#table);
+    this.services.set(Mirrors, new Mirrors(this.#environment, this.#changes, this.#shards));
     this.#background = new Background({
       environment: this.#environment,
       table: this.#table,
@@ -313,8 +315,7 @@ class NodeStorage implements InternalStorage {
   }
 
   maxBatchBytes({ settings }: Topic): number {
-    const instances = instancesOf(settings).flatMap((name) => this.#environment.engines.get(name) ?? []);
-    return Math.min(...instances.map(({ capabilities }) => capabilities.maxBatchBytes));
+    return maxBatchBytesOf(settings, this.#environment.engines);
   }
 
   replicationOf(topic: Pick<Topic, 'settings'>): TopicReplication {

@@ -14,6 +14,7 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import mqtt from 'mqtt';
 import { Producer } from 'rocketmq-client-nodejs';
 import { afterAll, test, vi } from 'vitest';
+import { committedOf, mirrorOn } from '../../core/test/mirror/source-log.ts';
 import { RocketGrpc } from '../../test/crash/rocketmq-grpc.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
@@ -224,6 +225,44 @@ test.concurrent.for(pairs)('expiry, dead letter and delay: sent by %s, read by %
   expect(got.map(({ value }) => value)).toEqual([...(reader.showsExpired ? ['expired'] : []), 'poison', 'delayed']);
 });
 
+test.for(Object.keys(SENDERS))('a mirror refuses %s until it is promoted', async (from, { expect }) => {
+  const { topic, shard, promote } = await mirrorOn(node.storage, `mirror-${from.replace(' ', '_')}`);
+  // these two clients show only the error's code
+  const reason = { Kafka: /policy/, MQTT: /Topic Name invalid/ }[from] ?? /read-only mirror of the source old/;
+  for (const kind of ['plain', 'delayed'])
+    await expect((await SENDERS[from]())[kind](topic.name, 'refused')).rejects.toThrow(reason);
+  await promote();
+  await (await SENDERS[from]()).plain(topic.name, 'stored');
+  expect(await committedOf(shard)).toBe('0:stored');
+});
+
+test('a dead letter for a mirror waits until it is promoted', async ({ expect }) => {
+  const { shard, promote } = await mirrorOn(node.storage, 'mirror-dead');
+  await cli('topic create failing --dead-letter-topic mirror-dead');
+  await READERS['a queue'].prepare('failing');
+  await post('topics/failing/records', { records: [{ value: 'poison' }] });
+  await READERS['a queue'].read('failing', () => false);
+  await expect.poll(() => node.metrics.text(), POLL_OPTIONS).toMatch(/^robust_dead_letter_failures_total\S* [1-9]/m);
+  await promote();
+  await expect.poll(() => committedOf(shard), POLL_OPTIONS).toBe('0:poison');
+});
+
+test('a Kafka transaction that includes a mirror still ends', async ({ expect }) => {
+  const { shard } = await mirrorOn(node.storage, 'mirror-txn');
+  const other = node.storage.shard(await node.storage.createTopic('beside', { overrides: { shards: 1 } }), 0);
+  const producer = kafka.producer({ transactionalId: 'tx', maxInFlightRequests: 1 });
+  await producer.connect();
+  cleanups.push(() => producer.disconnect());
+  const refused = await producer.transaction();
+  await expect(refused.send({ topic: 'mirror-txn', messages: [{ value: 'a' }] })).rejects.toThrow(/policy/);
+  await refused.abort();
+  const next = await producer.transaction();
+  await next.send({ topic: 'beside', messages: [{ value: 'b' }] });
+  await next.commit();
+  await expect.poll(() => committedOf(other), POLL_OPTIONS).toBe('0:b');
+  expect((await shard.offsets()).committed).toBe(0);
+});
+
 /** Repeats `work` until the tests end. */
 function repeatUntilEnd(work, close = () => {}) {
   let isOver = false;
@@ -250,7 +289,8 @@ async function connect(options = {}) {
 async function openChannel() {
   const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
   cleanups.push(() => connection.close());
-  return connection.createConfirmChannel();
+  // the call that closed the channel gets the error too
+  return (await connection.createConfirmChannel()).on('error', () => {});
 }
 
 function cli(line) {

@@ -4,6 +4,7 @@ import { systemRandom } from '@robustmq/core';
 import { changeUsedFeatures, FEATURES, nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { mirrorOn } from '../../core/test/mirror/source-log.ts';
 import { errorOf, run, withNodes } from './engine-nodes.ts';
 import { FEATURE_SETS, USES } from './feature-uses.ts';
 import { command, portOf, urlOf } from './node-fixture.ts';
@@ -11,6 +12,12 @@ import { command, portOf, urlOf } from './node-fixture.ts';
 const A633BC55 = 'disposable direct-writes archive-tiers added-engines password-hashes rule-exclusions'
   .split(' ')
   .concat('amqp-policies', 'amqp-consistent-hash', 'tables');
+
+/** No request creates a mirror. */
+const ALL_USES = {
+  ...USES,
+  mirrors: { listed: 'topic t', begin: async ({ storage }) => (await mirrorOn(storage)).promote },
+};
 
 const usedIn = async (meta) => Object.keys(await readUsedFeatures(meta));
 const setUsed = (meta, used) => changeUsedFeatures({ meta, random: systemRandom }, () => used);
@@ -25,6 +32,7 @@ const driverOf = (node) => ({
     const { code, error } = await command(line.split(' '), { node });
     if (code !== 0) throw new Error(error);
   },
+  storage: node.storage,
   url: urlOf(node),
   kafka: portOf(node, 'kafka'),
 });
@@ -37,11 +45,11 @@ async function blockersOf(node, release, ...flags) {
 }
 
 test('every feature is tried here', () => {
-  const tried = [...Object.keys(USES), 'disposable', 'machines', 'mqtt-presence'];
+  const tried = [...Object.keys(ALL_USES), 'disposable', 'machines', 'mqtt-presence'];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
 });
 
-test.each(Object.entries(USES))('%s waits for older nodes, blocks a rollback, and can be cleared', (feature, use) => {
+test.each(Object.entries(ALL_USES))('%s waits for older nodes, blocks a rollback, and can be cleared', (feature, use) => {
   const meta = new MemoryMeta();
   return withNodes(meta, async ({ start, folder }) => {
     const node = await start(1, ...FEATURE_SETS);

@@ -12,6 +12,7 @@ import {
 import { intakeRefusal } from '@robustmq/broker-common/internal';
 import type { Counter, DelayedDelivery, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
 import { isStorageError, StorageError } from '@robustmq/core';
+import { mirrorRefusal } from '@robustmq/core/internal';
 import { isDelayed, parseDelayed } from './delayed.ts';
 
 export interface Sender {
@@ -266,6 +267,7 @@ function recordOf(message: Message, { topic, destination }: Route, note: string 
  */
 function refusalOf(topic: Topic, record: RecordToWrite, bytes: number): StorageError | undefined {
   const { name, settings } = topic;
+  if (topic.mirror !== undefined) return mirrorRefusal(topic);
   if (record.key === null && settings.cleanup !== 'delete')
     return new StorageError('KEY_MISSING', `a message without a key for the compacted topic ${name}`);
   if (bytes > settings.maxMessageBytes)

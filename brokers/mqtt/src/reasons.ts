@@ -6,7 +6,7 @@ import { REASON } from './codec/reason-codes.ts';
 export function publishReason(error: unknown): number {
   if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE', 'QUEUE_FULL')) return REASON.quotaExceeded;
   if (isShardLimitError(error)) return REASON.quotaExceeded;
-  if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID')) return REASON.topicNameInvalid;
+  if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID', 'TOPIC_MIRRORED')) return REASON.topicNameInvalid;
   if (isStorageError(error, 'SCHEMA_MISMATCH')) return REASON.payloadFormatInvalid;
   if (isStorageError(error) && error.cause instanceof RobustError && error.cause.code === 'NOT_AUTHORIZED')
     return REASON.notAuthorized;

@@ -146,6 +146,7 @@ function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegmen
     appendMaxTs,
     ...(aborted === undefined ? {} : { aborted }),
     ...(row.uncommitted === undefined ? {} : { uncommitted: row.uncommitted }),
+    ...(row.reset?.length && { reset: row.reset }),
     ...(row.linked && { linked: true }),
     ...(row.compacted === true ? { compacted: true } : {}),
     place,

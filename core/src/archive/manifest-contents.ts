@@ -108,9 +108,19 @@ export class ManifestContents {
       settings,
       ...(annotations && { annotations }),
       ...(otherInstances.length > 0 && { otherInstances }),
-      shards: shards.filter(({ nextSeq }) => nextSeq > 1),
+      shards: shards.filter(({ nextSeq }) => nextSeq > 1).map((shard) => withOwnLinks(topic, shard)),
     };
   }
+}
+
+/** Copied markers name the shards and producers of another cluster, which a restore must not take for its own. */
+function withOwnLinks({ mirror, promoted }: Topic, shard: ArchivedShard): ArchivedShard {
+  const ownFrom = mirror === undefined ? promoted?.ends[shard.shard] : Number.POSITIVE_INFINITY;
+  if (ownFrom === undefined) return shard;
+  const segments = shard.segments.map(({ linked, ...one }) =>
+    linked && one.base >= ownFrom ? { ...one, linked } : one,
+  );
+  return { ...shard, segments };
 }
 
 export function idsOf(topics: readonly ArchivedTopic[]): Set<string> {

@@ -67,6 +67,8 @@ export interface ArchivedSegment
   readonly compacted?: true;
   /** The segment has a commit marker that names other shards. */
   readonly linked?: true;
+  /** The producers whose transactions a mirror aborted at `end` without a marker. They are also in `aborted`. */
+  readonly reset?: readonly number[];
   /** The log had no records from this offset up to `base`, because they had been lost or skipped. */
   readonly gapFrom?: number;
   readonly place: ArchivePlace;

@@ -33,6 +33,7 @@ export type Feature =
   | 'consumer-protocol'
   | 'disposable'
   | 'machines'
+  | 'mirrors'
   | 'mqtt-only-rules'
   | 'mqtt-presence'
   | 'password-hashes'
@@ -111,6 +112,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'node.machine',
     risk: "It places a segment's replicas on one machine",
     toClear: 'Restart each node without `node.machine`',
+  },
+  mirrors: {
+    since: '0.1.1',
+    what: 'mirrored topics',
+    risk: 'It accepts writes to them, and takes new producers for those of the source',
+    toClear: 'Promote or delete each mirrored topic, and remove `sources` from the configuration',
   },
   'mqtt-only-rules': {
     since: '0.1.1',

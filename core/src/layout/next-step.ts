@@ -1,5 +1,6 @@
 /** Predicts what happens next to a shard's segments, with the functions that tiering and retention use. */
 import { deletionTime } from '../deletion-clock.ts';
+import { appliesRetention, retainedSince } from '../mirror/settings.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import type { LogView } from '../shard/log-view.ts';
 import { mayMove } from '../shard/moves.ts';
@@ -15,8 +16,8 @@ export function nextStepsOf(log: LogView, now: number): (row: SegmentRow) => Ste
   const { engines, clock } = log.environment;
   const expiredEnd = expiredRows(log, deletionTime(clock)).at(-1)?.end ?? -1;
   const held = heldFrom(log);
-  const expires = settings.cleanup !== 'compact' && settings.retention.ms >= 0;
-  let newestAt = 0;
+  const expires = appliesRetention(log.topic) && settings.retention.ms >= 0;
+  let newestAt = retainedSince(log.topic);
   return (row) => {
     // retention never deletes a segment before its predecessors
     newestAt = Math.max(newestAt, row.appendMaxTs);

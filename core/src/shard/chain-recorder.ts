@@ -147,8 +147,11 @@ export class ChainRecorder {
     this.#prepared = prepared;
   }
 
-  newRow(instance: EngineInstance, epoch: number): SegmentRow {
-    const { seq, id } = this.takeSeq();
+  newRow(
+    instance: EngineInstance,
+    epoch: number,
+    { seq, id }: Pick<SegmentRow, 'seq' | 'id'> = this.takeSeq(),
+  ): SegmentRow {
     return {
       seq,
       id,

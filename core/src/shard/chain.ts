@@ -11,6 +11,7 @@ import { headerDigest } from '../batch/check.ts';
 import type { BatchHeader } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import type { MirrorHead } from '../mirror/state.ts';
 import { countWhile } from '../search.ts';
 import type { AbortedTransaction, BegunTransaction } from '../transactions/aborted.ts';
 import { hasLinks } from '../transactions/control-batch.ts';
@@ -25,6 +26,7 @@ export interface HeadRow {
   readonly nextSeq: number;
   /** Wall time of the oldest trim whose records may still be in a segment of the chain. */
   readonly trimmedAt?: number | undefined;
+  readonly mirror?: MirrorHead;
 }
 
 export const NEW_HEAD: HeadRow = { epoch: 0, owner: 0, logStart: 0, reserved: 0, nextSeq: 1 };
@@ -72,6 +74,11 @@ export interface SegmentRow {
   readonly archived?: boolean;
   /** The shard state at `end` in base64, if it is small. Avoids replaying the segment before appends can continue. */
   readonly endState?: string;
+  /**
+   * At `end`, a mirror forgot all producers, and aborted the transactions of these without a marker. The batches do not
+   * show that, so the segment is never merged with the next.
+   */
+  readonly reset?: readonly number[];
   /** Transactions whose abort marker is in the segment. */
   readonly aborted?: readonly AbortedTransaction[];
   /** The first offset of the oldest transaction that is open at `end`. */
@@ -101,6 +108,7 @@ export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => 
   reserved: requireInteger(json, 'reserved'),
   nextSeq: requireInteger(json, 'nextSeq'),
   ...(json.trimmedAt !== undefined && { trimmedAt: requireInteger(json, 'trimmedAt') }),
+  ...(typeof json.mirror === 'object' && json.mirror !== null && { mirror: json.mirror }),
 }));
 
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec<SegmentRow>('S', 1, (json) => {
@@ -267,6 +275,7 @@ export function segmentInfoOf(row: SegmentRow): SegmentInfo {
     end: row.end >= 0 ? row.end : undefined,
     epoch: row.epoch,
     bytes: row.bytes,
+    ...(row.reset && { reset: row.reset }),
     ...(row.appendMaxTs > 0 && { appendedAt: row.appendMaxTs }),
     ...(row.kept === true && row.deleteAfter !== undefined ? { keptUntil: row.deleteAfter } : {}),
   };

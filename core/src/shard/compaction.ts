@@ -19,6 +19,8 @@ import { maxSegmentAgeMs } from './tiering.ts';
 
 /** Maximum keys per pass. Each takes 24 bytes of memory, and 50% more while the map grows. */
 const MAX_KEYS = 1_000_000;
+/** A source does not tell how far it has compacted, and a mirror that never compacted would grow without limit. */
+const MIRROR_LAG_MS = 3_600_000;
 
 export function isCompactionDue(log: ShardLog): boolean {
   if (!log.topic.settings.cleanup.startsWith('compact')) return false;
@@ -130,7 +132,7 @@ function splitByDestination<Place>(rows: readonly SegmentRow[], placeOf: (row: S
  * part of an open transaction.
  */
 function compactableSegments(log: ShardLog): readonly SegmentRow[] {
-  const lagMs = log.topic.settings.minCompactionLagMs;
+  const lagMs = Math.max(log.topic.settings.minCompactionLagMs, log.topic.mirror === undefined ? 0 : MIRROR_LAG_MS);
   const oldEnough = deletionTime(log.environment.clock) - lagMs;
   const held = heldFrom(log);
   const firstIneligible = log.rows.findIndex(

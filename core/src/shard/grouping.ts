@@ -158,6 +158,7 @@ export function adjacentRuns(
     group.push(row);
     bytes += row.bytes;
     aborted += aborts;
+    if (row.reset !== undefined) close();
   }
   close();
   return groups;

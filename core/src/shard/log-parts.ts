@@ -1,5 +1,7 @@
+import type { AppendResult, TransactionEnd } from '../adapter.ts';
 import type { StorageError } from '../errors.ts';
 import type { WaitSet } from '../wait/waiter.ts';
+import type { AppendEntry } from './append-entry.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { LogView } from './log-view.ts';
@@ -22,6 +24,10 @@ export interface PhaseHost extends LogView {
   open: OpenSegment | undefined;
   unavailable: StorageError | undefined;
   readonly waiters: WaitSet;
+  ownAndRecover(): Promise<void>;
+  checkAdmission(): void;
+  enqueue(entry: AppendEntry): Promise<AppendResult>;
+  endTransaction(end: TransactionEnd): Promise<void>;
   requestRound(): void;
   refusal(): StorageError | undefined;
   lostOwnership(error: unknown): void;

@@ -28,6 +28,7 @@ export interface LogView {
   readonly committed: number;
   readonly lastStable: number;
   rewriting: boolean;
+  ingesting: string | undefined;
   copiesSwept: boolean;
   /** By segment, and apart from those of merges, which a failed archive must not delay. */
   erasureBackoffs: Backoffs | undefined;

@@ -4,6 +4,7 @@ import { Pace } from '../async/pace.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
+import { appliesRetention, retainedSince } from '../mirror/settings.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { TopicHold } from '../topics/hold.ts';
 import type { HeadRow, SegmentRow } from './chain.ts';
@@ -41,8 +42,8 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
 
 /** Rows at the front of the chain that its topic's retention no longer covers. */
 export function expiredRows(log: LogView, wall: number): SegmentRow[] {
-  const { cleanup, retention } = log.topic.settings;
-  if (cleanup === 'compact') return rowsBelowLogStart(log, log.logStart);
+  const { retention } = log.topic.settings;
+  if (!appliesRetention(log.topic)) return rowsBelowLogStart(log, log.logStart);
   const held = heldFrom(log);
   return rowsPastRetention(log, retention, wall).filter((row) => row.end <= held);
 }
@@ -62,7 +63,7 @@ function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], 
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const expired: SegmentRow[] = [];
   for (const row of log.rows) {
-    const isExpired = retention.ms >= 0 && row.appendMaxTs + retention.ms < wall;
+    const isExpired = retention.ms >= 0 && Math.max(row.appendMaxTs, retainedSince(log.topic)) + retention.ms < wall;
     // the remaining data must still be at least `retention.bytes`
     const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
     if ((!isExpired && !isOverSize && row.end > log.logStart) || !log.isDecided(row)) break;
@@ -74,14 +75,14 @@ function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], 
 
 export async function applyRetention(log: LogView): Promise<void> {
   const { environment } = log;
-  const { retention, cleanup } = log.topic.settings;
+  const { retention } = log.topic.settings;
   const wall = deletionTime(environment.clock);
   const { open } = log;
   // seal an open segment whose newest record has expired, so that it can be deleted
   if (
     open !== undefined &&
     open.stats.batches > 0 &&
-    cleanup !== 'compact' &&
+    appliesRetention(log.topic) &&
     retention.ms >= 0 &&
     open.stats.appendMaxTs + retention.ms < wall
   )

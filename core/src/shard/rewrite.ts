@@ -76,44 +76,13 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   await log.own();
   const { environment } = log;
   const { seq, id, head } = log.recorder.takeSeq();
-  const disk = ownDisk(environment, options.to);
-  const intent: CopyIntent = { id, instance: options.to.name, uid: environment.random.uuid(), ...disk };
-  const intentKey = `${copyPrefix(log.topic.id, log.index)}${String(seq).padStart(10, '0')}`;
-  // Meta may not know yet that a source is sealed, and recording that after the swap would bring the source back
-  await log.recorder.record({ head, otherPuts: [{ key: intentKey, value: intentCodec.encode(intent) }] });
-  const stats = new SegmentStats(log.topic.internal);
-  try {
-    const { start, isolated, sharing, mayUseReserve } = options;
-    const state = start?.state ?? (await readSegment(log, first, (reader) => reader.state(), options.unreadable));
-    const chunks = readRows(log, rows, { from: start?.offset ?? 0, unreadable: options.unreadable });
-    const transformed = options.transform === undefined ? chunks : options.transform(chunks);
-    const written = withStats(transformed, stats, options.progress);
+  const { stats, intent, intentKey } = await storeCopy(log, { seq, id, head }, options, async () => {
+    const { start, unreadable, transform } = options;
+    const state = start?.state ?? (await readSegment(log, first, (reader) => reader.state(), unreadable));
+    const chunks = readRows(log, rows, { from: start?.offset ?? 0, unreadable });
     const bytes = rows.reduce((sum, row) => sum + row.bytes, 0);
-    const range = { base: first.base, end: last.end, epoch: last.epoch, state, uid: intent.uid, bytes };
-    const result = await options.to.engine.ingest(
-      id,
-      {
-        ...range,
-        config: configOn(options.to.name, log.topic),
-        ...reserveFor(log.topic),
-        ...(mayUseReserve && { mayUseReserve }),
-        ...(isolated && { isolated }),
-        ...(sharing && { sharing }),
-      },
-      written,
-    );
-    if (result.bytes !== stats.bytes || result.crc !== stats.crc)
-      throw new StorageError(
-        'CORRUPT',
-        `ingested ${stats.bytes} bytes, the engine says ${result.bytes}, or their digests differ`,
-        { where: id },
-      );
-    await verifyCopy(options.to, id, range);
-  } catch (error) {
-    // nothing references the copy, so delete it; if that fails, the intent is swept later
-    await dropCopy(log, intent, intentKey).catch(() => {});
-    throw error;
-  }
+    return { base: first.base, end: last.end, epoch: last.epoch, state, bytes, chunks: transform?.(chunks) ?? chunks };
+  });
   const deleteAfter = Math.floor(deletionTime(environment.clock) + environment.tuning.deleteGraceMs);
   const replaced = rows.map((row) => {
     const kept = options.keepUntil?.(row);
@@ -124,7 +93,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
     seq,
     id,
     to: options.to,
-    disk,
+    disk: ownDisk(environment, options.to),
     stats,
     aborted: rows.flatMap((row) => row.aborted ?? []).filter(options.hasMarker ?? (() => true)),
     uncommitted: stillUncommitted(log, last),
@@ -146,6 +115,55 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   return isSwapped;
 }
 
+interface CopyContent extends Pick<IngestOptions, 'base' | 'end' | 'epoch' | 'state' | 'bytes'> {
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/** Stores and verifies a segment. The commit that adds it to the chain must delete `intentKey`. */
+export async function storeCopy(
+  log: LogView,
+  { seq, id, head }: ReturnType<LogView['recorder']['takeSeq']>,
+  options: RewriteOptions,
+  content: () => Promise<CopyContent>,
+): Promise<{ stats: SegmentStats; intent: CopyIntent; intentKey: string }> {
+  const { environment } = log;
+  const disk = ownDisk(environment, options.to);
+  const intent: CopyIntent = { id, instance: options.to.name, uid: environment.random.uuid(), ...disk };
+  const intentKey = `${copyPrefix(log.topic.id, log.index)}${String(seq).padStart(10, '0')}`;
+  // Meta may not know yet that a source is sealed, and recording that after the swap would bring the source back
+  await log.recorder.record({ head, otherPuts: [{ key: intentKey, value: intentCodec.encode(intent) }] });
+  const stats = new SegmentStats(log.topic.internal);
+  try {
+    const { isolated, sharing, mayUseReserve } = options;
+    const { chunks, ...range } = await content();
+    const result = await options.to.engine.ingest(
+      id,
+      {
+        ...range,
+        uid: intent.uid,
+        config: configOn(options.to.name, log.topic),
+        ...reserveFor(log.topic),
+        ...(mayUseReserve && { mayUseReserve }),
+        ...(isolated && { isolated }),
+        ...(sharing && { sharing }),
+      },
+      withStats(chunks, stats, options.progress),
+    );
+    if (result.bytes !== stats.bytes || result.crc !== stats.crc)
+      throw new StorageError(
+        'CORRUPT',
+        `ingested ${stats.bytes} bytes, the engine says ${result.bytes}, or their digests differ`,
+        { where: id },
+      );
+    await verifyCopy(options.to, id, range);
+  } catch (error) {
+    // nothing references the copy, so delete it; if that fails, the intent is swept later
+    await dropCopy(log, intent, intentKey).catch(() => {});
+    throw error;
+  }
+  return { stats, intent, intentKey };
+}
+
 /** The row's uncommitted transactions, without those committed since the segment was sealed. */
 function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransaction[] {
   const { uncommitted = [], end } = row;
@@ -161,7 +179,7 @@ function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransact
  * Deletes a copy whose swap was rejected. Another owner may have swept the intent before the copy existed.
  * @throws the given error
  */
-async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Promise<never> {
+export async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Promise<never> {
   if (isStorageError(error) && error.outcome === 'none') await to.engine.delete(id).catch(() => {});
   throw error;
 }
@@ -198,7 +216,12 @@ export async function sweepCopies(log: LogView): Promise<void> {
   const { entries } = await meta.list({ prefix: copyPrefix(log.topic.id, log.index), limit: 100 });
   // confirm ownership: a former owner could mistake the new owner's copy, about to be swapped in, for an orphan
   if (entries.length > 0) await log.confirm();
-  for (const entry of entries) await dropCopy(log, intentCodec.decode(entry.value, entry.key), entry.key);
+  for (const { key, value } of entries) {
+    const intent = intentCodec.decode(value, key);
+    // a mirror adds segments during the sweep
+    const isInUse = intent.id === log.ingesting || [...log.rows, ...log.deleting].some(({ id }) => id === intent.id);
+    if (!isInUse) await dropCopy(log, intent, key);
+  }
 }
 
 async function dropCopy(log: LogView, intent: CopyIntent, key: string): Promise<void> {
@@ -292,6 +315,7 @@ function replacement(
     ...(uncommitted.length > 0 ? { uncommitted } : {}),
     ...(made.erasedTo === undefined ? {} : { erasedTo: made.erasedTo }),
     ...(last.openFrom === undefined ? {} : { openFrom: last.openFrom }),
+    ...(last.reset && { reset: last.reset }),
     ...(last.endState === undefined ? {} : { endState: last.endState }),
     ...(made.compacted || rows.every((row) => row.compacted) ? { compacted: true } : {}),
     ...(made.archived || rows.every((row) => row.archived && row.instance === made.to.name) ? { archived: true } : {}),

@@ -2,6 +2,8 @@
  * Makes this node the owner of a shard: commits a new epoch to Meta and seals everything that an earlier owner left
  * open.
  */
+
+import type { Topic } from '../adapter.ts';
 import type { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isUnsealed, liveSegments, type SegmentRow } from './chain.ts';
@@ -22,6 +24,7 @@ interface Parts {
   readonly environment: ShardEnvironment;
   readonly store: ChainStore;
   readonly recorder: ChainRecorder;
+  readonly topic: Topic;
   readonly where: string;
 }
 
@@ -72,6 +75,10 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
     environment.counters.lostOffsets.value += recovered.lostOffsets;
     environment.logger.warn({ shard: parts.where, logStart }, 'records were lost with their storage');
   }
+  const isTailLost = (row: SegmentRow): boolean =>
+    row.state === 'LOST' && !rows.some(({ id, state }) => id === row.id && state === 'SEALED');
+  if (parts.topic.mirror !== undefined && recovered.changed.some(isTailLost))
+    await store.commit({ head: { mirror: { ...store.head.mirror, isLost: true } } });
   const puts = recovered.changed.filter((row) => kept.includes(row));
   const deletes = [...recovered.dropped, ...lost];
   const next = options.next === undefined ? undefined : recorder.newRow(options.next, options.epoch);

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { RobustError, StorageError } from '../errors.ts';
+import type { MirrorRow, Promoted } from '../mirror/state.ts';
 
 const MAGIC = 'robustmq snapshot';
 const VERSION = 1;
@@ -49,6 +50,10 @@ export interface SavedTopic {
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
+  /** @internal */
+  readonly mirror?: MirrorRow | undefined;
+  /** @internal */
+  readonly promoted?: Promoted | undefined;
   /** A list of {@link SavedSegment}, ordered by shard and offset. */
   readonly segments: readonly BlobRef[];
 }
@@ -70,6 +75,8 @@ export interface SavedSegment {
   readonly appendedAt: number;
   /** The cluster had lost these offsets. */
   readonly lost?: true;
+  /** @internal See `SegmentRow.reset`. */
+  readonly reset?: readonly number[];
   readonly chunks: readonly Chunk[];
 }
 

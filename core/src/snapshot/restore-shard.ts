@@ -9,6 +9,7 @@ import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import { StorageError } from '../errors.ts';
+import { resetRow, resetState } from '../mirror/reset.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../shard/chain.ts';
 import { sealedRow } from '../shard/recovery.ts';
@@ -143,8 +144,13 @@ class Chain {
       .catch((error: unknown) => Promise.reject(failure ?? error));
     if (stored.bytes !== stats.bytes || stored.crc !== stats.crc)
       throw new StorageError('CORRUPT', `engine ${row.instance} stored a wrong size or checksum`, { where: row.id });
+    let sealed = sealedRow(row, end, stats, this.#state, now);
+    if (segment.reset !== undefined) {
+      sealed = resetRow(sealed, this.#state, segment.reset);
+      this.#state = resetState(this.#state, segment.reset);
+    }
     this.rows.push({
-      ...sealedRow(row, end, stats, this.#state, now),
+      ...sealed,
       appendMaxTs: row.appendMaxTs,
       ...(epochs.length > 1 && { epochs }),
       ...(isArchiveTier(topic.settings, row.instance) && { archived: true }),

@@ -9,6 +9,7 @@ import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '
 import { RobustError } from '../errors.ts';
 import { META_LIMITS, type Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import { restoredMirror } from '../mirror/restored.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentIdPrefix, segmentKey } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { tableSettingsOf } from '../tables/settings.ts';
@@ -132,8 +133,16 @@ interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
   const { folder, manifest, meta, engines, policy, clock, random, tries } = parts;
-  const { name, id, shards } = saved;
-  const row = { id, name, shards: shards.length, overrides: restoredOverrides(saved, policy, engines) };
+  const { name, id, shards, promoted } = saved;
+  const mirror = saved.mirror && restoredMirror(saved.mirror);
+  const row = {
+    id,
+    name,
+    shards: shards.length,
+    overrides: restoredOverrides(saved, policy, engines),
+    mirror,
+    promoted,
+  };
   const topic = topicOf(row, policy);
   const { engine } = topic.settings;
   const former = saved.settings.engine;

@@ -7,6 +7,7 @@ import { NO_TABLE, TABLE_DIRECTORY, tableSettingsOf } from '../tables/settings.t
 import { internalEngine, isInternal } from '../topics/internal.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
+import { topicOf } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { SavedTopic } from './format.ts';
 
@@ -19,7 +20,7 @@ type Engines = ReadonlyMap<string, EngineInstance>;
  */
 export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engines: Engines): TopicOverrides {
   const { name, settings } = topic;
-  const resolved = resolveSettings(name, topic.overrides, policy).settings;
+  const resolved = topicOf({ ...topic, shards: settings.shards }, policy).settings;
   const { shards: _, table: _table, ...changed } = differences(settings, resolved);
   let overrides = mergeOverrides(topic.overrides, { ...changed, ...tableChanges(settings, resolved, engines) });
   if (!engines.has(settings.engine)) {

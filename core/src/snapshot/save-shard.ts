@@ -60,7 +60,8 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
         logStart = Math.min(now, cut.end);
       }
     const lost = state === 'LOST' ? ({ lost: true } as const) : {};
-    segments.push({ shard: shard.index, id, instance, base, end, epoch, appendedAt, ...lost, chunks });
+    const reset = rest.reset !== undefined && rest.end === end ? { reset: rest.reset } : {};
+    segments.push({ shard: shard.index, id, instance, base, end, epoch, appendedAt, ...lost, ...reset, chunks });
   }
   if (options.beforeCut !== undefined || shard.topic.settings.cleanup !== 'delete')
     await throwIfCompacted(shard, [...liveSegmentsOf(beforeCut), ...planned], cut.end, options);

@@ -148,6 +148,7 @@ interface SnapshotContext extends TakeOptions {
 
 interface TopicAtCut extends Topic {
   readonly overrides: TopicOverrides;
+  readonly stored: Pick<SavedTopic, 'mirror' | 'promoted'>;
 }
 
 /** A topic whose shards are being copied. */
@@ -172,11 +173,15 @@ class SnapshotAttempt {
 
   async run(): Promise<Omit<SnapshotManifest, 'name' | 'cluster' | 'server'>> {
     const { meta, clock, signal, nodes, blobs } = this.#parts;
-    await this.#openShards(await this.#topics());
+    const before = await this.#topics();
+    await this.#openShards(before);
     const cut = await cutLogs(nodes.ask, nodes.holder, () => sleep({ clock, signal }, ROUND_MS));
     const takenAt = Math.floor(clock.wall());
     // read after the cut, so that everything its records refer to exists
     const topics = await this.#topics();
+    const mirrors = new Set(before.flatMap(({ id, stored }) => (stored.mirror ? id : [])));
+    const promoted = topics.find(({ id, stored }) => stored.mirror === undefined && mirrors.has(id));
+    if (promoted !== undefined) throw snapshotDisturbedError(`the mirror ${promoted.name} was promoted`);
     const rows = await saveRows(meta, blobs);
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
     await this.#copy(topics.filter(isCompacted), cut);
@@ -196,7 +201,7 @@ class SnapshotAttempt {
     const { meta, storage } = this.#parts;
     const topics: TopicAtCut[] = [];
     for await (const { key, value } of rowsOf(meta, TOPICS)) {
-      const { id, name, shards, overrides } = topicCodec.decode(value, key);
+      const { id, name, shards, overrides, mirror, promoted } = topicCodec.decode(value, key);
       await this.#unlessDeleted(id, async () => {
         const topic = await this.#withRetries(name, async () => {
           const known = storage.topicById(id);
@@ -204,7 +209,7 @@ class SnapshotAttempt {
           const retryable = (await storage.isDeleted?.(id)) !== true;
           throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
         });
-        topics.push({ ...topic, overrides });
+        topics.push({ ...topic, overrides, stored: { mirror, promoted } });
       });
     }
     return topics;
@@ -274,13 +279,21 @@ class SnapshotAttempt {
   }
 
   async #finish(copy: TopicCopy): Promise<void> {
-    const { name, id, overrides, settings } = copy.topic;
+    const { name, id, overrides, settings, stored } = copy.topic;
     const shards = copy.shards.splice(0);
     delete copy.earlier;
     const all = shards.flatMap((shard) => shard.segments);
     const segments = await this.#parts.blobs.putList(all);
     for (const { chunks } of all) for (const { bytes } of chunks) this.#savedBytes += bytes;
-    this.#saved.push({ name, id, overrides, settings, shards: shards.map(({ bounds }) => bounds), segments });
+    this.#saved.push({
+      name,
+      id,
+      overrides,
+      settings,
+      shards: shards.map(({ bounds }) => bounds),
+      segments,
+      ...stored,
+    });
   }
 
   #reportProgress(bytes: number): void {

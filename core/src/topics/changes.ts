@@ -1,9 +1,12 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { AlterTopicOptions, CreateTopicOptions, Topic, TopicOverrides } from '../adapter.ts';
 import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
 import { featuresOfSettings } from '../cluster/features.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { requireFeature } from '../cluster/used-features.ts';
 import { isStorageError, StorageError } from '../errors.ts';
+import { checkMirrorChanges, checkMirrorEngines } from '../mirror/refusal.ts';
+import type { MirrorRow, TopicMirror } from '../mirror/state.ts';
 import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import {
@@ -19,6 +22,9 @@ import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkRequest, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
+/** How often a change of a mirror is tried while other nodes change the same row. */
+const MAX_TRIES = 10;
+
 /** Creates, alters and deletes topics. Each change is one commit to Meta, which is then applied to the table. */
 export class TopicChanges {
   readonly #environment: ShardEnvironment;
@@ -29,10 +35,10 @@ export class TopicChanges {
     this.#table = table;
   }
 
-  async create(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
+  async create(name: string, options: CreateTopicOptions = {}, mirror?: MirrorRow): Promise<Topic> {
     checkTopicName(name);
     if (isInternal(name)) throw new StorageError('TOPIC_INVALID', `${name} is reserved for an internal topic`);
-    return this.#create(name, options);
+    return this.#create(name, options, [name], mirror);
   }
 
   async internal(name: InternalTopic): Promise<Topic> {
@@ -97,7 +103,12 @@ export class TopicChanges {
   }
 
   /** @throws TOPIC_EXISTS if one of the topics in `absent` exists */
-  async #create(name: string, options: CreateTopicOptions, absent: readonly string[] = [name]): Promise<Topic> {
+  async #create(
+    name: string,
+    options: CreateTopicOptions,
+    absent: readonly string[] = [name],
+    mirror?: MirrorRow,
+  ): Promise<Topic> {
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
     checkRequest(overrides, settings, this.#environment, name);
@@ -105,7 +116,17 @@ export class TopicChanges {
     if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
     await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, settings.shards);
-    const row: TopicRow = { id: this.#environment.random.uuid(), name, shards: settings.shards, overrides };
+    const row: TopicRow = {
+      id: this.#environment.random.uuid(),
+      name,
+      shards: settings.shards,
+      overrides,
+      ...(mirror && { mirror }),
+    };
+    if (mirror !== undefined) {
+      this.#checkMirror(row);
+      await requireFeature(this.#environment, 'mirrors');
+    }
     if (name === PRESENCE_TOPIC) await requireFeature(this.#environment, 'mqtt-presence');
     for (const feature of featuresOfSettings(overrides)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return topicOf(row, this.#table.policy);
@@ -154,6 +175,7 @@ export class TopicChanges {
   async alter(name: string, changes: TopicOverrides, options: AlterTopicOptions = {}): Promise<Topic> {
     const known = this.#table.get(name);
     if (known === undefined) throw unknownTopic(name);
+    checkMirrorChanges(known.topic, changes);
     checkShards(changes, known.topic);
     const row: TopicRow = {
       ...known.row,
@@ -167,6 +189,7 @@ export class TopicChanges {
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, row.shards - known.row.shards);
+    checkMirrorEngines(changed, this.#environment.engines);
     checkInternalCleanup(known.topic, settings);
     const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
     if (weaker !== undefined && options.allowWeakerDurability !== true)
@@ -175,9 +198,44 @@ export class TopicChanges {
       });
     for (const feature of featuresOfSettings(changes)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return changed;
+    return this.#replace(row, known.revision);
+  }
+
+  /** Changes a mirror's row as it is in Meta now. Any other topic is left as it is. @throws TOPIC_UNKNOWN */
+  async changeMirror(
+    { id, name }: Topic,
+    change: (row: TopicRow, mirror: MirrorRow, resolved: TopicMirror) => TopicRow,
+  ): Promise<Topic> {
+    for (let tries = 1; ; tries++) {
+      const known = (await this.#load(name)) && this.#table.byId(id);
+      if (known === undefined) throw unknownTopic(name);
+      const { row: before, topic, revision } = known;
+      if (before.mirror === undefined || topic.mirror === undefined) return topic;
+      const row = change(before, before.mirror, topic.mirror);
+      if (isDeepStrictEqual(topicCodec.encode(row), topicCodec.encode(before))) return topic;
+      if (row.shards > before.shards || (row.mirror ?? before.mirror).settings !== before.mirror.settings) {
+        this.#checkMirror(row);
+        this.#checkShardLimit(name, row.shards - before.shards);
+      }
+      try {
+        return await this.#replace(row, revision);
+      } catch (error) {
+        if (!isStorageError(error, 'META_GUARD_FAILED') || tries >= MAX_TRIES) throw error;
+      }
+    }
+  }
+
+  #checkMirror(row: TopicRow): void {
+    const topic = topicOf(row, this.#table.policy);
+    checkRequest({ ...topic.mirror?.taken, shards: row.shards }, topic.settings, this.#environment, row.name);
+    checkMirrorEngines(topic, this.#environment.engines);
+  }
+
+  async #replace(row: TopicRow, revision: number): Promise<Topic> {
+    const { name } = row;
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
-      guards: [{ key: topicKey(name), revision: known.revision }],
+      guards: [{ key: topicKey(name), revision }],
       puts: [{ key: topicKey(name), value: topicCodec.encode(row) }],
     });
     if (!result.ok)

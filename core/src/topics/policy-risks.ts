@@ -70,7 +70,10 @@ interface LostProtection {
  * no longer the first match, does not.
  */
 function lostProtections(before: Topic, after: Topic): LostProtection[] {
-  const fellBack = (path: string): boolean => before.origins[path] !== 'default' && after.origins[path] === 'default';
+  // a mirror's defaults are the settings of its source
+  const isDefault = ({ origins, mirror }: Topic, path: string): boolean =>
+    origins[path] === 'default' || valueAt(mirror?.taken, path) !== undefined;
+  const fellBack = (path: string): boolean => !isDefault(before, path) && isDefault(after, path);
   const lost: LostProtection[] = [];
   const add = (path: string, from: unknown, to: unknown): void => {
     lost.push({ path, text: `${path} would fall back from ${from} in ${before.origins[path]} to the default ${to}` });

@@ -10,9 +10,11 @@ import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../a
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import { resolveMirror } from '../mirror/settings.ts';
+import type { MirrorRow, Promoted } from '../mirror/state.ts';
 import { isInternal } from './internal.ts';
 import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
-import { resolveSettings } from './settings.ts';
+import { mergeOverrides, resolveSettings } from './settings.ts';
 import { instancesOf } from './tiers.ts';
 
 export interface TopicRow {
@@ -20,13 +22,16 @@ export interface TopicRow {
   readonly name: string;
   readonly shards: number;
   readonly overrides: TopicOverrides;
+  readonly mirror?: MirrorRow | undefined;
+  readonly promoted?: Promoted | undefined;
 }
 
 export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
-  const { id, name, shards, overrides } = json;
+  const { id, name, shards } = json;
   if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
     throw new Error('a field is missing');
-  return { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // validated before it was written
+  const { overrides, mirror, promoted } = json as Partial<TopicRow>; // validated before it was written
+  return { id, name, shards, overrides: overrides ?? {}, ...(mirror && { mirror }), ...(promoted && { promoted }) };
 });
 
 export const TOPICS = 'topic/';
@@ -44,7 +49,10 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
 }
 
 /** Resolves a row into the topic that brokers see, using the given policy. */
-export function topicOf({ id, name, shards, overrides }: TopicRow, policy: PolicyWithHolds): Topic {
+export function topicOf(row: TopicRow, policy: PolicyWithHolds): Topic {
+  const { id, name, shards, promoted } = row;
+  const mirror = row.mirror && resolveMirror(row.mirror, resolveSettings(name, row.overrides, policy), policy);
+  const overrides = mirror === undefined ? row.overrides : mergeOverrides(mirror.taken, row.overrides);
   const { settings, origins } = resolveSettings(name, overrides, policy);
   const { annotations } = overrides;
   return {
@@ -56,6 +64,8 @@ export function topicOf({ id, name, shards, overrides }: TopicRow, policy: Polic
     origins,
     // merged annotations contain no null
     ...(annotations !== undefined && { annotations: annotations as Record<string, string> }),
+    ...(mirror && { mirror }),
+    ...(promoted && { promoted }),
   };
 }
 

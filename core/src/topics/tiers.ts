@@ -52,3 +52,11 @@ export function usableColderTiers(
   }
   return usable;
 }
+
+/** The largest batch that a topic's engine and all its tiers accept. */
+export function maxBatchBytesOf(
+  settings: TopicSettings,
+  engines: ReadonlyMap<string, { readonly capabilities: { readonly maxBatchBytes: number } }>,
+): number {
+  return Math.min(...instancesOf(settings).flatMap((name) => engines.get(name)?.capabilities.maxBatchBytes ?? []));
+}

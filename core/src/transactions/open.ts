@@ -46,6 +46,13 @@ export class OpenTransactions {
     return this.#open?.get(producerId)?.first;
   }
 
+  without(producerIds: readonly number[]): OpenTransactions {
+    const rest = new OpenTransactions();
+    rest.#open = new Map(this.#open);
+    for (const id of producerIds) rest.#open.delete(id);
+    return rest;
+  }
+
   /** Applies one committed batch. @returns the transaction that the batch aborted, if any */
   apply(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
     const { producerId, baseOffset, producerEpoch } = header;

@@ -11,7 +11,7 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { isShardLimitError } from '@robustmq/core/internal';
+import { isShardLimitError, mirrorRefusal } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -63,6 +63,8 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const name = topicNameOf(identity.vhost, identity.name);
   const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
   if (isCreatedFor(topic, identity)) return;
+  const mirrored = mirrorRefusal(topic);
+  if (mirrored !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(mirrored));
   if (intakeRefusal(topic) !== undefined || topic.shards <= rules.maxPriority)
     throw new AmqpError(
       'PRECONDITION_FAILED',

@@ -13,6 +13,7 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
+import { mirrorRefusal } from '@robustmq/core/internal';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { keyOf } from '../state/record-format.ts';
@@ -188,6 +189,7 @@ export class DeadLetters {
       if (storage.topic(name) === undefined) checkDeadLetterAuthor(authorizer, topic, 'create', name);
     }
     const target = name === undefined ? undefined : await this.#ensureTopic(name);
+    if (target?.mirror !== undefined) throw mirrorRefusal(target);
     const { kind, name: consumer } = partsOf(queue);
     const left = new Map(messages.map((message) => [message.offset, message]));
     const end = async (offset: number, letter?: DeadLetterRecord): Promise<void> => {

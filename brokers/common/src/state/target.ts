@@ -6,6 +6,7 @@ import {
   type Shard,
   StorageError,
 } from '@robustmq/core';
+import { mirrorRefusal } from '@robustmq/core/internal';
 import { retryUntil } from '../retry-until.ts';
 import { intakeRefusal } from '../topics/intake-topic.ts';
 import { whereOf } from './errors.ts';
@@ -102,7 +103,7 @@ export function endNotedTransaction(shard: Shard, { producerId, committedFrom }:
  */
 export function validateRecord({ shard, record }: Publish): StorageError | undefined {
   const { internal, settings } = shard.topic;
-  const refusal = intakeRefusal(shard.topic);
+  const refusal = mirrorRefusal(shard.topic) ?? intakeRefusal(shard.topic);
   if (refusal !== undefined) return refusal;
   if (settings.cleanup !== 'delete' && !internal && record.key === null)
     return new StorageError('KEY_MISSING', 'the topic is compacted, and the message has no key', {

@@ -2,6 +2,7 @@ import { recordsAt } from '@robustmq/broker-common';
 import { StorageError, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test, vi } from 'vitest';
+import { mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { numbered } from '../../../../test/support/bridge-site.ts';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { startOn } from '../start-broker.ts';
@@ -126,6 +127,14 @@ test('an incoming name whose queue stays full holds the others back for a minute
   await expect.poll(() => hub.received('puback')).toHaveLength(3);
   expect(await letters()).toEqual(['full/a', 'full/b']);
   await expect.poll(info).toMatchObject({ isStalled: false, received: 1 });
+});
+
+test('an incoming message for a mirror becomes a dead letter at once', async () => {
+  const { storage, hub, letters } = await open({}, {}, 'in');
+  await mirrorOn(storage, 'full');
+  hub.send({ cmd: 'publish', topic: 'full/a', payload: 'refused', qos: 1, messageId: 1 });
+  await expect.poll(() => hub.received('puback')).toHaveLength(1);
+  expect(await letters()).toEqual(['refused']);
 });
 
 test('a retained message that was set aside does not replace a later one', async () => {

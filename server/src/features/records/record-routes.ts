@@ -1,7 +1,7 @@
 import { hasSchema, Schemas, shardOf } from '@robustmq/broker-common';
 import { intakeRefusal, priorityShardOf } from '@robustmq/broker-common/internal';
 import { Pace, type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { encodeBatchPaced } from '@robustmq/core/internal';
+import { encodeBatchPaced, mirrorRefusal } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -63,7 +63,7 @@ function recordRoutes(app: FastifyInstance, context: AdminContext): void {
         await context.services
           .get(Schemas)
           .check(topic, await new Pace(context.clock).map(records, (record) => fromJson(record, 0)), request.client);
-      const refusal = intakeRefusal(topic);
+      const refusal = mirrorRefusal(topic) ?? intakeRefusal(topic);
       if (refusal !== undefined) throw refusal;
       return { written: await append(context, topic, records) };
     },

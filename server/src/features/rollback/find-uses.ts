@@ -50,6 +50,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
   disposable: ({ nodes }) => nodes().flatMap(([id, row]) => (row.isDisposable === true ? `node ${id}` : [])),
   machines: ({ nodes }) => nodes().flatMap(([id, row]) => (row.machine === undefined ? [] : `node ${id}`)),
+  mirrors: ({ storage }) => [...storage.topics()].flatMap(({ name, mirror }) => (mirror ? `topic ${name}` : [])),
   'mqtt-only-rules': ({ access }) =>
     [...access.rules()].flatMap((rule) => (rule.mqttOnly === true ? `rule ${rule.name} of ${rule.user}` : [])),
   'mqtt-presence': ({ config, storage, access }) => {

@@ -15,6 +15,10 @@ export const ERRORS: Explanations = {
     means: "The topic's name or one of its settings is invalid; the message says which.",
     todo: 'A name has at most 249 letters, digits, dots, _ and -; docs/configuration.md lists the settings.',
   },
+  TOPIC_MIRRORED: {
+    means: 'The topic mirrors a topic of another cluster, so it is read-only.',
+    todo: 'Write to the source, or make the topic writable with `robust-server mirror promote`.',
+  },
   SHARD_UNKNOWN: {
     means: 'The topic has no shard with this number.',
     todo: 'Shards are numbered from 0 to the shard count minus one.',

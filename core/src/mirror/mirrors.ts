@@ -1,0 +1,168 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
+import { isStorageError, StorageError } from '../errors.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { headCodec, headKey } from '../shard/chain.ts';
+import type { ShardEnvironment } from '../shard/environment.ts';
+import type { ShardLog } from '../shard/log.ts';
+import { heldFrom, trimTo } from '../shard/retention.ts';
+import type { Shards } from '../shard/shards.ts';
+import { servicesOf } from '../shared-services.ts';
+import type { TopicChanges } from '../topics/changes.ts';
+import { mergeOverrides } from '../topics/settings.ts';
+import { appliesRetention } from './settings.ts';
+import type { MirrorOrigin, MirrorPosition, MirrorPromotion, MirrorRow, MirrorStop, SourceSettings } from './state.ts';
+
+export interface SourceTopic {
+  readonly shards: number;
+  readonly settings: SourceSettings;
+}
+
+/** @throws NOT_SUPPORTED for a program's own adapter */
+export function mirrorsOf(storage: StorageAdapter): Mirrors {
+  const mirrors = servicesOf(storage).get(Mirrors);
+  if (mirrors === undefined) throw new StorageError('NOT_SUPPORTED', 'this storage cannot hold mirrored topics');
+  return mirrors;
+}
+
+/**
+ * What a follower does to mirrored topics, besides `Shard.copy`. Their state is in `Topic.mirror`, and
+ * `StorageAdapter.watch` reports its changes. Every call can be repeated.
+ *
+ * Calls that take a topic work on any node, and leave a topic that is not a mirror as it is. Calls that take a shard
+ * work only on its owner, and otherwise throw NOT_OWNER.
+ */
+export class Mirrors {
+  readonly #environment: ShardEnvironment;
+  readonly #changes: TopicChanges;
+  readonly #shards: Shards;
+
+  constructor(environment: ShardEnvironment, changes: TopicChanges, shards: Shards) {
+    this.#environment = environment;
+    this.#changes = changes;
+    this.#shards = shards;
+  }
+
+  /**
+   * Only a new topic can be a mirror, so a promoted one never follows again.
+   * @throws as `createTopic`; NOT_SUPPORTED if the engine is not durable, or a node's release lacks mirrors
+   */
+  create(name: string, origin: MirrorOrigin, { shards, settings }: SourceTopic): Promise<Topic> {
+    const { source, clusterId, topicId } = origin;
+    return this.#changes.create(name, { overrides: { shards } }, { source, clusterId, topicId, settings });
+  }
+
+  /** Adds shards, and replaces the source's settings. Costs nothing if neither has changed. @throws as `alterTopic` */
+  async update(topic: Topic, { shards = 0, settings }: Partial<SourceTopic>): Promise<Topic> {
+    if (shards <= topic.shards && (!settings || isDeepStrictEqual(settings, topic.mirror?.settings))) return topic;
+    return await this.#changes.changeMirror(topic, (row, mirror) => ({
+      ...row,
+      ...(shards > row.shards && { shards, overrides: { ...row.overrides, shards } }),
+      mirror: { ...mirror, settings: settings ?? mirror.settings },
+    }));
+  }
+
+  /** A mirror that is already stopped keeps its first cause. */
+  stop(topic: Topic, stop: MirrorStop): Promise<Topic> {
+    return this.#change(topic, (mirror) => ({ stop: stop.cause === 'lost' ? stop : (mirror.stop ?? stop) }));
+  }
+
+  /**
+   * @param acceptedGaps stored for the shards' owners, which then call {@link skipTo}
+   * @throws SEGMENT_LOST if the mirror has lost records here
+   */
+  resume(topic: Topic, acceptedGaps?: MirrorRow['acceptedGaps']): Promise<Topic> {
+    return this.#change(topic, (mirror) => {
+      if (mirror.stop?.cause === 'lost') throw new StorageError('SEGMENT_LOST', mirror.stop.message);
+      return { stop: undefined, acceptedGaps: acceptedGaps ?? mirror.acceptedGaps };
+    });
+  }
+
+  /**
+   * Waits for the copies in flight. Call it before the first fetch and after any error.
+   * @throws SEGMENT_LOST after a loss here, for which it stops the mirror; why the shard is unavailable
+   */
+  async position(shard: Shard): Promise<MirrorPosition> {
+    const log = this.#logOf(shard);
+    try {
+      return await log.copier.position();
+    } catch (error) {
+      if (isStorageError(error, 'SEGMENT_LOST') && log.store.head.mirror?.isLost)
+        await this.stop(log.topic, { cause: 'lost', message: error.message });
+      throw error;
+    }
+  }
+
+  /**
+   * Moves the log's end forward to the source's log start, which may be inside a batch. An empty log then starts there.
+   * Any other gets a gap, which aborts its open transactions.
+   */
+  async skipTo(shard: Shard, offset: number): Promise<void> {
+    await this.#logOf(shard).copier.skipTo(offset);
+  }
+
+  /**
+   * Deletes what the source has deleted, unless the topic has its own retention. It stops at what a table still needs,
+   * so call it periodically. Costs nothing if there is nothing to delete.
+   */
+  async followLogStart(shard: Shard, sourceStart: number): Promise<void> {
+    const log = this.#logOf(shard);
+    await log.opened();
+    if (log.topic.mirror?.state !== 'following' || appliesRetention(log.topic)) return;
+    if (this.#environment.pause.isRetentionPaused || sourceStart <= log.logStart) return;
+    await trimTo(log, Math.min(sourceStart, heldFrom(log), log.lastStable));
+  }
+
+  /**
+   * Aborts the transactions whose markers the source has lost, without using an offset. Pass the offsets of one fetch
+   * response, after the `copy` of its batches. Does nothing, cheaply, unless the log has reached that high watermark
+   * and has an open transaction below that last stable offset.
+   */
+  async endOrphans(shard: Shard, source: { readonly lastStable: number; readonly committed: number }): Promise<void> {
+    const log = this.#logOf(shard);
+    if (log.committed >= source.committed && log.lastStable < source.lastStable)
+      await log.copier.abortBelow(source.lastStable);
+  }
+
+  /** Step 1, which cannot be undone. Copying continues, and writes are still refused. */
+  beginPromotion(topic: Topic, { id, isForced }: MirrorPromotion): Promise<Topic> {
+    return this.#change(topic, ({ promotion }) => ({
+      promotion: { id, isForced: isForced || promotion?.isForced === true },
+    }));
+  }
+
+  /** Step 2, for each shard: ends copying, aborts open transactions and forgets the source's producers. */
+  async promoteShard(shard: Shard): Promise<void> {
+    await this.#logOf(shard).copier.promote();
+  }
+
+  /** By shard, from Meta: where its copied records end, or undefined until it has finished step 2. */
+  async promotedEnds({ id, shards }: Topic): Promise<(number | undefined)[]> {
+    const ends = new Map<string, number | undefined>();
+    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`)) {
+      const { mirror } = headCodec.decode(value, key);
+      if (mirror?.isPromoted) ends.set(key, mirror.end);
+    }
+    return Array.from({ length: shards }, (_, index) => ends.get(headKey(id, index)));
+  }
+
+  /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */
+  async finishPromotion(topic: Topic): Promise<boolean> {
+    const ends = (await this.promotedEnds(topic)).filter((end) => end !== undefined);
+    const at = Math.floor(this.#environment.clock.wall());
+    const changed = await this.#changes.changeMirror(topic, (row, { source, clusterId, topicId }, resolved) => {
+      if (ends.length < row.shards) return row;
+      const promoted = { source, clusterId, topicId, at, ends, hadOwnRetention: resolved.hasOwnRetention };
+      return { ...row, overrides: mergeOverrides(resolved.taken, row.overrides), mirror: undefined, promoted };
+    });
+    return changed.mirror === undefined;
+  }
+
+  #change(topic: Topic, change: (mirror: MirrorRow) => Partial<MirrorRow>): Promise<Topic> {
+    return this.#changes.changeMirror(topic, (row, mirror) => ({ ...row, mirror: { ...mirror, ...change(mirror) } }));
+  }
+
+  #logOf({ topic, index }: Shard): ShardLog {
+    return this.#shards.shard(topic, index).log;
+  }
+}

@@ -1,0 +1,16 @@
+import type { MirrorRow, MirrorStop } from './state.ts';
+
+const RESTORED: MirrorStop = {
+  cause: 'restored',
+  message: 'the mirror was restored from a snapshot. Check that its source is the same, and run `mirror resume`',
+};
+/** Its shards may end in abort markers, at offsets where the source has records. */
+const HALF_PROMOTED: MirrorStop = {
+  cause: 'lost',
+  message: 'the snapshot was taken during a promotion. Promote the topic by force, or delete it to copy it again',
+};
+
+/** A mirror from a snapshot is stopped. */
+export function restoredMirror({ source, clusterId, topicId, settings, stop, promotion }: MirrorRow): MirrorRow {
+  return { source, clusterId, topicId, settings, stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED };
+}

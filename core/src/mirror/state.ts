@@ -1,0 +1,94 @@
+/** What Meta stores about a mirror. It is apart from the topic's overrides, so no request can set or remove it. */
+
+/** What a mirrored topic follows. */
+export interface MirrorOrigin {
+  /** The source's name in the configuration. */
+  readonly source: string;
+  readonly clusterId: string;
+  /** The topic's id at the source. Empty if the source is too old to have topic ids. */
+  readonly topicId: string;
+}
+
+/** The source's settings. Each applies unless the topic or a rule sets it, and stays after the promotion. */
+export interface SourceSettings {
+  readonly retention?: { readonly ms?: number; readonly bytes?: number };
+  readonly segment?: { readonly bytes?: number; readonly ms?: number };
+  readonly cleanup?: 'delete' | 'compact' | 'compact,delete';
+  readonly deleteRetentionMs?: number;
+  readonly minCompactionLagMs?: number;
+  readonly maxCompactionLagMs?: number;
+  readonly minDirtyRatio?: number;
+  readonly maxMessageBytes?: number;
+  readonly annotations?: Readonly<Record<string, string>>;
+}
+
+export interface MirrorStop {
+  /** Core sets `restored` (from a snapshot) and `lost` (records were lost here). The follower names the others. */
+  readonly cause: string;
+  /** What happened and what to do. */
+  readonly message: string;
+}
+
+export interface MirrorPromotion {
+  /** The same for topics that are promoted together. */
+  readonly id: string;
+  readonly isForced: boolean;
+}
+
+/** In the topic's row, until the promotion is finished. */
+export interface MirrorRow extends MirrorOrigin {
+  readonly settings: SourceSettings;
+  /** While this is set, nothing is copied, even during a promotion. */
+  readonly stop?: MirrorStop | undefined;
+  readonly promotion?: MirrorPromotion;
+  /** By shard: the offset up to which an operator has accepted that the source deleted unread records. */
+  readonly acceptedGaps?: Readonly<Record<number, number>> | undefined;
+}
+
+/** `Topic.mirror`. */
+export interface TopicMirror extends MirrorRow {
+  readonly state: 'following' | 'stopped' | 'promoting';
+  /** The part of `settings` that is in effect. */
+  readonly taken: SourceSettings;
+  /** The topic or a rule sets a retention. Otherwise only what the source has deleted is deleted. */
+  readonly hasOwnRetention: boolean;
+}
+
+/** `Topic.promoted`: the topic was a mirror. */
+export interface Promoted extends MirrorOrigin {
+  /** Wall time in ms. */
+  readonly at: number;
+  /** By shard: where the copied records end. */
+  readonly ends: readonly number[];
+  readonly hadOwnRetention: boolean;
+}
+
+/** In the head row of a mirrored shard. */
+export interface MirrorHead {
+  /** The source's latest leader epochs, each with its first offset. They are stored before their batches. */
+  readonly epochs?: readonly { readonly epoch: number; readonly base: number }[];
+  /** Recovery has skipped offsets, so the log's end is no longer a position in the source. */
+  readonly isLost?: true;
+  /** Where the copied records end. Set when the shard's promotion begins. */
+  readonly end?: number;
+  readonly isPromoted?: true;
+}
+
+export interface CopyOptions {
+  /** The offset that was fetched. Offsets from here on that no batch covers do not exist at the source. */
+  readonly from: number;
+  /** Set this if the source has nothing between the last batch and this offset. */
+  readonly end?: number;
+}
+
+/** Where a shard continues to copy. */
+export interface MirrorPosition {
+  readonly logStart: number;
+  /** The offset to fetch. */
+  readonly end: number;
+  /** The source's leader epoch of the last copied batch. -1 if there is none, and after a snapshot restore. */
+  readonly sourceEpoch: number;
+  /** The shard's promotion has begun, so it takes no more copies. */
+  readonly isClosed: boolean;
+  readonly isPromoted: boolean;
+}
