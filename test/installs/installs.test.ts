@@ -75,7 +75,7 @@ test.each([
   ['npm-11', 22, 'npm install --ignore-scripts ', NPX, 'node entries.mjs --aliases'],
   ['npm-12', 24, 'npm install ', NPX, 'node entries.mjs --aliases'],
   ['pnpm-10', 22, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
-  ['pnpm-11', 24, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
+  ['pnpm-11', 24, 'pnpm add --ignore-scripts ', 'pnpm exec robust-server', 'node entries.mjs'],
   ['yarn-1', 24, 'yarn add ', 'yarn --silent robust-server', 'node entries.mjs --aliases'],
   ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'yarn node entries.mjs'],
 ] as const)('%s on Node %i installs the tarball, and runs a node', async (manager, node, install, command, program) => {

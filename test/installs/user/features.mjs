@@ -1,5 +1,6 @@
 // Uses the features that find a file or a library at run time, which bundling could break.
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
 import { globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withNode } from './with-node.mjs';
@@ -10,14 +11,16 @@ const SCHEMAS = {
   'a.proto': 'syntax = "proto3"; message A {}',
 };
 
-mkdirSync('node_modules/robust-engine-third');
-writeFileSync('node_modules/robust-engine-third/package.json', '{ "type": "module", "exports": "./engine.js" }');
+const manifest = { name: 'robust-engine-third', version: '1.0.0', type: 'module', exports: './engine.js' };
+mkdirSync('third');
+writeFileSync('third/package.json', JSON.stringify({ ...manifest, peerDependencies: { '@robustmq/core': '^0.1.0' } }));
 writeFileSync(
-  'node_modules/robust-engine-third/engine.js',
+  'third/engine.js',
   `import { defineEngine } from '@robustmq/core/engine';
   import memory from '@robustmq/engine-memory';
   export default defineEngine({ ...memory, name: 'third' });`,
 );
+execSync('npm pack --silent ./third && npm install --ignore-scripts ./robust-engine-third-1.0.0.tgz');
 // outside the project, so that the engine must be found from the server's own folder
 writeFileSync('../robust.yaml', 'engines: { mine: { use: third } }');
 
