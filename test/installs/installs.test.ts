@@ -77,7 +77,7 @@ test.each([
   ['pnpm-10', 22, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
   ['pnpm-11', 24, 'pnpm add --ignore-scripts ', 'pnpm exec robust-server', 'node entries.mjs'],
   ['yarn-1', 24, 'yarn add ', 'yarn --silent robust-server', 'node entries.mjs --aliases'],
-  ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'yarn node entries.mjs'],
+  ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'node entries.mjs --aliases'],
 ] as const)('%s on Node %i installs the tarball, and runs a node', async (manager, node, install, command, program) => {
   const project = newProject(manager, node).withPrograms();
   await project.run(install + tarball);
