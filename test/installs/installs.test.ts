@@ -116,6 +116,19 @@ test.each([
   expect(await project.run(`${NPX} --version --commit`)).toContain(commit.slice(0, 8));
 });
 
+test.each([20, 24] as const)('the examples of robustmq/testing pass on Node %i, and leave no data', async (node) => {
+  const project = newProject('npm-10', node);
+  cpSync(join(ROOT, 'examples/broker-in-tests'), project.folder, { recursive: true });
+  const [, manual = ''] = /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/testing.md'), 'utf8')) ?? [];
+  project.write('vitest/manual.test.mts', manual);
+  await project.run(`npm install --save-dev ${tarball}`);
+  // npm scripts would run on the Node that the package installs
+  await project.run('rm node_modules/.bin/node && mkdir temporary');
+  expect(await project.run('npm exec -c "node -v"')).toContain(`v${node}.`);
+  await project.run('npm test', { TMPDIR: join(project.folder, 'temporary') });
+  expect(await project.run('ls temporary')).not.toContain('robustmq-test-');
+});
+
 function newProject(manager: string, node: 20 | 22 | 24): Project {
   const folder = mkdtempSync(join(home, 'user-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

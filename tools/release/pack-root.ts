@@ -5,6 +5,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } fr
 import { dirname, join, relative, resolve } from 'node:path';
 import { COMMIT } from '../../server/src/commit.ts';
 import { BUNDLE, bundle } from './bundle.ts';
+import { writeCommonJsTesting } from './commonjs.ts';
 import { licensePage } from './licenses.ts';
 import { type RootLayout, rootLayout } from './root-layout.ts';
 
@@ -18,6 +19,7 @@ for (const [file, { fileName }] of entries) {
 }
 for (const each of layout.packages) stagePackage(each);
 for (const file of layout.entryPoints.values()) copyDeclarations(file);
+await writeCommonJsTesting();
 write('built/THIRD-PARTY.md', licensePage(chunks.flatMap(({ moduleIds }) => moduleIds.map((id) => relative('.', id)))));
 
 /** Writes a package's assets, and the manifest by which programs beside the root package import `@robustmq/NAME`. */

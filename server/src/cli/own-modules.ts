@@ -1,15 +1,23 @@
 import { type ResolveFnOutput, registerHooks } from 'node:module';
 
 const ROOT = new URL('../../../', import.meta.url).href;
+/** Where the root package has its code. */
+const BUNDLE = `${ROOT}bundle/`;
 const OWN_SOURCE = /^(core|meta|server|brokers\/[a-z]+|engines\/(local-file|memory|segment-store))\/src\//;
 
 /**
  * For each of about two thousand imports, Node looks up the file's real path and its package on disk, which takes a
- * tenth of the startup time. Both are already known for this repository's sources. Plug-ins and libraries are resolved
- * as usual.
+ * tenth of the startup time. Both are already known for this repository's sources and for the root package's bundle.
+ * Plug-ins and libraries are resolved as usual.
  */
 export function resolveOwnModulesFast(): void {
-  if (!import.meta.url.endsWith('.ts')) return;
+  if (import.meta.url.endsWith('.ts')) resolveSources();
+  // these hooks are tested only on the Node that a clone uses, and without Yarn's own hooks
+  else if (ROOT.endsWith('/built/') && process.version.startsWith('v24.') && process.versions.pnp === undefined)
+    resolveBundle();
+}
+
+function resolveSources(): void {
   const packages = new Map<string, ResolveFnOutput>();
   registerHooks({
     resolve(specifier, context, next) {
@@ -23,5 +31,14 @@ export function resolveOwnModulesFast(): void {
       packages.set(specifier, resolved);
       return resolved;
     },
+  });
+}
+
+function resolveBundle(): void {
+  registerHooks({
+    resolve: (specifier, context, next) =>
+      context.parentURL?.startsWith(BUNDLE) === true && /^\.\/[\w-]+\.js$/.test(specifier)
+        ? { url: BUNDLE + specifier.slice('./'.length), format: 'module', shortCircuit: true }
+        : next(specifier, context),
   });
 }
