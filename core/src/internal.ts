@@ -70,6 +70,7 @@ export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from './config/insecure-schema.ts';
 export { redactUrl, SECRET_MASK } from './config/redact-url.ts';
 export { INSTANCE_NAME } from './config/schema.ts';
+export type { SourceConfig } from './config/sources-schema.ts';
 export { findUnusableSettings } from './config/unusable.ts';
 export { machineTime } from './deletion-clock.ts';
 export { type Receiver, readDirectly } from './direct-socket.ts';

@@ -183,6 +183,18 @@ export const ERRORS: Explanations = {
       'The process, Meta or an engine has failed in a way that only a restart cures. /livez fails, and the node stops.',
     todo: 'Check the log. A supervisor should restart the node; acknowledged records are kept.',
   },
+  SOURCE_DENIED: {
+    means: "A mirror's source refused the login, or the user lacks a permission there.",
+    todo: "Check the source's `sasl` settings. Its user needs Read and DescribeConfigs on the topics, and Describe on the groups.",
+  },
+  SOURCE_INCOMPATIBLE: {
+    means: "A mirror's source sent an invalid response, or lacks a request version that the mirror needs.",
+    todo: 'Check that the address is a listener of Kafka 1.0 or later, and set `tls` if it uses TLS.',
+  },
+  SOURCE_UNAVAILABLE: {
+    means: "A mirror's source cannot be reached, or cannot answer now. The mirror keeps trying.",
+    todo: 'Check that every broker here reaches the addresses that the source advertises, and that `tls` and `sasl` match its listener.',
+  },
   START_INTERRUPTED: {
     means: 'The node was told to stop during startup; the message says what it was opening.',
     todo: 'Nothing, if the stop was intended. If that step never finishes, check the plug-in or disk that it uses.',

@@ -162,6 +162,8 @@ function settingsTable(schema: Keywords): string {
       }
       rows.push(`| \`${path}${name}\` | ${kindOf(keywords)} | ${defaultOf(keywords)} | ${what} |`);
       walk(ofItems, `${path}${name}[].`);
+      const entry = recordOf(keywords.additionalProperties);
+      if (entry.additionalProperties === false) walk(recordOf(entry.properties), `${path}${name}.NAME.`);
     }
   };
   walk(recordOf(schema.properties), '');
@@ -178,7 +180,8 @@ function kindOf({ type, unit, localPath, enum: choices, minimum, maximum }: Keyw
     object: 'map',
     array: 'list',
   };
-  const plain = localPath === true ? 'path' : (names[String(type)] ?? String(type));
+  const types = [type].flat().map((one) => names[String(one)] ?? String(one));
+  const plain = localPath === true ? 'path' : types.join(' or ');
   const kind = unit === 'ms' ? 'duration' : unit === 'bytes' ? 'size' : plain;
   const show = (value: unknown): string =>
     isUnit(unit) && typeof value === 'number' ? formatUnit(unit, value) : String(value);

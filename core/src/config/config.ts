@@ -10,6 +10,7 @@ import type { AccessValues } from './access-schema.ts';
 import type { ClusterValues } from './cluster-schema.ts';
 import type { Draft } from './draft.ts';
 import type { MetaValues } from './meta-schema.ts';
+import type { SourceConfig, SourcesValues } from './sources-schema.ts';
 import type { TlsValues } from './tls-schema.ts';
 
 /** A complete, validated configuration, with defaults filled in and plug-ins loaded. */
@@ -53,6 +54,7 @@ export interface Config {
   readonly snapshots?: { readonly dir?: string; readonly engine?: string };
   /** `dir` is absolute. */
   readonly tables?: TablesValues;
+  readonly sources?: readonly SourceConfig[];
   /** The file it was read from, if any. */
   readonly file: string | undefined;
   /** One line each, for the log. */
@@ -119,4 +121,5 @@ export interface CoreValues {
   readonly storage: Config['storage'];
   readonly snapshots?: Config['snapshots'];
   readonly tables?: TablesValues;
+  readonly sources?: SourcesValues;
 }

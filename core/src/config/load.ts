@@ -24,6 +24,7 @@ import { applyEnv, applyFlag, applySet } from './overrides.ts';
 import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
+import { sourceIssues, sourcesOf } from './sources-schema.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { expandVariables, variableWarnings, withVariableIssues } from './variables.ts';
@@ -90,6 +91,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     ...metaIssues(draft, meta),
     ...clusterIssues(draft, cluster),
     ...disposableIssues(draft, values),
+    ...sourceIssues(draft, values.sources),
     ...snapshotIssues(draft, values, engines),
   ]);
 
@@ -120,6 +122,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     storage: values.storage,
     snapshots: snapshotsOf(values, baseOf('snapshots', 'dir')),
     tables: tablesOf(values.tables, baseOf('tables', 'dir')),
+    ...(values.sources !== undefined && { sources: sourcesOf(values.sources) }),
     file,
     warnings: [...warnings, ...variableWarnings(draft).map(describeIssue)],
     draft,

@@ -66,9 +66,10 @@ function withRedactedUrls(value: Json): Json {
 function maskSecrets(values: Json | undefined, schema: JsonSchema): void {
   if (Array.isArray(values) && isObject(schema.items)) for (const item of values) maskSecrets(item, schema.items);
   if (!isObject(values)) return;
-  const { properties = {} } = schema as { readonly properties?: Readonly<Record<string, JsonSchema>> };
-  for (const [name, property] of Object.entries(properties)) {
-    if (values[name] === undefined) continue;
+  const { properties, additionalProperties } = schema;
+  for (const name of Object.keys(values)) {
+    const property = isObject(properties) && Object.hasOwn(properties, name) ? properties[name] : additionalProperties;
+    if (!isObject(property)) continue;
     if (property.secret === true) values[name] = SECRET_MASK;
     else maskSecrets(values[name], property);
   }

@@ -8,6 +8,7 @@ import { CLUSTER_SCHEMA } from './cluster-schema.ts';
 import { INSECURE_SCHEMA } from './insecure-schema.ts';
 import { META_SCHEMA } from './meta-schema.ts';
 import { duration, port, section, size } from './schema-builders.ts';
+import { SOURCE_SCHEMA } from './sources-schema.ts';
 import { TLS_SCHEMA } from './tls-schema.ts';
 import { TOPIC_SETTINGS, topicOverrides } from './topic-schema.ts';
 
@@ -215,6 +216,13 @@ export const CORE_SCHEMA: JsonSchema = {
       engine: { type: 'string', minLength: 1, description: 'An instance on an object store, such as s3 or azure' },
     }),
     tables: TABLES_SCHEMA,
+    sources: {
+      type: 'object',
+      description: 'Kafka clusters to mirror, by name. Set the same sources on every broker',
+      maxProperties: 32,
+      propertyNames: INSTANCE_NAME,
+      additionalProperties: SOURCE_SCHEMA,
+    },
     storage: section('Storage layer', {
       deleteGraceMs: duration('How long a replaced or dropped segment stays readable', 60_000, 0),
       eraseWithinMs: duration(

@@ -1,4 +1,4 @@
-/** The server side of SCRAM (RFC 5802 and 7677), without channel binding. */
+/** SCRAM (RFC 5802 and 7677) without channel binding: the keys, the client's proof and the server side. */
 import { createHash, createHmac, pbkdf2, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ScramKeys, ScramMechanism } from '@robustmq/core';
@@ -50,6 +50,23 @@ export async function fits(
 ): Promise<boolean> {
   const salted = await saltedPassword(mechanism, password, keys.salt, keys.iterations);
   return timingSafeEqual(keysOfSalted(mechanism, salted, keys).storedKey, keys.storedKey);
+}
+
+/** A client's proof for the RFC's AuthMessage, and the signature that it expects from the server, both in base64. */
+export async function scramProof(
+  mechanism: ScramMechanism,
+  password: string,
+  challenge: Pick<ScramKeys, 'salt' | 'iterations'>,
+  authMessage: string,
+): Promise<{ readonly proof: string; readonly serverSignature: string }> {
+  const hmac = (key: Uint8Array, text: string): Buffer => createHmac(HASHES[mechanism], key).update(text).digest();
+  const salted = await saltedPassword(mechanism, password, challenge.salt, challenge.iterations);
+  const { storedKey, serverKey } = keysOfSalted(mechanism, salted, challenge);
+  const signature = hmac(storedKey, authMessage);
+  return {
+    proof: base64(hmac(salted, 'Client Key').map((byte, at) => byte ^ (signature[at] ?? 0))),
+    serverSignature: base64(hmac(serverKey, authMessage)),
+  };
 }
 
 function saltedPassword(

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
-import { reachableNodes } from '@robustmq/broker-common/internal';
+import { clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   deletionTime,
@@ -21,7 +21,6 @@ import {
 import type { ConnectionServices } from '../connection.ts';
 import type { MqttSettings } from '../settings.ts';
 import { BridgeCounters } from './counters.ts';
-import { secureContextOf } from './dial.ts';
 import { LocalClient } from './local-client.ts';
 import { LoopMarks } from './loop-marks.ts';
 import { BridgeRows, type StoredRow } from './rows.ts';
@@ -88,7 +87,8 @@ export class Bridges {
   async start(services: ConnectionServices): Promise<void> {
     const { meta, random, clock, logger } = this.#ctx;
     const isUsed = this.#configured.size > 0;
-    for (const { settings } of this.#configured.values()) secureContextOf(settings);
+    for (const { settings } of this.#configured.values())
+      clientSecureContext({ owner: `the bridge ${settings.name}`, tls: settings.tls });
     if (meta === undefined) {
       if (!isUsed) return;
       throw new RobustError('NOT_SUPPORTED', 'bridges need Meta', {

@@ -1,11 +1,11 @@
 import { LogLimit } from '@robustmq/broker-common';
+import { dial } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Logger, sleep } from '@robustmq/core';
 import { Backoff, errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';
 import type { BridgeCounters } from './counters.ts';
 import { BridgeDeadLetters } from './dead-letters.ts';
-import { dial } from './dial.ts';
 import type { LocalClient } from './local-client.ts';
 import { type LoopMarks, shortId } from './loop-marks.ts';
 import { Progress } from './progress.ts';
@@ -117,7 +117,8 @@ export class RunningBridge {
     const local = await this.#openLocal();
     this.#onStarted?.();
     this.#stop.signal.throwIfAborted();
-    const remote = new RemoteSession(dial(settings), local, {
+    const socket = dial(settings.address, { owner: `the bridge ${settings.name}`, tls: settings.tls });
+    const remote = new RemoteSession(socket, local, {
       clock: ctx.clock,
       storage: ctx.storage,
       settings,
