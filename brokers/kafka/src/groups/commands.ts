@@ -108,6 +108,8 @@ export interface CommitCommand {
   readonly supportsMemberEpochs?: boolean;
   /** -1: use the configured retention. */
   readonly retentionMs: number;
+  /** The offsets come from a mirror's source. */
+  readonly isCopy?: true;
   /** If set, the offsets take effect when this transaction commits. */
   readonly transaction?: { readonly producerId: number; readonly number: number };
   readonly offsets: readonly (Position & {

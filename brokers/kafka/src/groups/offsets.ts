@@ -18,6 +18,9 @@ import {
 import type { StepContext } from './step-context.ts';
 import { MAX_TOMBSTONES } from './step-context.ts';
 
+/** How often an unchanged copied offset is renewed within the retention time. */
+const COPY_RENEWALS = 10;
+
 export function commit(groups: Groups, command: CommitCommand, step: StepContext): void {
   const refusal = refusalOf(groups, command);
   if (refusal !== undefined) {
@@ -30,14 +33,25 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
   const group = groups.add(command.group);
   const member = group.members.get(command.memberId);
   if (member !== undefined) renewSession(member, step);
-  const { transaction } = command;
+  const { transaction, isCopy } = command;
   if (transaction !== undefined) keepWithoutOffsets(group, step);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
     if (metadata.length > step.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
     const expiry = command.retentionMs < 0 ? {} : { expiresAt: step.now + command.retentionMs };
-    const committed = { offset, leaderEpoch, metadata, at: step.now, ...expiry, ...(topic !== undefined && { topic }) };
+    const committed = {
+      offset,
+      leaderEpoch,
+      metadata,
+      at: step.now,
+      ...expiry,
+      ...(topic !== undefined && { topic }),
+      ...(isCopy && { isCopy }),
+    };
     const position = { topicId, partition };
-    if (transaction === undefined) {
+    if (isCopy) {
+      if (isReplacedByCopy(group.offsets.get(topicId)?.get(partition), committed, step))
+        step.records.push(offsetRecord(group.id, topicId, partition, committed));
+    } else if (transaction === undefined) {
       groups.pending.supersede(group.id, position, step);
       step.records.push(offsetRecord(group.id, topicId, partition, committed));
     } else
@@ -56,6 +70,17 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
 export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, now }: StepContext): void {
   if (storedHead !== null || phase !== 'Empty') return;
   records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
+}
+
+/**
+ * A copy follows its source in both directions, but never rewinds a consumer that has already moved here. An unchanged
+ * one is written again only so that it does not expire.
+ */
+function isReplacedByCopy(stored: CommittedOffset | undefined, copy: CommittedOffset, step: StepContext): boolean {
+  if (stored === undefined) return true;
+  if (stored.isCopy !== true) return copy.offset > stored.offset;
+  const isOld = copy.at - stored.at >= step.settings.offsetsRetentionMs / COPY_RENEWALS;
+  return isOld || copy.offset !== stored.offset || copy.metadata !== stored.metadata;
 }
 
 function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefined {

@@ -78,6 +78,8 @@ export interface CommittedOffset {
   readonly expiresAt?: number;
   /** The topic's name without a filter, for the tombstone after the topic is deleted. Older builds did not store it. */
   readonly topic?: string;
+  /** A mirror copied it from its source. */
+  readonly isCopy?: true;
 }
 
 /** An offset of a transaction that has not ended. */
