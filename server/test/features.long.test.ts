@@ -49,34 +49,37 @@ test('every feature is tried here', () => {
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
 });
 
-test.each(Object.entries(ALL_USES))('%s waits for older nodes, blocks a rollback, and can be cleared', (feature, use) => {
-  const meta = new MemoryMeta();
-  return withNodes(meta, async ({ start, folder }) => {
-    const node = await start(1, ...FEATURE_SETS);
-    const driver = driverOf(node);
-    await putNode(meta, { state: 'down' });
-    await expect(use.begin(driver)).rejects.toThrow(/node 9 runs an older release/);
-    expect([await usedIn(meta), await formatIn(folder)]).toEqual([[], '1']);
+test.each(Object.entries(ALL_USES))(
+  '%s waits for older nodes, blocks a rollback, and can be cleared',
+  (feature, use) => {
+    const meta = new MemoryMeta();
+    return withNodes(meta, async ({ start, folder }) => {
+      const node = await start(1, ...FEATURE_SETS);
+      const driver = driverOf(node);
+      await putNode(meta, { state: 'down' });
+      await expect(use.begin(driver)).rejects.toThrow(/node 9 runs an older release/);
+      expect([await usedIn(meta), await formatIn(folder)]).toEqual([[], '1']);
 
-    await putNode(meta, { state: 'removed' });
-    const end = await use.begin(driver);
-    expect([await usedIn(meta), await formatIn(folder)]).toEqual([[feature], '2']);
-    expect(await node.metrics.text()).toContain(`robust_feature_used{feature="${feature}"} 1`);
-    expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({ [feature]: [use.listed] });
-    const isNewer = FEATURES[feature].since !== 'a633bc55';
-    expect(await blockersOf(node, 'a633bc55')).toEqual(isNewer ? { [feature]: [use.listed] } : {});
+      await putNode(meta, { state: 'removed' });
+      const end = await use.begin(driver);
+      expect([await usedIn(meta), await formatIn(folder)]).toEqual([[feature], '2']);
+      expect(await node.metrics.text()).toContain(`robust_feature_used{feature="${feature}"} 1`);
+      expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({ [feature]: [use.listed] });
+      const isNewer = FEATURES[feature].since !== 'a633bc55';
+      expect(await blockersOf(node, 'a633bc55')).toEqual(isNewer ? { [feature]: [use.listed] } : {});
 
-    // as in a cluster that a633bc55 has left
-    await setUsed(meta, {});
-    await expect.poll(() => usedIn(meta)).toEqual([feature]);
+      // as in a cluster that a633bc55 has left
+      await setUsed(meta, {});
+      await expect.poll(() => usedIn(meta)).toEqual([feature]);
 
-    await end();
-    expect(await blockersOf(node, '015ad3f6')).toEqual({ [feature]: [] });
-    expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({});
-    await node.stop();
-    expect([await usedIn(meta), await formatIn(folder)]).toEqual([[], '1']);
-  });
-});
+      await end();
+      expect(await blockersOf(node, '015ad3f6')).toEqual({ [feature]: [] });
+      expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({});
+      await node.stop();
+      expect([await usedIn(meta), await formatIn(folder)]).toEqual([[], '1']);
+    });
+  },
+);
 
 test('a node without a Kafka broker does not clear the consumer protocol while another node has such a group', () =>
   withNodes(new MemoryMeta(), async ({ start }) => {

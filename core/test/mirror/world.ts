@@ -4,7 +4,7 @@ import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { openInstanceOf, openMemoryInstance, openNode } from '../storage/harness.ts';
 import { mirrorOn } from './source-log.ts';
 
-/** A node with the mirror `t`, whose maintenance runs only when a test calls it. `crash` restarts it without a drain. */
+/** A node with the mirror `t`, and without periodic maintenance. `crash` restarts it without a drain. */
 export async function openWorld(settings = {}, options = {}) {
   const meta = new MemoryMeta();
   const engines = new Map([['memory', await openMemoryInstance('memory', meta)]]);
