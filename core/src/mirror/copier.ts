@@ -68,7 +68,8 @@ export class Copier {
       const { logStart, committed } = this.#parts.log;
       const { epochs = [], end, isPromoted = false } = this.#head;
       const sourceEpoch = epochs.findLast(({ base }) => base < committed)?.epoch ?? -1;
-      return { logStart, end: end ?? committed, sourceEpoch, isClosed: end !== undefined, isPromoted };
+      const hasStarted = committed > 0 || this.#head.epochs !== undefined;
+      return { logStart, end: end ?? committed, sourceEpoch, hasStarted, isClosed: end !== undefined, isPromoted };
     });
   }
 
@@ -77,6 +78,7 @@ export class Copier {
       checkOffset(offset, 'offset');
       await this.#admit();
       await this.#logEnd.settle();
+      if (offset === 0 && this.#head.epochs === undefined) await this.#store({ epochs: [] });
       if (offset <= this.#parts.log.committed) return;
       // the last copied epoch may end in the gap, which would look like a truncation
       await this.#storeEpochs([]);

@@ -88,6 +88,8 @@ export interface MirrorPosition {
   readonly end: number;
   /** The source's leader epoch of the last copied batch. -1 if there is none, and after a snapshot restore. */
   readonly sourceEpoch: number;
+  /** False until the first copy or `skipTo`, even to offset 0. */
+  readonly hasStarted: boolean;
   /** The shard's promotion has begun, so it takes no more copies. */
   readonly isClosed: boolean;
   readonly isPromoted: boolean;

@@ -1,4 +1,4 @@
-import { encodeBatch, patchOffsetAndEpoch } from '@robustmq/core';
+import { type BatchHeader, encodeBatch, isControl, patchOffsetAndEpoch } from '@robustmq/core';
 
 /**
  * The first Fetch version that is sent skip markers. Some clients that use older versions (kafka-go's Reader) pass
@@ -20,4 +20,8 @@ export function skipMarker(next: number, leaderEpoch = -1): Uint8Array {
   // a client checks its position against this epoch when the leader changes
   patchOffsetAndEpoch(marker, next - 1, leaderEpoch);
   return marker;
+}
+
+export function isSkipMarker(header: BatchHeader): boolean {
+  return header.producerId === NO_REAL_PRODUCER.id && isControl(header);
 }

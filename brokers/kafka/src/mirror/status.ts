@@ -55,7 +55,7 @@ export interface SettingNotTaken {
   readonly reason: string;
 }
 
-export type StopCause = 'other-cluster' | 'recreated' | 'deleted' | 'truncated' | 'overtaken' | 'invalid-batch';
+export type StopCause = 'other-cluster' | 'recreated' | 'truncated' | 'overtaken' | 'invalid-batch';
 
 export interface PromoteOptions {
   /** Promotes what has been copied, even if the source is still written or unreachable, or the mirror has stopped. */
@@ -73,10 +73,7 @@ export interface ResumeOptions {
   readonly acceptGap?: boolean | undefined;
 }
 
-/**
- * One for each node: `openMirror({ sources, storage, nodes, node, clock, random, logger, metrics })` of
- * `@robustmq/broker-kafka/internal/mirror`. It returns at once, and contacts the sources in the background.
- */
+/** One for each node. */
 export interface MirrorControl {
   /** Asks the owners of all shards. The shards of a node that does not answer have an `error`. */
   status(): Promise<MirrorStatus>;

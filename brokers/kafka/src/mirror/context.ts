@@ -1,0 +1,52 @@
+import {
+  type Clock,
+  type Logger,
+  type Nodes,
+  type Random,
+  type StorageAdapter,
+  StorageError,
+  type Topic,
+} from '@robustmq/core';
+import type { Mirrors } from '@robustmq/core/internal';
+import type { EngineBudgets } from './engine-budgets.ts';
+
+/** What the parts of a node's mirror share. */
+export interface MirrorContext {
+  readonly storage: StorageAdapter;
+  readonly mirrors: Mirrors;
+  readonly budgets: EngineBudgets;
+  readonly nodes?: Nodes | undefined;
+  readonly node: { readonly id: number };
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+/** Whether this node does the work that one node does for all of these topics. During a failover, two may. */
+export function isResponsible({ storage, node }: MirrorContext, topics: readonly Topic[]): boolean {
+  const owners = topics.toSorted(byName).map((topic) => storage.ownerOf(topic, 0));
+  return owners.find(({ unavailable }) => unavailable === undefined)?.node === node.id;
+}
+
+export function byName(a: Topic, b: Topic): number {
+  return a.name < b.name ? -1 : 1;
+}
+
+export function otherNodes({ storage, node }: MirrorContext): number[] {
+  return (storage.nodes?.() ?? []).flatMap(({ id }) => (id === node.id ? [] : id));
+}
+
+/** @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if the topic never was a mirror */
+export function mirroredTopic({ storage }: MirrorContext, name: string): Topic {
+  const topic = storage.topic(name);
+  const hint = 'To list the mirrors, run: robust-server mirror status';
+  if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `there is no topic ${name}`, { hint });
+  if (topic.mirror ?? topic.promoted) return topic;
+  throw new StorageError('INVALID_ARGUMENT', `the topic ${name} is not a mirror`, { hint });
+}
+
+/** The topics that are still mirrors, as they are now. */
+export function stillMirrored({ storage }: MirrorContext, topics: readonly Topic[]): Topic[] {
+  return topics.flatMap(({ id }) => storage.topicById(id) ?? []).filter(({ mirror }) => mirror !== undefined);
+}

@@ -1,0 +1,105 @@
+import { globMatches, isStorageError, type Topic } from '@robustmq/core';
+import type { SourceConfig } from '@robustmq/core/internal';
+import { ERRORS } from '../error-codes.ts';
+import { ZERO_UUID } from '../wire/uuid.ts';
+import { checkErrorCode } from './client/errors.ts';
+import type { SourceClient } from './client/source-client.ts';
+import type { MirrorContext } from './context.ts';
+import { reasonOf } from './errors.ts';
+import type { ListedTopic, SourceView } from './source-view.ts';
+import { relevantConfigs, settingsOf, type TopicConfigs } from './topic-settings.ts';
+
+const TOPIC_RESOURCE = 2;
+/** Also the number of known topics whose settings one round checks. They take turns. */
+const TOPICS_PER_REQUEST = 100;
+
+interface Discovered {
+  readonly configs: TopicConfigs;
+  /** Why the topic could not be created or updated. */
+  readonly error?: string;
+}
+
+/** Creates the topics of a source here, and follows their partitions and settings. Every node does this. */
+export class Discovery {
+  /** By name, the least recently checked first. */
+  readonly topics: Map<string, Discovered> = new Map();
+  readonly #context: MirrorContext;
+  readonly #config: SourceConfig;
+  readonly #client: SourceClient;
+
+  constructor(context: MirrorContext, config: SourceConfig, client: SourceClient) {
+    this.#context = context;
+    this.#config = config;
+    this.#client = client;
+  }
+
+  async round(view: SourceView): Promise<void> {
+    const wanted = new Map([...view.topics].filter(([name, listed]) => this.#isWanted(name, listed)));
+    for (const name of this.topics.keys()) if (!wanted.has(name)) this.topics.delete(name);
+    const changed = [...wanted].flatMap(([name, { partitions }]) => {
+      const known = this.topics.get(name);
+      const hasGrown = partitions.length > (this.#context.storage.topic(name)?.shards ?? 0);
+      return known === undefined || (hasGrown && known.error === undefined) ? name : [];
+    });
+    await this.check(view, [...new Set([...changed, ...[...this.topics.keys()].slice(0, TOPICS_PER_REQUEST)])]);
+  }
+
+  /** Brings these topics up to date, and records each one's outcome in {@link topics}. */
+  async check(view: SourceView, names: readonly string[]): Promise<void> {
+    const { random, signal } = this.#context;
+    for (let at = 0; at < names.length; at += TOPICS_PER_REQUEST) {
+      const some = names.slice(at, at + TOPICS_PER_REQUEST);
+      const resources = some.map((resourceName) => ({
+        resourceType: TOPIC_RESOURCE,
+        resourceName,
+        configurationKeys: null,
+      }));
+      const broker = view.brokers[Math.floor(random.next() * view.brokers.length)] ?? -1;
+      const described = this.#client.request(broker, 'DescribeConfigs', { resources });
+      for (const name of some) {
+        let outcome: Discovered = { configs: this.topics.get(name)?.configs ?? [] };
+        try {
+          const result = (await described).results.find(({ resourceName }) => resourceName === name);
+          if (signal.aborted) return;
+          const configs = result?.errorCode === ERRORS.NONE ? relevantConfigs(result) : undefined;
+          if (configs !== undefined) outcome = { configs };
+          await this.#apply(view, name, configs);
+          checkErrorCode(result?.errorCode ?? ERRORS.UNKNOWN_SERVER_ERROR, `describe the settings of ${name}`);
+        } catch (error) {
+          if (!isStorageError(error, 'TOPIC_EXISTS')) outcome = { ...outcome, error: reasonOf(error) };
+        }
+        this.topics.delete(name);
+        this.topics.set(name, outcome);
+      }
+    }
+  }
+
+  #isWanted(name: string, { isInternal }: ListedTopic): boolean {
+    const { mirror, promoted } = this.#context.storage.topic(name) ?? {};
+    if (isInternal || promoted?.source === this.#config.name) return false;
+    return mirror?.source === this.#config.name || this.#config.topics.some((pattern) => globMatches(pattern, name));
+  }
+
+  async #apply(view: SourceView, name: string, configs: TopicConfigs | undefined): Promise<void> {
+    const { storage, mirrors } = this.#context;
+    const source = this.#config.name;
+    const limitOf = (topic: Topic): number => storage.maxBatchBytes?.(topic) ?? Number.POSITIVE_INFINITY;
+    const topic = storage.topic(name);
+    if (topic !== undefined) {
+      if ((topic.mirror ?? topic.promoted)?.source !== source)
+        throw new Error('another topic has this name here. Delete it to mirror the topic of the source');
+      if (topic.mirror === undefined || topic.mirror.stop !== undefined) return;
+      const shards = view.originOf(topic).partitions.length;
+      await mirrors.update(topic, { shards, ...(configs && { settings: settingsOf(configs, limitOf(topic)) }) });
+      return;
+    }
+    const listed = view.topics.get(name);
+    // without its settings, a compacted topic would lose records to retention after its promotion
+    if (listed === undefined || configs === undefined) return;
+    checkErrorCode(listed.errorCode, `describe ${name}`);
+    const origin = { source, clusterId: view.clusterId, topicId: listed.topicId === ZERO_UUID ? '' : listed.topicId };
+    const shards = listed.partitions.length;
+    const planned = await storage.createTopic(name, { overrides: { shards }, validateOnly: true });
+    await mirrors.create(name, origin, { shards, settings: settingsOf(configs, limitOf(planned)) });
+  }
+}

@@ -1,0 +1,29 @@
+import { MemoryShare } from '@robustmq/core';
+import { Semaphore } from '@robustmq/core/internal';
+
+/** No fetch starts while this much waits for an engine. Each broker of a source may still deliver one response. */
+const MAX_WAITING_BYTES = 32 * 1024 * 1024;
+const MAX_OPENING_SHARDS = 32;
+
+export interface EngineBudget {
+  readonly memory: MemoryShare;
+  readonly opening: Semaphore;
+}
+
+/** Each engine instance has its own limits, so that a slow one delays no topic on another. */
+export class EngineBudgets {
+  readonly #byInstance = new Map<string, EngineBudget>();
+
+  of(instance: string): EngineBudget {
+    const budget = this.#byInstance.get(instance) ?? {
+      memory: new MemoryShare(instance, MAX_WAITING_BYTES),
+      opening: new Semaphore(MAX_OPENING_SHARDS),
+    };
+    this.#byInstance.set(instance, budget);
+    return budget;
+  }
+
+  get usedBytes(): number {
+    return [...this.#byInstance.values()].reduce((sum, { memory }) => sum + memory.used, 0);
+  }
+}

@@ -1,0 +1,34 @@
+import { isStorageError, messageWithHint, RobustError, type Topic } from '@robustmq/core';
+import { errorMessage, type MirrorStop } from '@robustmq/core/internal';
+import type { StopCause } from './status.ts';
+
+const START_OVER = 'Delete the topic here to copy it again, or promote it by force';
+
+/** A failure that a retry cannot fix. It stops the topic's mirror. */
+export class CannotFollow extends Error {
+  override readonly cause: StopCause;
+
+  constructor(cause: StopCause, what: string, hint: string = START_OVER) {
+    super(`${what}. ${hint}`);
+    this.cause = cause;
+  }
+}
+
+/** Returns undefined if the mirror should try again. */
+export function stopFor(error: unknown, { name }: Topic, shard: number): MirrorStop | undefined {
+  if (error instanceof CannotFollow) return { cause: error.cause, message: error.message };
+  if (!isStorageError(error, 'BATCH_INVALID', 'BATCH_TOO_LARGE')) return undefined;
+  const fix = error.code === 'BATCH_INVALID' ? 'Delete it at the source' : 'Change the engine';
+  return {
+    cause: 'invalid-batch',
+    message: `partition ${shard} has a batch that cannot be copied: ${error.message}. ${fix}, then run: robust-server mirror resume ${name}`,
+  };
+}
+
+export function notReady(message: string, hint: string): RobustError {
+  return new RobustError('MIRROR_NOT_READY', message, { hint });
+}
+
+export function reasonOf(error: unknown): string {
+  return error instanceof RobustError ? messageWithHint(error) : errorMessage(error);
+}

@@ -1,0 +1,154 @@
+import { readHeader, type Shard, sleep } from '@robustmq/core';
+import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
+import type { MirrorContext } from './context.ts';
+import { CopyWindow } from './copy-window.ts';
+import { compareLastBatch, outOfRange, truncated } from './divergence.ts';
+import { reasonOf, stopFor } from './errors.ts';
+import { lastBatchOf } from './fetched-batches.ts';
+import type { Fetched, PartitionReader } from './fetcher.ts';
+import { Lag } from './lag.ts';
+import type { Source } from './source.ts';
+import type { MirroredShardStatus } from './status.ts';
+
+const FIRST_RETRY_MS = 100;
+const MAX_RETRY_MS = 5000;
+
+/**
+ * Copies one partition into a shard that this node owns. After any failure it starts again from the end of the log, and
+ * first checks that the source still has the same log.
+ */
+export class Follower {
+  readonly #context: MirrorContext;
+  readonly #source: Source;
+  readonly #shard: Shard;
+  readonly #lag: Lag;
+  readonly #closed = new AbortController();
+  readonly #topicChanged = new Condition();
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+  #error: string | undefined;
+
+  constructor(context: MirrorContext, source: Source, shard: Shard) {
+    this.#context = { ...context, signal: this.#closed.signal };
+    this.#source = source;
+    this.#shard = shard;
+    this.#lag = new Lag(context.clock);
+    void this.#run();
+  }
+
+  status(): MirroredShardStatus {
+    return { shard: this.#shard.index, node: this.#context.node.id, ...this.#lag.report(), error: this.#error };
+  }
+
+  topicChanged(): void {
+    this.#topicChanged.notifyAll();
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#topicChanged.notifyAll();
+  }
+
+  get #isActive(): boolean {
+    const { mirror } = this.#shard.topic;
+    return !this.#closed.signal.aborted && mirror !== undefined && mirror.stop === undefined;
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#closed.signal.aborted)
+      if (this.#isActive) await this.#follow().catch((error: unknown) => this.#failed(error));
+      else await this.#topicChanged.wait();
+  }
+
+  async #follow(): Promise<void> {
+    const { mirrors, budgets, signal } = this.#context;
+    const shard = this.#shard;
+    const { engine } = shard.topic.settings;
+    const { memory, opening } = budgets.of(engine);
+    const position = await opening.run(() => mirrors.position(shard), signal);
+    this.#lag.copied(position.end);
+    if (position.isClosed) {
+      this.#lag.sawSourceEnd(position.end);
+      this.#error = undefined;
+      return this.close();
+    }
+    const route = (await this.#source.refresh()).routeOf(shard.topic, shard.index);
+    const last = await opening.run(
+      () => lastBatchOf(shard, position.end).then((one) => one && readHeader(one)),
+      signal,
+    );
+    const reader = this.#source.read(route, engine);
+    const window = new CopyWindow(memory);
+    try {
+      if (last !== undefined) await compareLastBatch(shard, last, reader);
+      await this.#copy(position, reader, window, () => {
+        if (!this.#isActive || shard.topic.settings.engine !== engine) return false;
+        // a leader that is cut off from its cluster may go on answering
+        return this.#source.view?.has(route) === true;
+      });
+    } finally {
+      reader.close();
+      await window.drained();
+    }
+  }
+
+  async #copy(
+    position: MirrorPosition,
+    reader: PartitionReader,
+    window: CopyWindow,
+    isCurrent: () => boolean,
+  ): Promise<void> {
+    const { mirrors, clock } = this.#context;
+    const shard = this.#shard;
+    let { end, sourceEpoch: lastFetchedEpoch, hasStarted } = position;
+    let trimAt = 0;
+    while (isCurrent()) {
+      const answer = await reader.fetch({ fetchOffset: end, minEnd: end, lastFetchedEpoch });
+      if (!this.#isActive) return;
+      if ('range' in answer) {
+        const { start } = answer.range;
+        const isAccepted = !hasStarted || start <= (shard.topic.mirror?.acceptedGaps?.[shard.index] ?? 0);
+        if (start > end && isAccepted) return mirrors.skipTo(shard, start);
+        throw outOfRange(shard, end, answer);
+      }
+      // KIP-595. Asking once is enough, because a new leader refuses the route's epoch.
+      const epochEnd = answer.divergingEpoch?.endOffset ?? -1;
+      if (epochEnd >= 0 && epochEnd < end) throw truncated(shard, `differs from the copy from offset ${epochEnd} on`);
+      lastFetchedEpoch = -1;
+      // from now on, records that the source deletes before they are copied are a gap
+      if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
+      hasStarted = true;
+      this.#lag.sawSourceEnd(answer.highWatermark);
+      window.add(answer.bytes, this.#store(end, answer));
+      end = answer.end;
+      if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
+        trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
+        window.add(0, mirrors.followLogStart(shard, answer.logStartOffset));
+      }
+      await window.waitForRoom();
+    }
+  }
+
+  async #store(from: number, { batches, end, timestamp, highWatermark, lastStableOffset }: Fetched): Promise<void> {
+    if (end > from) {
+      await this.#shard.copy?.(batches, { from, end });
+      this.#lag.copied(end, timestamp);
+    }
+    await this.#context.mirrors.endOrphans(this.#shard, { lastStable: lastStableOffset, committed: highWatermark });
+    // an empty answer says nothing about a copy that keeps failing
+    if (end === from && !this.#lag.isCaughtUp) return;
+    this.#error = undefined;
+    this.#backoff.reset();
+  }
+
+  async #failed(error: unknown): Promise<void> {
+    if (!this.#isActive) return;
+    const { mirrors, logger } = this.#context;
+    const { topic, index } = this.#shard;
+    const stop = stopFor(error, topic, index);
+    this.#error = stop?.message ?? reasonOf(error);
+    logger.debug({ topic: topic.name, shard: index, err: error }, 'a mirrored shard cannot be copied');
+    if (stop !== undefined)
+      await mirrors.stop(topic, stop).catch((err: unknown) => logger.debug({ err }, 'a mirror cannot be stopped yet'));
+    await sleep(this.#context, this.#backoff.next());
+  }
+}

@@ -1,0 +1,61 @@
+import type { Clock } from '@robustmq/core';
+import type { MirroredShardStatus } from './status.ts';
+
+const MAX_SAMPLES = 64;
+/** A source answers a fetch well within this time, even if it has no records. */
+const SILENT_AFTER_MS = 2000;
+
+/** How far one shard is behind. It goes by this node's clock, because producers may give records any timestamp. */
+export class Lag {
+  readonly #clock: Clock;
+  /** The high watermarks that the copy has not reached, each with the time when it was first seen. */
+  #samples: { readonly end: number; readonly at: number }[] = [];
+  #answeredAt: number;
+  #end: number | undefined;
+  #sourceEnd: number | undefined;
+  /** The records below this offset arrived while the source was not watched, so only their timestamps date them. */
+  #backlogEnd = 0;
+  #timestamp = -1;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#answeredAt = clock.monotonic();
+  }
+
+  get isCaughtUp(): boolean {
+    return this.#samples.length === 0;
+  }
+
+  sawSourceEnd(end: number): void {
+    const now = this.#clock.monotonic();
+    const at = now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now;
+    if (this.#sourceEnd === undefined) this.#backlogEnd = end;
+    this.#answeredAt = now;
+    this.#sourceEnd = end;
+    if (end > (this.#samples.at(-1)?.end ?? this.#end ?? 0)) this.#samples.push({ end, at });
+    if (this.#samples.length >= MAX_SAMPLES) this.#mergeClosest();
+  }
+
+  copied(end: number, timestamp = -1): void {
+    this.#end = Math.max(end, this.#end ?? 0);
+    if (timestamp > 0) this.#timestamp = timestamp;
+    this.#samples = this.#samples.filter((sample) => sample.end > end);
+  }
+
+  report(): Omit<MirroredShardStatus, 'shard' | 'node'> {
+    const [end, sourceEnd, now] = [this.#end, this.#sourceEnd, this.#clock.monotonic()];
+    const since = this.#samples[0]?.at ?? (now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now);
+    const isInBacklog = (end ?? 0) < this.#backlogEnd && this.#timestamp > 0;
+    const lagMs = Math.max(now - since, isInBacklog ? this.#clock.wall() - this.#timestamp : 0);
+    const lagRecords = end === undefined || sourceEnd === undefined ? undefined : Math.max(0, sourceEnd - end);
+    return { end, sourceEnd, lagRecords, lagSeconds: Math.round(lagMs) / 1000 };
+  }
+
+  /** Joins the two samples that span the least time. The earlier time stays, so the lag is never understated. */
+  #mergeClosest(): void {
+    const spans = this.#samples.map(({ at }, i) => (this.#samples[i + 2]?.at ?? Number.POSITIVE_INFINITY) - at);
+    const index = spans.indexOf(Math.min(...spans));
+    const [first, second] = this.#samples.slice(index);
+    if (first && second) this.#samples.splice(index, 2, { end: second.end, at: first.at });
+  }
+}

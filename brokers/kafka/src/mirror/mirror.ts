@@ -1,0 +1,65 @@
+import { setMaxListeners } from 'node:events';
+import { type Metrics, StorageError, type Topic } from '@robustmq/core';
+import { mirrorsOf, registerPools, type SourceConfig } from '@robustmq/core/internal';
+import { type MirrorContext, mirroredTopic } from './context.ts';
+import { EngineBudgets } from './engine-budgets.ts';
+import { notReady, reasonOf } from './errors.ts';
+import { Followers } from './followers.ts';
+import { Promotion } from './promotion.ts';
+import { Reports } from './reports.ts';
+import { Source } from './source.ts';
+import { listOffsets } from './source-view.ts';
+import type { MirrorControl } from './status.ts';
+
+export interface MirrorOptions extends Omit<MirrorContext, 'mirrors' | 'budgets' | 'signal'> {
+  readonly sources: readonly SourceConfig[];
+  readonly metrics: Metrics;
+}
+
+/** Starts this node's part of all mirrors. Returns at once, and contacts the sources in the background. */
+export function openMirror(options: MirrorOptions): MirrorControl {
+  const closing = new AbortController();
+  // one for each fetcher
+  setMaxListeners(0, closing.signal);
+  const budgets = new EngineBudgets();
+  registerPools(options.metrics, 'sources', { fetched: { used: () => budgets.usedBytes } });
+  const context = { ...options, mirrors: mirrorsOf(options.storage), budgets, signal: closing.signal };
+  const sources = new Map(options.sources.map((config) => [config.name, new Source(context, config)]));
+  const followers = new Followers(context, sources);
+  const following = followers.run();
+  const reports = new Reports(context, sources, followers);
+  const promotion = new Promotion(context, sources, reports);
+
+  function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
+    const topic = mirroredTopic(context, name);
+    if (topic.mirror === undefined) throw new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`);
+    const source = sources.get(topic.mirror.source);
+    if (source !== undefined) return { topic, source };
+    throw notReady(`the configuration lacks the source ${topic.mirror.source}`, 'Add it to sources on every node');
+  }
+
+  return {
+    status: () => reports.ofCluster(),
+    localStatus: () => reports.ofNode(),
+    promote: (topics, { force = false } = {}) => promotion.promote(topics, force),
+    async resume(name, { acceptGap = false } = {}) {
+      const { topic, source } = mirrorNamed(name);
+      await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
+    },
+    async close() {
+      closing.abort();
+      for (const part of [promotion, reports, ...sources.values()]) part.close();
+      await following;
+    },
+  };
+}
+
+async function logStartsOf(source: Source, topic: Topic): Promise<Record<number, number>> {
+  try {
+    const routes = (await source.refresh()).routesOf(topic);
+    const startOf = await listOffsets(source.client, routes, 'start');
+    return Object.fromEntries(routes.map((route) => [route.partition, startOf(route)]));
+  } catch (error) {
+    throw notReady(`the gap cannot be determined: ${reasonOf(error)}`, 'Nothing was changed');
+  }
+}

@@ -1,0 +1,104 @@
+import type { Topic } from '@robustmq/core';
+import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { byName, type MirrorContext, otherNodes } from './context.ts';
+import type { Followers } from './followers.ts';
+import type { Source } from './source.ts';
+import type { MirroredShardStatus, MirroredTopicStatus, MirrorStatus } from './status.ts';
+import { settingsNotTaken } from './topic-settings.ts';
+
+const TIMEOUT_MS = 3000;
+
+interface NodeReport {
+  /** By topic id. */
+  readonly shards: Readonly<Record<string, readonly MirroredShardStatus[]>>;
+  /** By source. Only the node that copies the positions has one. */
+  readonly groupsErrors: readonly { readonly name: string; readonly groupsError?: string | undefined }[];
+  readonly promotionErrors: readonly (readonly [id: string, error: string])[];
+}
+
+/** Builds the status of this node and of the cluster. */
+export class Reports {
+  /** By id: why this node cannot finish an interrupted promotion. */
+  promotionErrors: ReadonlyMap<string, string> = new Map();
+  readonly close: () => void;
+  readonly #context: MirrorContext;
+  readonly #sources: ReadonlyMap<string, Source>;
+  readonly #followers: Followers;
+  readonly #service: Service<null, NodeReport>;
+
+  constructor(context: MirrorContext, sources: ReadonlyMap<string, Source>, followers: Followers) {
+    this.#context = context;
+    this.#sources = sources;
+    this.#followers = followers;
+    this.#service = new Service(context.nodes, 'robust.mirror.shards', { request: JSON_CODEC, response: JSON_CODEC });
+    this.close = this.#service.serve(() => this.#report());
+  }
+
+  ofNode(): MirrorStatus {
+    return this.#status(this.promotionErrors, (topic) => this.#followers.statusOf(topic));
+  }
+
+  async ofCluster(): Promise<MirrorStatus> {
+    const { responses } = await this.#service.callAll(otherNodes(this.#context), null, { timeoutMs: TIMEOUT_MS });
+    const reports = [this.#report(), ...responses.map(({ response }) => response)];
+    const promotionErrors = new Map(reports.flatMap((report) => report.promotionErrors));
+    const { sources, topics } = this.#status(promotionErrors, (topic) => {
+      const reported = Map.groupBy(
+        reports.flatMap(({ shards }) => shards[topic.id] ?? []),
+        ({ shard }) => shard,
+      );
+      return Array.from({ length: topic.shards }, (_, shard) => {
+        const { node } = this.#context.storage.ownerOf(topic, shard);
+        const error =
+          node < 0 ? 'the shard has no owner' : `node ${node} is down, or its configuration lacks the source`;
+        return reported.get(shard)?.find((one) => one.node === node) ?? { shard, node, error };
+      });
+    });
+    const errors = reports.flatMap(({ groupsErrors }) => groupsErrors).filter(({ groupsError }) => groupsError);
+    return { sources: sources.map((one) => ({ ...one, ...errors.find(({ name }) => name === one.name) })), topics };
+  }
+
+  #report(): NodeReport {
+    const mirrored = [...this.#context.storage.topics()].filter(({ mirror }) => mirror !== undefined);
+    return {
+      shards: Object.fromEntries(mirrored.map((topic) => [topic.id, this.#followers.statusOf(topic)])),
+      groupsErrors: [...this.#sources].map(([name, source]) => ({ name, groupsError: source.status().groupsError })),
+      promotionErrors: [...this.promotionErrors],
+    };
+  }
+
+  #status(
+    promotionErrors: ReadonlyMap<string, string>,
+    shardsOf: (topic: Topic) => MirroredShardStatus[],
+  ): MirrorStatus {
+    const topics = [...this.#context.storage.topics()].filter(({ mirror, promoted }) => mirror ?? promoted);
+    return {
+      sources: [...this.#sources.values()].map((source) => source.status()),
+      topics: topics.sort(byName).map((topic) => {
+        const status = this.#topicStatus(topic, topic.mirror ? shardsOf(topic) : []);
+        return { ...status, error: promotionErrors.get(topic.mirror?.promotion?.id ?? '') ?? status.error };
+      }),
+    };
+  }
+
+  #topicStatus(topic: Topic, shards: MirroredShardStatus[]): MirroredTopicStatus {
+    const { name, mirror, promoted } = topic;
+    if (mirror === undefined)
+      return { topic: name, source: promoted?.source ?? '', state: 'promoted', settingsNotTaken: [], shards };
+    const { source, state, stop } = mirror;
+    const discovered = this.#sources.get(source)?.discovery.topics.get(name);
+    const records = shards.flatMap(({ lagRecords }) => lagRecords ?? []);
+    const seconds = shards.flatMap(({ lagSeconds }) => lagSeconds ?? []);
+    return {
+      topic: name,
+      source,
+      state,
+      stop,
+      error: stop ? undefined : (shards.find(({ error }) => error)?.error ?? discovered?.error),
+      lagRecords: records.length < shards.length ? undefined : records.reduce((sum, one) => sum + one, 0),
+      lagSeconds: seconds.length < shards.length ? undefined : Math.max(0, ...seconds),
+      settingsNotTaken: settingsNotTaken(discovered?.configs ?? [], topic),
+      shards,
+    };
+  }
+}
