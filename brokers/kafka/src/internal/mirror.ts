@@ -8,4 +8,5 @@ export type {
   MirrorStatus,
   PromotedTopic,
   SourceStatus,
+  VerifiedShard,
 } from '../mirror/status.ts';

@@ -3,13 +3,14 @@ import { type Metrics, StorageError, type Topic } from '@robustmq/core';
 import { mirrorsOf, registerPools, type SourceConfig } from '@robustmq/core/internal';
 import { type MirrorContext, mirroredTopic } from './context.ts';
 import { EngineBudgets } from './engine-budgets.ts';
-import { notReady, reasonOf } from './errors.ts';
+import { CannotFollow, notReady, reasonOf } from './errors.ts';
 import { Followers } from './followers.ts';
 import { Promotion } from './promotion.ts';
 import { Reports } from './reports.ts';
 import { Source } from './source.ts';
 import { listOffsets } from './source-view.ts';
 import type { MirrorControl } from './status.ts';
+import { verifyTopic } from './verify.ts';
 
 export interface MirrorOptions extends Omit<MirrorContext, 'mirrors' | 'budgets' | 'signal'> {
   readonly sources: readonly SourceConfig[];
@@ -42,6 +43,13 @@ export function openMirror(options: MirrorOptions): MirrorControl {
     status: () => reports.ofCluster(),
     localStatus: () => reports.ofNode(),
     promote: (topics, { force = false } = {}) => promotion.promote(topics, force),
+    async verify(name, signal = closing.signal) {
+      const { topic, source } = mirrorNamed(name);
+      return await verifyTopic({ ...context, client: source.client, signal }, topic).catch((error: unknown) => {
+        if (!(error instanceof CannotFollow)) throw error;
+        throw notReady(`${name} cannot be compared: ${error.message}`, 'See robust-server mirror status');
+      });
+    },
     async resume(name, { acceptGap = false } = {}) {
       const { topic, source } = mirrorNamed(name);
       await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);

@@ -1,4 +1,5 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
+import type { Comparison } from './compare-logs.ts';
 
 export interface MirrorStatus {
   readonly sources: readonly SourceStatus[];
@@ -57,6 +58,15 @@ export interface SettingNotTaken {
 
 export type StopCause = 'other-cluster' | 'recreated' | 'truncated' | 'overtaken' | 'invalid-batch';
 
+export interface VerifiedShard extends Comparison {
+  readonly shard: number;
+  /** The compared range: from the later log start to the earlier end. */
+  readonly from: number;
+  readonly to: number;
+  /** Offsets at the source's end that have not been copied. They are not a difference. */
+  readonly lagRecords: number;
+}
+
 export interface PromoteOptions {
   /** Promotes what has been copied, even if the source is still written or unreachable, or the mirror has stopped. */
   readonly force?: boolean | undefined;
@@ -79,6 +89,11 @@ export interface MirrorControl {
   status(): Promise<MirrorStatus>;
   /** From memory, with only the shards that this node owns. For metrics and warnings. */
   localStatus(): MirrorStatus;
+  /**
+   * Reads the whole topic on both sides, and compares every record.
+   * @throws TOPIC_UNKNOWN; INVALID_ARGUMENT unless it is a mirror; why either side cannot be read
+   */
+  verify(topic: string, signal?: AbortSignal): Promise<VerifiedShard[]>;
   /**
    * Makes the topics writable, together. Topics that are already promoted are only reported.
    * @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if one never was a mirror; MIRROR_NOT_READY with the reason
