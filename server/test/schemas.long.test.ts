@@ -252,7 +252,7 @@ test('a read-only subject serves its versions and rejects changes, on any node',
   const codeOf = (...request) => httpRequest(...request).then(([status, body]) => body.error_code ?? status);
   const register = (schema) => codeOf('POST', '/subjects/ro/versions', { schema });
   await register('"int"');
-  expect([await codeOf('GET', '/mode/ro'), await codeOf('PUT', '/mode/ro', { mode: 'IMPORT' })]).toEqual([
+  expect([await codeOf('GET', '/mode/ro'), await codeOf('PUT', '/mode/ro', { mode: 'FORWARD' })]).toEqual([
     40_409, 42_204,
   ]);
   expect((await cli('schema mode ro --set readonly')).out).toBe('READONLY\n');

@@ -4,7 +4,12 @@ import { countLostSchemas, subjectOf, tableSubjectOf } from '@robustmq/broker-co
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
-export type ValueVersion = SubjectVersion & { readonly guid: string; readonly type: Source['type'] };
+export type ValueVersion = SubjectVersion & {
+  readonly guid: string;
+  readonly importedGuid?: string | undefined;
+  readonly key?: number | undefined;
+  readonly type: Source['type'];
+};
 
 export interface ValueSubject {
   readonly name: string;
@@ -36,11 +41,13 @@ export async function lookUpSubject(
 ): Promise<FoundSubject | undefined> {
   const name = tableSubjectOf(topic);
   if (name === undefined) return undefined;
-  const catalog = await (await schemas.registry()).catalog();
+  const registry = await schemas.registry();
+  if (topic.mirror !== undefined) await registry.copyFromSources?.({ subject: name, source: topic.mirror.source });
+  const catalog = await registry.catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
   const versions = all.map((version) => {
-    const { guid, type } = catalog.schema(version.id);
-    return { ...version, guid, type };
+    const { guid, importedGuid, key, type } = catalog.schema(version.id);
+    return { ...version, guid, importedGuid, key, type };
   });
   return {
     subject: {

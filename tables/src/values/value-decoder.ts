@@ -63,7 +63,9 @@ export class ValueDecoder {
     this.#subject = subject;
     this.#load = load;
     this.#inForce = inForce;
-    for (const version of subject.versions) this.#versions.set(version.id, version).set(version.guid, version);
+    for (const version of subject.versions)
+      for (const name of [version.id, version.guid, version.importedGuid ?? version.guid])
+        this.#versions.set(name, version);
     const { versions, doubt } = plainVersionsOf(subject);
     this.#plainVersions = versions.flatMap(({ id }) => this.#versions.get(id) ?? []);
     const followsLostSchema = inForce?.followsLostSchema ?? subject.lostSchemas > 0;
@@ -93,8 +95,8 @@ export class ValueDecoder {
     return typeof withId === 'object' ? this.#accept(withId) : undecoded(error ?? plain);
   }
 
-  async #compile({ id }: ValueVersion): Promise<void> {
-    readers.add(id, await this.#load(id));
+  async #compile({ id, key = id }: ValueVersion): Promise<void> {
+    readers.add(key, await this.#load(id));
   }
 
   /** With the newest version that fits. Returns the reason if none does. */
@@ -166,12 +168,12 @@ export class ValueDecoder {
   }
 }
 
-function isCompiled({ id }: ValueVersion): boolean {
-  return readers.get(id) !== undefined;
+function isCompiled({ id, key = id }: ValueVersion): boolean {
+  return readers.get(key) !== undefined;
 }
 
-function readerOf({ id }: ValueVersion): ValueReader {
-  const read = readers.get(id);
+function readerOf({ id, key = id }: ValueVersion): ValueReader {
+  const read = readers.get(key);
   if (read === undefined) throw new Error(`schema ${id} is not compiled`);
   return read;
 }

@@ -1,7 +1,7 @@
 import type { SchemaClient } from '@robustmq/core';
 import { JobFailed } from '@robustmq/core/internal';
 import { digestOf } from '../access/rows.ts';
-import { type SchemaCatalog, versionsIn } from './catalog.ts';
+import { type SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
 import { schemaInvalid } from './errors.ts';
 import { guidOf } from './framing.ts';
 import { isSerialized } from './protobuf/is-serialized.ts';
@@ -19,6 +19,8 @@ export interface CandidateContext {
   readonly catalog: SchemaCatalog;
   readonly thread: SchemaThread;
   readonly client: SchemaClient | undefined;
+  /** The versions that it may reference. */
+  readonly scope?: Scope;
 }
 
 /** The last worker key given to a schema that has no id yet. These keys are negative, so they never clash with ids. */
@@ -53,9 +55,9 @@ export class Candidate {
     if (schema.trim() === '') throw schemaInvalid('it is empty');
     if (Buffer.byteLength(JSON.stringify([schema, given.references])) > SCHEMA_LIMITS.schemaBytes)
       throw schemaInvalid(`it has more than ${SCHEMA_LIMITS.schemaBytes} bytes; split it with references`);
-    const references = given.references.map((reference) => resolveReference(reference, catalog));
+    const references = given.references.map((reference) => resolveReference(reference, context));
     const source = catalog.sourceOf({ type, schema, references });
-    const referencedIds = references.map((reference) => liveIdOf(reference, catalog));
+    const referencedIds = references.map((reference) => referencedId(reference, context));
     const keyed = { key: --lastKey, source: () => source };
     const forms = await thread
       .run({ kind: 'forms', key: keyed.key }, [keyed], SCHEMA_LIMITS.compileMs, client)
@@ -70,7 +72,7 @@ export class Candidate {
 
   /** Whether the referenced versions are still those that it was compiled with. */
   get isCurrent(): boolean {
-    return this.content.references.every((one, at) => liveIdOf(one, this.#catalog) === this.#referencedIds[at]);
+    return this.content.references.every((one, at) => referencedId(one, this.#context) === this.#referencedIds[at]);
   }
 
   /**
@@ -129,14 +131,17 @@ export class Candidate {
   }
 }
 
-function liveIdOf({ subject, version }: SchemaReference, catalog: SchemaCatalog): number | undefined {
+function referencedId({ subject, version }: SchemaReference, { catalog, scope }: CandidateContext): number | undefined {
   const found = catalog.findVersion(subject, version);
-  return found?.deleted === true ? undefined : found?.id;
+  return found?.deleted && !scope?.deleted ? undefined : found?.id;
 }
 
-function resolveReference({ name, subject, version }: SchemaReference, catalog: SchemaCatalog): SchemaReference {
+function resolveReference(
+  { name, subject, version }: SchemaReference,
+  { catalog, scope }: CandidateContext,
+): SchemaReference {
   try {
-    return { name, subject, version: catalog.version(subject, version === -1 ? 'latest' : version).version };
+    return { name, subject, version: catalog.version(subject, version === -1 ? 'latest' : version, scope).version };
   } catch {
     throw schemaInvalid(`it refers to version ${version} of ${subject}, which does not exist`);
   }

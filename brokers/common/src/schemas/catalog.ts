@@ -3,6 +3,7 @@ import { schemaInvalid, schemaUnknown, subjectUnknown, versionUnknown } from './
 import type { Source } from './format.ts';
 import {
   type Compatibility,
+  type RegistryMode,
   SCHEMA_LIMITS,
   type Schema,
   type SchemaMode,
@@ -11,6 +12,7 @@ import {
   type Subject,
   type SubjectSettings,
   type SubjectVersion,
+  workerKeyOf,
 } from './schema.ts';
 import type { SchemaStore } from './store.ts';
 import type { Keyed } from './thread.ts';
@@ -127,10 +129,22 @@ export class SchemaCatalog {
     return this.ownSettings(subject).normalize ?? this.#store.head.normalize;
   }
 
-  /** The effective mode. */
+  /** The effective mode. `IMPORT` is reported as `READONLY`. */
   mode(subject?: string): SchemaMode {
-    const { mode = 'READWRITE' } = this.#store.head;
-    return mode === 'READONLY_OVERRIDE' ? mode : (this.ownSettings(subject).mode ?? mode);
+    const mode = this.registryMode(subject);
+    return mode === 'IMPORT' ? 'READONLY' : mode;
+  }
+
+  /** The effective mode, which may be `IMPORT`. */
+  registryMode(subject?: string): RegistryMode {
+    const mode = this.ownMode() ?? 'READWRITE';
+    return mode === 'READONLY_OVERRIDE' ? mode : (this.ownMode(subject) ?? mode);
+  }
+
+  /** The subject's own mode, or the default if one is set. */
+  ownMode(subject?: string): RegistryMode | undefined {
+    const { mode, isImporting } = this.ownSettings(subject);
+    return mode === 'READONLY' && isImporting ? 'IMPORT' : mode;
   }
 
   /** The subject's own setting. */
@@ -144,7 +158,7 @@ export class SchemaCatalog {
   }
 
   keyed(schema: StoredSchema): Keyed {
-    return { key: schema.id, source: () => this.sourceOf(schema) };
+    return { key: workerKeyOf(schema), source: () => this.sourceOf(schema) };
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Groups payloads into jobs for a schema worker. */
 import type { PackedPayloads, PayloadRun } from './jobs.ts';
-import { SCHEMA_LIMITS, type StoredSchema } from './schema.ts';
+import { SCHEMA_LIMITS, type StoredSchema, workerKeyOf } from './schema.ts';
 
 /** One way to read a key or value: with this schema, and with or without a preceding schema id. */
 export interface Interpretation {
@@ -51,13 +51,14 @@ export function pack(readings: readonly Interpretation[]): {
     at += payload.length;
     lengths[index++] = payload.length;
     const last = runs.at(-1);
-    if (last?.key === schema.id && last.isFramed === isFramed && !last.rivals && !rivals) {
+    const key = workerKeyOf(schema);
+    if (last?.key === key && last.isFramed === isFramed && !last.rivals && !rivals) {
       last.count++;
       continue;
     }
     schemas.add(schema);
     for (const rival of rivals ?? []) schemas.add(rival.schema);
-    runs.push({ count: 1, key: schema.id, isFramed, ...(rivals && { rivals: rivals.map((one) => one.schema.id) }) });
+    runs.push({ count: 1, key, isFramed, ...(rivals && { rivals: rivals.map((one) => workerKeyOf(one.schema)) }) });
   }
   return {
     packed: { bytes, lengths, runs },

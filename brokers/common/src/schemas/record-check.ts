@@ -134,7 +134,10 @@ export class RecordCheck {
       const frame = schemaFraming === 'plain' ? undefined : frameOf(bytes, side, headers);
       if (frame === undefined) return schemaFraming === 'confluent' ? 'does not begin with a schema id' : plain;
       const fallback = mayBePlain && !frame.isInHeader ? plain : undefined;
-      const schema = this.#catalog.find(frame.id);
+      const schema =
+        typeof frame.id === 'number'
+          ? this.#catalog.find(frame.id)
+          : this.#store.allWithGuid(frame.id).find(({ id }) => versions.has(id));
       const version = schema && versions.get(schema.id);
       if (schema !== undefined && version !== undefined)
         return { index, side, subject, schema, version, bytes: frame.body, isFramed: true, fallback };

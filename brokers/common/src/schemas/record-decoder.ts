@@ -5,7 +5,7 @@ import { type Frame, frameOf, type Side } from './framing.ts';
 import type { ComparedPayload, PrintedPayload } from './jobs.ts';
 import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
 import { plainVersionsOf } from './plain-versions.ts';
-import { SCHEMA_LIMITS, type SchemaType, type StoredSchema } from './schema.ts';
+import { SCHEMA_LIMITS, type SchemaType, type StoredSchema, workerKeyOf } from './schema.ts';
 import type { SchemaStore } from './store.ts';
 import { SchemaThread } from './thread.ts';
 import { subjectOf } from './topic-subjects.ts';
@@ -204,6 +204,6 @@ function outcomeOf(reading: Interpretation, decoded: ComparedPayload | string): 
   const quote = ({ json, isTruncated }: PrintedPayload): string => (isTruncated ? `${json}…` : json);
   let error = `it has no schema id, and ${reason}: version ${version} reads ${quote(printed)}`;
   if (rival !== undefined)
-    error += `, and version ${rivals?.find((one) => one.schema.id === rival.key)?.version} reads ${quote(rival)}`;
+    error += `, and version ${rivals?.find((one) => workerKeyOf(one.schema) === rival.key)?.version} reads ${quote(rival)}`;
   return { result: { error }, isFinal: true };
 }

@@ -4,17 +4,27 @@ import { Candidate } from './candidate.ts';
 import { SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
 import { limitExceeded, schemaInvalid, schemaUnknown } from './errors.ts';
 import type { Notation } from './format.ts';
+import {
+  checkTotalBytes,
+  checkVersionCount,
+  type ImportedVersion,
+  importRefused,
+  MAX_NUMBER,
+  planImport,
+} from './import.ts';
 import { isSerialized } from './protobuf/is-serialized.ts';
 import { RecordCheck } from './record-check.ts';
 import { RecordDecoder } from './record-decoder.ts';
 import {
   type Compatibility,
+  type RegistryMode,
   SCHEMA_LIMITS,
   type Schema,
   type StoredSchema,
   type Subject,
   type SubjectSettings,
   type SubjectVersion,
+  workerKeyOf,
 } from './schema.ts';
 import { type Change, MAX_REMOVED_PER_COMMIT, SchemaStore, type StoreOptions } from './store.ts';
 import { clientKey, SchemaThread } from './thread.ts';
@@ -46,6 +56,10 @@ const MAX_BACKOFF_MS = 50;
 export class SchemaRegistry {
   readonly records: RecordCheck;
   readonly decoder: RecordDecoder;
+  /** Set while other registries are copied. Fetches what they have of a subject, or of a schema id, now. */
+  copyFromSources:
+    | ((wanted: { readonly subject: string; readonly source: string } | { readonly id: number }) => Promise<void>)
+    | undefined;
   readonly #options: StoreOptions;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
@@ -79,6 +93,11 @@ export class SchemaRegistry {
     return this.#catalog;
   }
 
+  /** Without waiting for other nodes' latest changes. */
+  get knownCatalog(): SchemaCatalog {
+    return this.#catalog;
+  }
+
   /**
    * Returns the version that equals this schema, adding one if there is none.
    * @throws SCHEMA_INVALID, SCHEMA_INCOMPATIBLE, SCHEMA_LIMIT, SUBJECT_INVALID, SUBJECT_READ_ONLY, TIMEOUT
@@ -93,6 +112,39 @@ export class SchemaRegistry {
     };
     const key = `${clientKey(options.client)}\n${name}`;
     return await this.#registering.run(key, register);
+  }
+
+  /**
+   * Adds a version with a given id, without checking its compatibility. Repeating it changes nothing.
+   * @throws SCHEMA_IMPORT_REFUSED, SCHEMA_INVALID, SCHEMA_LIMIT, SUBJECT_INVALID, TIMEOUT
+   */
+  async import(name: string, schema: Schema, as: ImportedVersion, client?: SchemaClient): Promise<SubjectVersion> {
+    const catalog = await this.catalog();
+    const candidate = await Candidate.of(schema, { catalog, thread: this.#thread, client, scope: { deleted: true } });
+    return await this.#change(() => {
+      if (catalog.registryMode(name) !== 'IMPORT')
+        throw importRefused(`subject ${name} is not in import mode`, 'Omit id and version, or set the mode to IMPORT');
+      if (!candidate.isCurrent) throw schemaInvalid('a version that it refers to has been deleted');
+      return planImport(this.#store, this.#subject(name), candidate.content, as);
+    });
+  }
+
+  /**
+   * Sets the mode of a subject, or the default mode.
+   * @throws SCHEMA_IMPORT_REFUSED if `IMPORT` would begin where versions exist, unless forced
+   */
+  setMode(name: string | undefined, mode: RegistryMode, isForced = false): Promise<void> {
+    if (mode !== 'IMPORT') return this.configure(name, { mode });
+    return this.#change(() => {
+      const catalog = this.#catalog;
+      const hasVersions = name === undefined ? catalog.subjects().length > 0 : catalog.has(name);
+      if (hasVersions && !isForced && catalog.registryMode(name) !== 'IMPORT')
+        throw importRefused(
+          `${scopeName(name)} already has schemas, which may clash with imported ones`,
+          'Delete them, or use force: robust-server schema mode [SUBJECT] --set import --force',
+        );
+      return this.#planSettings(name, { mode: 'READONLY', isImporting: true });
+    });
   }
 
   /**
@@ -149,19 +201,16 @@ export class SchemaRegistry {
    */
   configure(name: string | undefined, settings: SettingsChange): Promise<void> {
     return this.#change(() => {
-      if (!('mode' in settings)) this.#requireWritable(name);
-      const change =
-        name === undefined
-          ? { head: withSettings(this.#store.head, settings) }
-          : { subject: withSettings(this.#subject(name), settings) };
-      return { result: undefined, change };
+      if ('mode' in settings) return this.#planSettings(name, { ...settings, isImporting: undefined });
+      this.#requireWritable(name);
+      return this.#planSettings(name, settings);
     });
   }
 
   /** Protobuf has two notations; other types are returned as they were registered. */
   async render(stored: StoredSchema, as: Notation, client?: SchemaClient): Promise<string> {
     if (stored.type !== 'PROTOBUF' || isSerialized(stored.schema) === (as === 'serialized')) return stored.schema;
-    const job = { kind: 'render', key: stored.id, as } as const;
+    const job = { kind: 'render', key: workerKeyOf(stored), as } as const;
     return await this.#thread
       .run(job, [this.#catalog.keyed(stored)], SCHEMA_LIMITS.compileMs, client)
       .catch((error) => {
@@ -193,9 +242,8 @@ export class SchemaRegistry {
     );
     if (same !== undefined) return same;
     await options.beforeAdding?.();
-    this.#requireWritable(name);
-    if (subject.versions.length >= SCHEMA_LIMITS.versions)
-      throw limitExceeded(`subject ${name} has ${SCHEMA_LIMITS.versions} versions`);
+    this.#requireReadWrite(name);
+    checkVersionCount(subject);
     const conflicts = await candidate.conflicts(subject.versions, rule);
     if (conflicts.length > 0)
       throw new RobustError('SCHEMA_INCOMPATIBLE', `subject ${name} is ${rule}, and ${conflicts.join('; ')}`, {
@@ -208,16 +256,24 @@ export class SchemaRegistry {
   }
 
   #planAddition(name: string, { content }: Candidate): Decision<SubjectVersion> {
-    this.#requireWritable(name);
+    this.#requireReadWrite(name);
     const subject = this.#subject(name);
-    const { head, bytes } = this.#store;
+    const { head } = this.#store;
     const known = this.#store.withGuid(content.guid);
-    if (known === undefined && bytes + content.schema.length > SCHEMA_LIMITS.totalBytes)
-      throw limitExceeded(`the total size of all schemas would exceed the limit of ${SCHEMA_LIMITS.totalBytes} bytes`);
+    if (known === undefined) checkTotalBytes(this.#store, content.schema);
     const id = known?.id ?? head.lastId + 1;
     const result = { version: (subject.versions.at(-1)?.version ?? 0) + 1, id };
+    if (Math.max(id, result.version) > MAX_NUMBER) throw limitExceeded(`ids and versions end at ${MAX_NUMBER}`);
     const added = known === undefined && { head: { ...head, lastId: id }, add: { id, ...content } };
     return { result, change: { subject: { ...subject, versions: [...subject.versions, result] }, ...added } };
+  }
+
+  #planSettings(name: string | undefined, settings: SettingsChange): Decision<void> {
+    const change =
+      name === undefined
+        ? { head: withSettings(this.#store.head, settings) }
+        : { subject: withSettings(this.#subject(name), settings) };
+    return { result: undefined, change };
   }
 
   #change<Result>(decide: () => Decision<Result>): Promise<Result> {
@@ -250,15 +306,20 @@ export class SchemaRegistry {
     return { name, versions: [] };
   }
 
+  #requireReadWrite(name: string): void {
+    this.#requireWritable(name);
+    if (this.#catalog.registryMode(name) === 'IMPORT')
+      throw importRefused(
+        `subject ${name} is in import mode, so a new version needs an id`,
+        'Register it at the source, or set the mode to READWRITE',
+      );
+  }
+
   #requireWritable(name: string | undefined): void {
-    if (this.#catalog.mode(name) === 'READWRITE') return;
-    throw new RobustError(
-      'SUBJECT_READ_ONLY',
-      `${name === undefined ? 'the registry' : `subject ${name}`} is read-only`,
-      {
-        hint: 'Set its mode to READWRITE first',
-      },
-    );
+    if (['READWRITE', 'IMPORT'].includes(this.#catalog.registryMode(name))) return;
+    throw new RobustError('SUBJECT_READ_ONLY', `${scopeName(name)} is read-only`, {
+      hint: 'Set its mode to READWRITE first',
+    });
   }
 
   #versionsToDelete(name: string, which: number | 'latest' | 'all', isPermanent: boolean): readonly SubjectVersion[] {
@@ -307,6 +368,10 @@ export class SchemaRegistry {
       remove,
     };
   }
+}
+
+function scopeName(subject: string | undefined): string {
+  return subject === undefined ? 'the registry' : `subject ${subject}`;
 }
 
 function withSettings<Row extends SubjectSettings>(row: Row, change: SettingsChange): Row {

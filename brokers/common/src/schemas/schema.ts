@@ -18,12 +18,18 @@ export type Compatibility = (typeof COMPATIBILITIES)[number];
 export const SCHEMA_MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE'] as const;
 export type SchemaMode = (typeof SCHEMA_MODES)[number];
 
+/** The modes of the HTTP interface. */
+export type RegistryMode = SchemaMode | 'IMPORT';
+export const REGISTRY_MODES: readonly RegistryMode[] = [...SCHEMA_MODES, 'IMPORT'];
+
 /** The settings of one subject, or the defaults. */
 export interface SubjectSettings {
   readonly compatibility?: Compatibility;
   /** A schema that differs from a version only in formatting counts as that version. */
   readonly normalize?: boolean;
   readonly mode?: SchemaMode;
+  /** @internal Turns `READONLY` into `IMPORT`. An older release ignores it, and so gives out no ids either. */
+  readonly isImporting?: boolean;
 }
 
 export interface SchemaReference {
@@ -43,12 +49,16 @@ export interface Schema {
 
 /** A registered schema. It never changes. */
 export interface StoredSchema extends Schema {
-  /** The schema's id, which is never reused. */
+  /** The schema's id, which only an import can reuse. */
   readonly id: number;
   /** Derived from the content, so the same schema has one id in all subjects. */
   readonly guid: string;
   /** Digest of its normal form. */
   readonly normal: string;
+  /** Its guid in the registry that it was imported from. */
+  readonly importedGuid?: string;
+  /** Replaces an imported id in workers, which may still cache an erased schema under that id. */
+  readonly key?: number;
 }
 
 export interface SubjectVersion {
@@ -64,6 +74,10 @@ export interface Subject extends SubjectSettings {
   readonly versions: readonly SubjectVersion[];
   /** How many versions were permanently deleted. */
   readonly erased?: number;
+}
+
+export function workerKeyOf({ id, key }: StoredSchema): number {
+  return key ?? id;
 }
 
 export const SCHEMA_LIMITS = {

@@ -57,7 +57,7 @@ export class SchemaStore {
   readonly #headRow: HeadRow;
   readonly #byKey = new Map<string, Row>();
   readonly #schemas = new Map<number, StoredSchema>();
-  readonly #byGuid = new Map<string, StoredSchema>();
+  readonly #byGuid = new Map<string, Set<StoredSchema>>();
   readonly #subjects = new Map<string, Subject>();
   readonly #subjectsById = new Map<number, Set<string>>();
   readonly #referrers = new Map<string, Set<number>>();
@@ -114,7 +114,12 @@ export class SchemaStore {
   }
 
   withGuid(guid: string): StoredSchema | undefined {
-    return this.#byGuid.get(guid);
+    return this.allWithGuid(guid)[0];
+  }
+
+  /** @internal An import can give one schema several ids. */
+  allWithGuid(guid: string): StoredSchema[] {
+    return [...(this.#byGuid.get(guid) ?? [])].sort((a, b) => b.id - a.id);
   }
 
   /** Subjects with a version that has this id, including soft-deleted versions. */
@@ -185,7 +190,7 @@ export class SchemaStore {
     if ('head' in row) this.#head = row.head;
     else if ('schema' in row) {
       this.#schemas.set(row.schema.id, row.schema);
-      this.#byGuid.set(row.schema.guid, row.schema);
+      for (const guid of guidsOf(row.schema)) addTo(this.#byGuid, guid, row.schema);
       this.#bytes += bytesOf(row.schema);
       for (const { subject } of row.schema.references) addTo(this.#referrers, subject, row.schema.id);
     } else {
@@ -198,10 +203,9 @@ export class SchemaStore {
 
   #forget(row: Row): void {
     if ('schema' in row) {
-      const { id, guid } = row.schema;
+      const { id } = row.schema;
       this.#schemas.delete(id);
-      // a schema that is registered again has the same guid but a new id
-      if (this.#byGuid.get(guid)?.id === id) this.#byGuid.delete(guid);
+      for (const guid of guidsOf(row.schema)) deleteFrom(this.#byGuid, guid, row.schema);
       this.#bytes -= bytesOf(row.schema);
       for (const { subject } of row.schema.references) deleteFrom(this.#referrers, subject, id);
     } else if ('subject' in row) {
@@ -215,6 +219,10 @@ export class SchemaStore {
   #indexOf(name: string): number {
     return countWhile(this.names.length, (at) => (this.names[at] ?? name) < name);
   }
+}
+
+function guidsOf({ guid, importedGuid = guid }: StoredSchema): string[] {
+  return [guid, importedGuid];
 }
 
 function addTo<Key, Value>(sets: Map<Key, Set<Value>>, key: Key, value: Value): void {

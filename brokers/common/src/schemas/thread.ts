@@ -5,7 +5,7 @@ import type { Source } from './format.ts';
 import type { ClientJob, Job, Recall, Results } from './jobs.ts';
 import { SCHEMA_LIMITS } from './schema.ts';
 
-/** A schema as a worker identifies it. The key of a stored schema is its id. */
+/** A schema as a worker identifies it. A stored schema's key is from `workerKeyOf`. */
 export interface Keyed {
   readonly key: number;
   source(): Source;

@@ -51,8 +51,13 @@ export const ERRORS: Explanations = {
     todo: 'Use one that the message lists.',
   },
   MODE_INVALID: {
-    means: 'The schema registry has no mode with this name. `IMPORT` is not supported.',
+    means: 'The schema registry has no mode with this name.',
     todo: 'Use one that the message lists.',
+  },
+  SCHEMA_IMPORT_REFUSED: {
+    means:
+      'An imported id or version belongs to another schema, or the request does not fit the mode: `IMPORT` requires an id, and other modes refuse one.',
+    todo: 'Permanently delete the other schema, or change the mode with `robust-server schema mode`.',
   },
   MODE_NOT_SET: {
     means: 'The subject has no mode of its own, so the default applies.',

@@ -14,6 +14,7 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: Ad
     const id = /^\d{1,10}$/.test(request.params.id) ? Number(request.params.id) : request.params.id;
     const registry = await open();
     const catalog = await registry.catalog(id);
+    if (typeof id === 'number' && catalog.find(id) === undefined) await registry.copyFromSources?.({ id });
     const stored = catalog.schema(id);
     const pace = new Pace(clock);
     // another node may have just added the schema to the client's subject

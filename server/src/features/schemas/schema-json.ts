@@ -4,11 +4,10 @@ import {
   SCHEMA_LIMITS,
   SCHEMA_TYPES,
   type Schema,
-  type SchemaMode,
   type SchemaReference,
   type SubjectSettings,
 } from '@robustmq/broker-common';
-import { SCHEMA_MODES } from '@robustmq/broker-common/internal';
+import { type ImportedVersion, REGISTRY_MODES, type RegistryMode } from '@robustmq/broker-common/internal';
 import { type JsonSchema, type Logger, RobustError, silentLogger } from '@robustmq/core';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { checkBody } from '../../admin/bodies.ts';
@@ -20,6 +19,9 @@ export const SCHEMA_BODY: JsonSchema = {
   properties: {
     schema: { type: 'string' },
     schemaType: { type: ['string', 'null'], enum: [...SCHEMA_TYPES, '', null], description: 'AVRO by default' },
+    id: { type: ['integer', 'null'], description: 'Only in IMPORT mode' },
+    version: { type: ['integer', 'null'], description: 'Only in IMPORT mode' },
+    guid: { type: ['string', 'null'], description: 'Only in IMPORT mode' },
     references: {
       type: ['array', 'null'],
       items: {
@@ -42,7 +44,7 @@ export const CONFIG_BODY: JsonSchema = {
 export const MODE_BODY: JsonSchema = {
   type: 'object',
   required: ['mode'],
-  properties: { mode: { type: 'string', description: SCHEMA_MODES.join(', ') } },
+  properties: { mode: { type: 'string', description: REGISTRY_MODES.join(', ') } },
 };
 
 export interface SchemaJson {
@@ -78,6 +80,7 @@ const ERROR_CODES: Readonly<Record<string, readonly [number, number?]>> = {
   SCHEMA_VERSION_INVALID: [42_202],
   COMPATIBILITY_INVALID: [42_203],
   MODE_INVALID: [42_204],
+  SCHEMA_IMPORT_REFUSED: [42_205],
   SCHEMA_LIMIT: [42_205],
   SUBJECT_READ_ONLY: [42_205],
   SCHEMA_REFERENCED: [42_206],
@@ -97,7 +100,7 @@ export function sendSchemaError(error: unknown, request: FastifyRequest, reply: 
 }
 
 /** @throws REQUEST_INVALID, SCHEMA_INVALID */
-export function schemaIn({ body }: FastifyRequest): Schema {
+export function schemaIn({ body }: Pick<FastifyRequest, 'body'>): Schema {
   // check the count before validating each reference
   const listed = typeof body === 'object' && body !== null && 'references' in body ? body.references : undefined;
   if (Array.isArray(listed) && listed.length > SCHEMA_LIMITS.references)
@@ -108,13 +111,21 @@ export function schemaIn({ body }: FastifyRequest): Schema {
   );
   // a rule may require field encryption, so it must not be silently ignored
   rejectUnsupportedFields({ ruleSet: rest.ruleSet, metadata: rest.metadata });
-  if (Number(rest.id) > 0 || Number(rest.version) > 0)
-    throw invalidRequest('ids and versions are assigned by the registry', 'Omit id and version');
   return {
     type: schemaType || 'AVRO',
     schema,
     references: (references ?? []).map(({ name, subject, version }) => ({ name, subject, version })),
   };
+}
+
+/** Undefined for an ordinary registration, where clients send null, 0 or -1. @throws REQUEST_INVALID */
+export function importIn({ body }: Pick<FastifyRequest, 'body'>): ImportedVersion | undefined {
+  const given = checkBody<{ id?: number | null; version?: number | null; guid?: string | null }>(body, SCHEMA_BODY);
+  const [id, version] = [given.id, given.version].map((number) => (number && number > 0 ? number : undefined));
+  if (id !== undefined) return { id, version, guid: given.guid || undefined };
+  if (version !== undefined)
+    throw invalidRequest('a version can only be imported with an id', 'Omit version, or add id');
+  return undefined;
 }
 
 /** @throws COMPATIBILITY_INVALID, REQUEST_INVALID */
@@ -139,12 +150,12 @@ export function configIn({ body }: FastifyRequest): SubjectSettings {
 }
 
 /** @throws MODE_INVALID, REQUEST_INVALID */
-export function modeIn({ body }: FastifyRequest): SchemaMode {
+export function modeIn({ body }: FastifyRequest): RegistryMode {
   const { mode } = checkBody<{ mode: string }>(body, MODE_BODY);
-  const known = SCHEMA_MODES.find((one) => one === mode.toUpperCase());
+  const known = REGISTRY_MODES.find((one) => one === mode.toUpperCase());
   if (known !== undefined) return known;
   throw new RobustError('MODE_INVALID', `this registry has no mode ${JSON.stringify(mode.slice(0, 50))}`, {
-    hint: `Use one of ${SCHEMA_MODES.join(', ')}`,
+    hint: `Use one of ${REGISTRY_MODES.join(', ')}`,
   });
 }
 

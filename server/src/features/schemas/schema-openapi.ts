@@ -6,6 +6,7 @@ const PARAMETERS = {
   permanent: 'true: delete permanently; requires a soft delete first',
   format: 'serialized: Protobuf as a descriptor in base64',
   normalize: 'true: schemas that differ only in formatting are the same version',
+  force: 'true: begin IMPORT mode although schemas exist',
   verbose: 'true: include the reasons',
   latestOnly: 'true: only the latest version of each subject',
   defaultToGlobal: 'true: return the global setting if the subject has none',

@@ -23,7 +23,7 @@ export async function schemaJson(
   registry: SchemaRegistry,
   stored: StoredSchema,
 ): Promise<SchemaJson> {
-  const { type, references, guid } = stored;
+  const { type, references, importedGuid: guid = stored.guid } = stored;
   return {
     ...(acceptsUnknownFields(request) && { guid }),
     ...(type !== 'AVRO' && { schemaType: type }),

@@ -60,7 +60,7 @@ export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: 
 /** Routes for the mode of a subject, or for the default if the path names no subject. */
 export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const modeOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
-    const mode = subject === undefined || orGlobal ? catalog.mode(subject) : catalog.ownSettings(subject).mode;
+    const mode = subject === undefined || orGlobal ? catalog.registryMode(subject) : catalog.ownMode(subject);
     if (mode === undefined) throw new RobustError('MODE_NOT_SET', `subject ${subject} has no mode of its own`, NOT_SET);
     return { mode };
   };
@@ -73,7 +73,7 @@ export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: Ad
   const set = async (request: Request): Promise<object> => {
     const registry = await openToConfigure(request, open, context);
     const mode = modeIn(request);
-    await registry.configure(request.params.subject, { mode });
+    await registry.setMode(request.params.subject, mode, isFlagSet(request, 'force'));
     return { mode };
   };
   const reset = async (request: Request): Promise<object> => {
@@ -83,14 +83,18 @@ export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: Ad
     return before;
   };
   app.get<Route>('/mode', registryRoute({ summary: 'The default mode' }), show);
-  app.put<Route>('/mode', registryRoute({ summary: 'Sets the default mode', body: MODE_BODY }), set);
+  app.put<Route>('/mode', registryRoute({ summary: 'Sets the default mode', query: ['force'], body: MODE_BODY }), set);
   app.delete<Route>('/mode', registryRoute({ summary: 'Resets the default mode' }), reset);
   app.get<Route>(
     '/mode/:subject',
     registryRoute({ summary: 'The mode of a subject', query: ['defaultToGlobal'] }),
     show,
   );
-  app.put<Route>('/mode/:subject', registryRoute({ summary: 'Sets the mode of a subject', body: MODE_BODY }), set);
+  app.put<Route>(
+    '/mode/:subject',
+    registryRoute({ summary: 'Sets the mode of a subject', query: ['force'], body: MODE_BODY }),
+    set,
+  );
   app.delete<Route>('/mode/:subject', registryRoute({ summary: 'Resets the mode of a subject' }), reset);
 }
 

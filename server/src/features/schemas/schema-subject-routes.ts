@@ -2,11 +2,12 @@
 import type { SchemaCatalog } from '@robustmq/broker-common';
 import { Pace, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { allowSubject, visibleAmong } from './schema-access.ts';
-import { SCHEMA_BODY, type VersionJson, versionIn } from './schema-json.ts';
+import { importIn, SCHEMA_BODY, type VersionJson, versionIn } from './schema-json.ts';
 import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
 import {
   allowChange,
@@ -196,14 +197,20 @@ export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: 
       const schema = schemaFromRequest(request, 'write');
       const registry = await open();
       let isNew = false;
-      const { id, version } = await registry.register(subject, schema, {
-        normalize: isFlagSet(request, 'normalize'),
-        client: request.client,
-        beforeAdding: () => {
-          isNew = true;
-          return allowChange(request, registry, context);
-        },
-      });
+      const beforeAdding = (): Promise<void> => {
+        isNew = true;
+        return allowChange(request, registry, context);
+      };
+      const { client } = request;
+      const imported = importIn(request);
+      if (imported !== undefined) {
+        // all subjects share the ids, so an import decides how other topics' records are read
+        allow(request, 'alter-configs');
+        await beforeAdding();
+      }
+      const { id, version } = await (imported === undefined
+        ? registry.register(subject, schema, { normalize: isFlagSet(request, 'normalize'), client, beforeAdding })
+        : registry.import(subject, schema, imported, client));
       if (isNew) reportChange(request, `version ${version}, id ${id}: `);
       return acceptsUnknownFields(request)
         ? { id, version, guid: (await registry.catalog(id)).schema(id).guid }

@@ -2,7 +2,6 @@
 import {
   type Compatibility,
   type SchemaCatalog,
-  type SchemaMode,
   type SchemaReference,
   type SchemaRegistry,
   Schemas,
@@ -10,6 +9,7 @@ import {
   type SubjectVersion,
   subjectOf,
 } from '@robustmq/broker-common';
+import type { RegistryMode } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
@@ -44,7 +44,7 @@ export interface SubjectsJson {
 
 export interface SubjectJson extends SubjectSummaryJson {
   readonly isCompatibilityInherited: boolean;
-  readonly mode: SchemaMode;
+  readonly mode: RegistryMode;
   /** A page of the versions, newest first, including soft-deleted ones. */
   readonly versions: readonly SubjectVersion[];
   readonly versionTotal: number;
@@ -116,7 +116,7 @@ export function subjectOverviewRoutes(app: FastifyInstance, context: AdminContex
       return {
         ...summaryOf(catalog, name, topics),
         isCompatibilityInherited: catalog.ownCompatibility(name) === undefined,
-        mode: catalog.mode(name),
+        mode: catalog.registryMode(name),
         versions: page(versions.toReversed()),
         versionTotal: versions.length,
         shown: { ...version, type, schema, references, referencedBy: referrers.slice(0, MAX_LISTED) },

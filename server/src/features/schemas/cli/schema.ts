@@ -1,6 +1,6 @@
 import { extname } from 'node:path';
 import { COMPATIBILITIES, SCHEMA_TYPES, type SchemaReference } from '@robustmq/broker-common';
-import { SCHEMA_MODES } from '@robustmq/broker-common/internal';
+import { REGISTRY_MODES } from '@robustmq/broker-common/internal';
 import { decodeText } from '@robustmq/core/config';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
@@ -112,9 +112,13 @@ const schemaCompatibility: Command = {
 
 const schemaMode: Command = {
   name: 'schema mode',
-  summary: 'Show or set the mode (writable or read-only) of a subject, or the default mode',
+  summary: 'Show or set the mode (writable, read-only or import) of a subject, or the default mode',
   operands: '[SUBJECT]',
-  flags: { ...FLAGS, set: { value: 'MODE', help: `${SCHEMA_MODES.join(', ').toLowerCase()}, or default` } },
+  flags: {
+    ...FLAGS,
+    set: { value: 'MODE', help: `${REGISTRY_MODES.join(', ').toLowerCase()}, or default` },
+    force: { help: 'Begin import mode although schemas exist' },
+  },
   async run(call) {
     const now = await setAndGet<{ mode: string }>(call, '/mode', 'mode');
     return printResult(call, now, () => `${now.mode}\n`);
@@ -136,7 +140,8 @@ async function setAndGet<Setting>(call: Call, route: string, field: string): Pro
   const path = [route, ...call.operands.map(encodeURIComponent)].join('/');
   const value = call.flags.get('set');
   if (value === 'default') await client.json('DELETE', path);
-  else if (value !== undefined) await client.json('PUT', path, { [field]: value });
+  else if (value !== undefined)
+    await client.json('PUT', call.flags.has('force') ? `${path}?force=true` : path, { [field]: value });
   return await client.get<Setting>(`${path}?defaultToGlobal=true`);
 }
 
