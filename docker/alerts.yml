@@ -61,6 +61,20 @@ groups:
         expr: increase(robust_table_missed_offsets_total[15m]) > 0
         labels: { severity: warning }
         annotations: { summary: 'Records left the log before {{ $labels.instance }} copied them into a table' }
+      - alert: RobustMirrorStopped
+        expr: robust_mirror_stopped > 0
+        labels: { severity: critical }
+        annotations: { summary: 'The mirror {{ $labels.topic }} no longer follows {{ $labels.source }}' }
+      - alert: RobustMirrorBehind
+        expr: robust_mirror_lag_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'The mirror {{ $labels.topic }} is {{ $value | humanizeDuration }} behind' }
+      - alert: RobustMirrorSourceUnreachable
+        expr: robust_mirror_source_unreachable > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} cannot reach the source {{ $labels.source }}' }
       - alert: RobustGroupFallingBehind
         expr: robust_group_lag_records > 10000 and deriv(robust_group_lag_records[10m]) > 0
         for: 15m

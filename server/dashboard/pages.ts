@@ -22,6 +22,7 @@ export const PAGES: ReadonlyMap<string, Page> = new Map<string, Page>([
   ['topics', { title: 'Topics', section: 'Streaming', show: topics }],
   ['new-topic', { show: async ([name = '']) => h((await import('./topic-settings.ts')).NewTopic, { name }) }],
   ['groups', { title: 'Groups', show: groups }],
+  ['mirror', { title: 'Mirror', show: async () => h((await import('./mirror.ts')).Mirror, null) }],
   ['queues', { title: 'Queues', section: 'Queuing', show: queues }],
   ['exchanges', { title: 'Exchanges', show: async (rest) => (await import('./exchanges.ts')).showExchanges(rest) }],
   ['dead-letters', { title: 'Dead letters', show: deadLetters }],

@@ -83,6 +83,11 @@ const REGISTERED: readonly Registration[] = [
     errors: () => import('./bridges/errors-explained.ts'),
   },
   {
+    node: () => import('./mirror/feature.ts').then((m) => m.feature),
+    commands: [[['mirror'], () => import('./mirror/cli/mirror.ts').then((m) => m.mirrorCommands)]],
+    errors: () => import('./mirror/errors-explained.ts'),
+  },
+  {
     node: () => import('./sessions/session-routes.ts').then((m) => m.sessionRoutes),
     commands: [[['session'], () => import('./sessions/cli/session.ts').then((m) => m.sessionCommands)]],
   },
@@ -152,7 +157,7 @@ export const FEATURE_HELP = `
   pub, sub, later            Publish, read and schedule records
   topic, schema, table       Manage topics, their schemas and Iceberg tables
   engines, cost              Manage storage engines, and see what they cost
-  archive, snapshot          Back up, verify and restore
+  archive, snapshot, mirror  Back up and restore; follow a Kafka cluster
   group, queue, dead         Manage consumer groups, queues and dead letters
   client, quota              List, disconnect and throttle clients
   session, retained, bridge  Inspect MQTT sessions, retained messages, bridges

@@ -4,12 +4,13 @@ import type { Json } from '@robustmq/core/config';
 import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
 import type { Call, Command } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
+import { mirrorView } from '../../mirror/cli/topic-view.ts';
 import { tableView } from '../../tables/cli/topic-view.ts';
 import type { SettingFlag, TopicView } from './topic-view.ts';
 
 const NO_TIERS = 'none';
 
-export const TOPIC_VIEWS: readonly TopicView[] = [tableView];
+export const TOPIC_VIEWS: readonly TopicView[] = [tableView, mirrorView];
 
 /** Flags for topic settings, and the setting each stands for. */
 export const SETTING_FLAGS: Readonly<Record<string, SettingFlag>> = {

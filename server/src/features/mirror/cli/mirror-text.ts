@@ -1,0 +1,79 @@
+import type { MirroredTopicStatus } from '@robustmq/broker-kafka/internal/mirror';
+import { printable, table } from '../../../cli/table.ts';
+import type { MirrorJson, PromotedJson, SourceJson, VerifiedJson } from '../mirror-json.ts';
+
+const LAG = ['LAG (RECORDS)', 'LAG (SECONDS)'];
+
+export function statusText({ sources, topics }: MirrorJson, withShards: boolean): string {
+  if (sources.length + topics.length === 0) return 'No mirrors. Add a Kafka cluster to sources in the configuration.\n';
+  const sourceRows = sources.map(({ name, state, clusterId = '-', schemas }) => [
+    name,
+    state,
+    clusterId,
+    schemas?.state ?? '-',
+  ]);
+  const topicRows = topics.map((one) => [one.topic, one.source, one.state, ...lagOf(one)]);
+  return [
+    sources.length > 0 && table(['SOURCE', 'STATE', 'CLUSTER', 'SCHEMAS'], sourceRows),
+    topics.length > 0 ? table(['TOPIC', 'SOURCE', 'STATE', ...LAG], topicRows) : 'No mirrored topics yet.\n',
+    withShards && topics.map(shardsText).join(''),
+    [...sources.map(sourceNotes), ...topics.map(topicNotes)].join(''),
+  ]
+    .filter(Boolean)
+    .join('\n');
+}
+
+export function verifiedText({ topic, shards }: VerifiedJson): string {
+  const differences = shards.flatMap(({ shard, difference }) =>
+    difference ? `shard ${shard} differs at offset ${difference.offset}: ${difference.message}` : [],
+  );
+  const sum = (field: 'records' | 'compacted' | 'lagRecords'): number => shards.reduce((all, one) => all + one[field], 0);
+  const equal = `equal. Records: ${sum('records')} compared, ${sum('compacted')} compacted on one side, ${sum('lagRecords')} not copied yet`;
+  return notes(topic, differences.length > 0 ? differences : [equal]);
+}
+
+export function promotedText({ topics, isImportingSchemas }: PromotedJson): string {
+  const lines = topics.map(({ topic }) => `Promoted ${topic}. It accepts writes.\n`);
+  if (isImportingSchemas)
+    lines.push('Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n');
+  return lines.join('');
+}
+
+function lagOf({ lagRecords, lagSeconds }: Pick<MirroredTopicStatus, 'lagRecords' | 'lagSeconds'>): unknown[] {
+  return [lagRecords ?? '-', lagSeconds?.toFixed(1) ?? '-'];
+}
+
+function shardsText({ shards }: MirroredTopicStatus): string {
+  const rows = shards.map((one) => [
+    one.shard,
+    one.node,
+    one.end ?? '-',
+    one.sourceEnd ?? '-',
+    ...lagOf(one),
+    one.error ?? '',
+  ]);
+  return rows.length === 0 ? '' : table(['SHARD', 'NODE', 'END', 'SOURCE END', ...LAG, 'ERROR'], rows);
+}
+
+function sourceNotes({ name, error, groupsError, skipped, schemas }: SourceJson): string {
+  return notes(name, [
+    error,
+    groupsError && `positions are not copied: ${groupsError}`,
+    ...skipped.map(({ topic, reason }) => `topic ${topic} is not mirrored: ${reason}`),
+    schemas?.error,
+    schemas?.state === 'off' && 'schemas are copied only in import mode: robust-server schema mode --set import',
+    ...(schemas?.refused ?? []).map(({ subject, reason }) => `subject ${subject} lacks ${reason}`),
+  ]);
+}
+
+function topicNotes({ topic, stop, error, settingsNotTaken }: MirroredTopicStatus): string {
+  return notes(topic, [
+    stop && `stopped (${stop.cause}): ${stop.message}`,
+    error,
+    ...settingsNotTaken.map(({ name, value, reason }) => `${name}=${value} is not taken over: ${reason}`),
+  ]);
+}
+
+function notes(name: string, all: readonly (string | false | undefined)[]): string {
+  return all.map((note) => (note ? `${name}: ${printable(note)}\n` : '')).join('');
+}

@@ -1,0 +1,63 @@
+/** Loads the mirror once it is needed. A node without sources may still own a mirrored shard, and must promote it. */
+import { Schemas } from '@robustmq/broker-common';
+import { followTopics } from '@robustmq/broker-common/internal';
+import type { Topic } from '@robustmq/core';
+import { notReady } from '../../admin/errors.ts';
+import type { OpenNode } from '../../node/feature-steps.ts';
+import type { NodeFeature } from '../../node/node-parts.ts';
+import type { TopicMirrorJson } from './mirror-json.ts';
+import { mirrorRoutes } from './mirror-routes.ts';
+import type { NodeMirror } from './node-mirror.ts';
+
+const RETRY_MS = 500;
+
+export const feature: NodeFeature = (app, context, parts) => {
+  const { sources = [] } = parts.config;
+  const watching = new AbortController();
+  let started: OpenNode | undefined;
+  let loading: Promise<NodeMirror> | undefined;
+
+  const load = async ({ common, storage, node }: OpenNode): Promise<NodeMirror> => {
+    watching.abort();
+    const [{ NodeMirror }, { addMirrorMetrics, mirrorWarnings }] = await Promise.all([
+      import('./node-mirror.ts'),
+      import('./monitoring.ts'),
+    ]);
+    const mirror = new NodeMirror({ ...common, sources, storage, node, nodes: parts.links?.nodes });
+    addMirrorMetrics(context.metrics, () => mirror.localStatus());
+    context.readiness.warningSources.push(() => mirrorWarnings(mirror.localStatus()));
+    return mirror;
+  };
+  const open = (): Promise<NodeMirror> => {
+    if (started === undefined) throw notReady();
+    loading ??= load(started);
+    return loading;
+  };
+
+  mirrorRoutes(app, context, {
+    open,
+    isUsed: () => sources.length > 0 || [...context.storage().topics()].some(describe),
+  });
+  context.topicExtensions.push({ describe });
+  parts.featureSteps.push({
+    async start(node) {
+      started = node;
+      parts.shutdown.addStorageClient('the mirror', async () => {
+        started = undefined;
+        watching.abort();
+        await (await loading)?.close();
+      });
+      if (sources.length > 0)
+        return parts.steps.run('the mirror', async () => (await open()).followSchemas(parts.services.get(Schemas)));
+      const { signal } = watching;
+      void followTopics({ ...node.common, storage: node.storage }, { signal, retryMs: RETRY_MS }, ({ topic }) => {
+        if (topic.mirror !== undefined && !signal.aborted) void open();
+      });
+    },
+  });
+};
+
+function describe({ mirror, promoted }: Topic): TopicMirrorJson | undefined {
+  if (mirror !== undefined) return { mirror: { source: mirror.source, state: mirror.state, stop: mirror.stop } };
+  return promoted && { mirror: { source: promoted.source, state: 'promoted' } };
+}

@@ -1,0 +1,38 @@
+/** The mirror's routes, as the command line and the dashboard see them. */
+import type { MirrorControl, MirroredTopicStatus, PromotedTopic, SourceStatus } from '@robustmq/broker-kafka/internal/mirror';
+
+export const MIRROR: string = '/api/v1/mirror';
+export const MAX_PROMOTED_TOPICS = 10_000;
+
+export interface SchemasJson {
+  /** `copying`: for the first time since the node started. `off`: the registry is not in import mode. */
+  readonly state: 'copying' | 'following' | 'failing' | 'off';
+  readonly error?: string;
+  readonly refused: readonly { readonly subject: string; readonly reason: string }[];
+}
+
+export interface SourceJson extends SourceStatus {
+  /** Present if the source has a `schemaRegistry`. */
+  readonly schemas?: SchemasJson | undefined;
+}
+
+export interface MirrorJson {
+  readonly sources: readonly SourceJson[];
+  readonly topics: readonly MirroredTopicStatus[];
+}
+
+export interface PromotedJson {
+  readonly topics: readonly PromotedTopic[];
+  /** The registry still follows a source, and so refuses new schemas. */
+  readonly isImportingSchemas: boolean;
+}
+
+/** What the description of a topic gains. */
+export interface TopicMirrorJson {
+  readonly mirror?: Pick<MirroredTopicStatus, 'source' | 'state' | 'stop'>;
+}
+
+export interface VerifiedJson {
+  readonly topic: string;
+  readonly shards: Awaited<ReturnType<MirrorControl['verify']>>;
+}

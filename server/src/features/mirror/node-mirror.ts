@@ -1,0 +1,73 @@
+import type { Schemas } from '@robustmq/broker-common';
+import { type MirrorControl, type MirrorStatus, openMirror } from '@robustmq/broker-kafka/internal/mirror';
+import { RobustError } from '@robustmq/core';
+import type { MirrorJson, PromotedJson } from './mirror-json.ts';
+import { SchemaMirror } from './schema-mirror.ts';
+
+type Options = Parameters<typeof openMirror>[0];
+
+/** A node's mirrors of topics and of schemas. */
+export class NodeMirror {
+  readonly topics: MirrorControl;
+  readonly #options: Options;
+  /** By source. */
+  readonly #schemas = new Map<string, SchemaMirror>();
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.topics = openMirror(options);
+  }
+
+  /** Waits for Meta, but not for a source. */
+  async followSchemas(schemas: Schemas): Promise<void> {
+    for (const source of this.#options.sources) {
+      if (source.schemaRegistry === undefined) continue;
+      const registry = await schemas.registry();
+      const mirror = new SchemaMirror({ ...this.#options, source, from: source.schemaRegistry, registry });
+      this.#schemas.set(source.name, mirror);
+      registry.copyFromSources ??= async (wanted) => {
+        await Promise.all([...this.#schemas.values()].map((one) => one.copy(wanted)));
+      };
+      await mirror.start();
+    }
+  }
+
+  async status(): Promise<MirrorJson> {
+    return this.#withSchemas(await this.topics.status());
+  }
+
+  localStatus(): MirrorJson {
+    return this.#withSchemas(this.topics.localStatus());
+  }
+
+  /**
+   * Copies the schemas a last time, since the source may be shut down next.
+   * @param signal stops a promotion that has not begun
+   * @throws as `MirrorControl.promote`
+   */
+  async promote(names: readonly string[], force: boolean, signal: AbortSignal): Promise<PromotedJson> {
+    const sources = new Set(names.map((name) => this.#options.storage.topic(name)?.mirror?.source));
+    for (const [source, schemas] of this.#schemas) {
+      if (force || !sources.has(source)) continue;
+      await schemas.copyAll();
+      const { error, refused } = schemas.status();
+      const lacking = refused.find(({ subject }) => names.includes(subject.replace(/-(key|value)$/, '')));
+      const reason = error ?? (lacking && `subject ${lacking.subject} is not completely copied`);
+      if (reason !== undefined)
+        throw new RobustError('MIRROR_NOT_READY', reason, {
+          hint: 'See robust-server mirror status. With --force, records may lack their schemas',
+        });
+    }
+    signal.throwIfAborted();
+    const topics = await this.topics.promote(names, { force });
+    return { topics, isImportingSchemas: [...this.#schemas.values()].some((one) => one.status().state !== 'off') };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.topics, ...this.#schemas.values()].map((one) => one.close()));
+  }
+
+  #withSchemas({ sources, topics }: MirrorStatus): MirrorJson {
+    return { sources: sources.map((one) => ({ ...one, schemas: this.#schemas.get(one.name)?.status() })), topics };
+  }
+}

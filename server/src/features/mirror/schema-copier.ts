@@ -1,0 +1,108 @@
+import { COMPATIBILITIES, SCHEMA_LIMITS, type SchemaRegistry } from '@robustmq/broker-common';
+import { RobustError } from '@robustmq/core';
+import { importIn, schemaIn } from '../schemas/schema-json.ts';
+import type { SourceRegistry } from './source-registry.ts';
+
+/** Errors that concern one version, and that a retry would repeat. */
+const REFUSALS = ['SCHEMA_IMPORT_REFUSED', 'SCHEMA_INVALID', 'SCHEMA_LIMIT', 'SUBJECT_INVALID', 'REQUEST_INVALID'];
+
+/** Copies the subjects that are in import mode here. Any number of nodes can do so at once. */
+export class SchemaCopier {
+  /** By subject: why one of its versions was not copied. */
+  readonly refused: Map<string, string> = new Map();
+  readonly #source: SourceRegistry;
+  readonly #registry: SchemaRegistry;
+  /** The stored schemas that were found equal to the source's with the same id. */
+  readonly #compared = new WeakSet<object>();
+
+  constructor(source: SourceRegistry, registry: SchemaRegistry) {
+    this.#source = source;
+    this.#registry = registry;
+  }
+
+  async copyAll(): Promise<void> {
+    const subjects = new Set(await this.#source.list('/subjects?deleted=true', isString));
+    for (const subject of this.refused.keys()) if (!subjects.has(subject)) this.refused.delete(subject);
+    await this.#copyRule(undefined);
+    for (const subject of subjects) {
+      await this.copySubject(subject);
+      await this.#copyRule(subject);
+    }
+  }
+
+  async copyId(id: number): Promise<void> {
+    for (const subject of await this.#source.list(`/schemas/ids/${id}/subjects?deleted=true`, isString))
+      await this.copySubject(subject);
+  }
+
+  async copySubject(subject: string): Promise<void> {
+    // in this order, a version that is added meanwhile is not taken for a deleted one
+    const all = await this.#source.list(`${versionsPath(subject)}?deleted=true`, isNumber);
+    const live = new Set(await this.#source.list(versionsPath(subject), isNumber));
+    let reason: string | undefined;
+    for (const version of all)
+      try {
+        // the last version is always read, to notice a subject that was erased and registered again
+        await this.#copyVersion(subject, version, !live.has(version), { mustRead: version === all.at(-1) });
+      } catch (error) {
+        if (!(error instanceof RobustError && REFUSALS.includes(error.code))) throw error;
+        reason ??= `version ${version}: ${error.message}`;
+      }
+    if (reason === undefined) this.refused.delete(subject);
+    else this.refused.set(subject, reason);
+  }
+
+  async #copyVersion(
+    subject: string,
+    version: number,
+    deleted: boolean,
+    { mustRead = false, depth = 0 },
+  ): Promise<void> {
+    if (subject.startsWith(':.')) throw invalid('it is in another context, which has its own ids');
+    if (depth > SCHEMA_LIMITS.references) throw invalid('its references are circular or too deep');
+    const catalog = this.#registry.knownCatalog;
+    const here = catalog.findVersion(subject, version);
+    const isCopied = here && this.#compared.has(catalog.schema(here.id)) && (here.deleted ?? false) === deleted;
+    if (isCopied && !mustRead) return;
+    const found = await this.#source.get(`${versionsPath(subject)}/${version}?deleted=true`);
+    // metadata does not change how records are read, unlike a rule set, which `schemaIn` refuses
+    const body = Object.assign({}, found, { metadata: null });
+    const imported = found === undefined ? undefined : importIn({ body });
+    if (imported === undefined) throw invalid(`the source has no id for version ${version} of ${subject}`);
+    if (isCopied && imported.id === here.id) return;
+    const schema = schemaIn({ body });
+    for (const one of schema.references) {
+      const isDeleted = catalog.findVersion(one.subject, one.version)?.deleted ?? false;
+      await this.#copyVersion(one.subject, one.version, isDeleted, { depth: depth + 1 });
+    }
+    await this.#registry.import(subject, schema, { ...imported, version, deleted });
+    this.#compared.add(catalog.schema(imported.id));
+  }
+
+  /** A default rule that is already set stays, because several sources could disagree about it. */
+  async #copyRule(subject: string | undefined): Promise<void> {
+    const catalog = this.#registry.knownCatalog;
+    const own = catalog.ownSettings(subject).compatibility;
+    if (subject === undefined ? own !== undefined : !catalog.has(subject) || this.refused.has(subject)) return;
+    const config = await this.#source.get(subject === undefined ? '/config' : `/config/${encodeURIComponent(subject)}`);
+    const rule = COMPATIBILITIES.find((one) => one === Object(config).compatibilityLevel);
+    if (rule !== own && catalog.registryMode(subject) === 'IMPORT')
+      await this.#registry.setCompatibility(subject, rule);
+  }
+}
+
+function versionsPath(subject: string): string {
+  return `/subjects/${encodeURIComponent(subject)}/versions`;
+}
+
+function invalid(why: string): RobustError {
+  return new RobustError('SCHEMA_INVALID', why);
+}
+
+function isString(item: unknown): item is string {
+  return typeof item === 'string';
+}
+
+function isNumber(item: unknown): item is number {
+  return typeof item === 'number';
+}

@@ -1,0 +1,60 @@
+import { expect, test } from 'vitest';
+import { following, startSite } from './site.ts';
+
+const poll = (read) => expect.poll(read, { timeout: 60_000 });
+
+async function startMirrored() {
+  const source = await startSite();
+  await source.run('topic create orders --shards 1');
+  await source.run('topic create orders-secret --shards 1');
+  await source.run('pub orders one');
+  const copy = await startSite(following(source));
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 .*\norders-secret +old +following +0 /);
+  return { source, copy };
+}
+
+test('a mirror is shown, verified and promoted, and users see only their topics', async () => {
+  const { source, copy } = await startMirrored();
+  expect(await source.run('mirror status')).toMatch(/^No mirrors/);
+  expect(await copy.run('mirror status orders')).toMatch(/SOURCE END.*\n0 +\d+ +1 +1 +0 /);
+  expect(await copy.run('topic describe orders')).toContain('Read-only mirror of the source old, following.');
+  expect(await copy.run('mirror verify')).toMatch(/^orders: equal. Records: 1 compared.*\norders-secret: equal/);
+  expect(await copy.http('GET', '/metrics')).toContain('robust_mirror_lag_records{source="old",topic="orders"} 0');
+  await expect(copy.run('pub orders two')).rejects.toThrow('TOPIC_MIRRORED');
+  await expect(copy.run('mirror promote')).rejects.toThrow('needs topics');
+  await expect(copy.run('mirror promote --source odl')).rejects.toThrow('no mirrored topic');
+
+  await copy.addUser('viewer', 'describe cluster', 'describe topic orders');
+  for (const path of ['/metrics', '/api/v1/mirror']) {
+    const shown = JSON.stringify(await copy.http('GET', path, undefined, 'viewer'));
+    expect([shown.includes('orders'), shown.includes('orders-secret')]).toEqual([true, false]);
+  }
+
+  const promoted = await copy.run('mirror promote --source old');
+  expect(await copy.run('mirror promote orders orders-secret')).toBe(promoted);
+  await copy.run('pub orders two');
+  expect(await copy.run('topic describe orders')).toContain('Promoted from a mirror');
+  expect(await copy.http('GET', '/metrics')).not.toContain('robust_mirror_lag_records{');
+});
+
+test('a stopped mirror and a lost source raise warnings, and force promotes even without the setting', async () => {
+  const { source, copy } = await startMirrored();
+  await source.run('topic delete orders');
+  await source.run('topic create orders --shards 1');
+  await poll(() => copy.run('status')).toContain('MIRROR_STOPPED orders');
+  expect(await copy.http('GET', '/metrics')).toContain('robust_mirror_stopped{source="old",topic="orders"} 1');
+  await expect(copy.run('mirror verify orders')).rejects.toThrow('MIRROR_STOPPED');
+  await copy.run('mirror resume orders');
+  await poll(() => copy.run('mirror status')).toContain('orders: stopped (recreated)');
+
+  await source.node.stop();
+  await poll(() => copy.http('GET', '/metrics')).toContain('robust_mirror_source_unreachable{source="old"} 1');
+  expect(await copy.run('status')).toContain('MIRROR_FAILING sources.old');
+  await expect(copy.run('mirror promote orders-secret')).rejects.toThrow('MIRROR_NOT_READY');
+
+  await copy.restart([]);
+  await poll(() => copy.run('status')).toMatch(/MIRROR_FAILING.*lacks/);
+  await copy.run('mirror promote --source old --force');
+  await copy.run('pub orders two');
+  expect(await copy.run('status')).not.toContain('MIRROR_');
+});

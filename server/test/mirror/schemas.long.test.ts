@@ -1,0 +1,98 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { expect, onTestFinished, test } from 'vitest';
+import { urlOf } from '../node-fixture.ts';
+import { following, startSite } from './site.ts';
+
+const poll = (read) => expect.poll(read, { timeout: 60_000 });
+const record = (name, type) => JSON.stringify({ type: 'record', name, fields: [{ name: 'f', type }] });
+const register = (site, subject, body, user) => site.http('POST', `/subjects/${subject}/versions`, body, user);
+const contentOf = (site) => Promise.all(['/schemas?deleted=true', '/schemas', '/config/orders-value'].map((path) => site.http('GET', path)));
+
+/** A proxy in front of the source's registry. `intercept` returns true if it has handled the request. */
+async function startProxy(source) {
+  const proxy = { seen: new Set(), intercept: undefined };
+  const server = createServer(async (request, response) => {
+    proxy.seen.add(`${request.method} ${request.headers.authorization}`);
+    if (proxy.intercept?.(request, response)) return;
+    const answer = await fetch(urlOf(source.node) + request.url);
+    response.writeHead(answer.status).end(await answer.text());
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const sets = [`url=http://127.0.0.1:${server.address().port}`, 'user=me', 'password=secret'];
+  return Object.assign(proxy, { sets: following(source, ...sets.map((set) => `schemaRegistry.${set}`)) });
+}
+
+test('a registry is copied with its ids, versions, references, deletions and rules, until it is made writable', async () => {
+  const source = await startSite();
+  await source.run('schema mode --set import');
+  await register(source, 'z%2Fmoney', { schema: record('Money', 'int'), id: 40, version: 3 });
+  const references = [{ name: 'Money', subject: 'z/money', version: 3 }];
+  await register(source, 'orders-value', { schema: record('Order', 'Money'), references, id: 7 });
+  await source.addUser('app', 'write topic orders');
+  expect((await register(source, 'orders-value', { schema: '"int"', id: 8 }, 'app')).error_code).toBe(40_301);
+  expect(await register(source, 'orders-value', { schema: '"int"', id: 8 })).toEqual({ id: 8 });
+  await source.run('schema compatibility orders-value --set none');
+  await source.run('schema mode --set readwrite');
+  await source.http('DELETE', '/subjects/orders-value/versions/1');
+  await source.http('DELETE', '/subjects/z%2Fmoney');
+
+  const proxy = await startProxy(source);
+  const copy = await startSite(proxy.sets);
+  await poll(() => contentOf(copy)).toEqual(await contentOf(source));
+  expect((await contentOf(copy))[0].map(({ id }) => id)).toEqual([7, 8, 40]);
+  expect((await register(copy, 'new', { schema: '"null"' })).error_code).toBe(42_205);
+  await copy.restart();
+  await register(source, 'orders-value', { schema: '"long"' });
+  await source.http('DELETE', '/subjects/orders-value/versions/2');
+  await poll(() => contentOf(copy)).toEqual(await contentOf(source));
+  expect([...proxy.seen]).toEqual([`GET Basic ${btoa('me:secret')}`]);
+
+  await copy.run('schema mode --set readwrite');
+  await copy.restart();
+  expect(await register(copy, 'new', { schema: '"null"' })).toEqual({ id: 42 });
+});
+
+test('readers and tables get a schema that no round has copied, and a failing registry blocks the promotion', async () => {
+  const source = await startSite();
+  await source.run('topic create orders --shards 1');
+  const proxy = await startProxy(source);
+  proxy.intercept = ({ url }, response) => url.startsWith('/subjects?') && response.end('<html>');
+  const copy = await startSite([...proxy.sets, 'tables.dir=./tables']);
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following.*is not JSON/s);
+  await register(source, 'other', { schema: '"int"' });
+  expect(await copy.http('GET', '/schemas/ids/1')).toEqual({ schema: '"int"' });
+  expect((await copy.http('GET', '/schemas/ids/9')).error_code).toBe(40_403);
+
+  await register(source, 'orders-value', { schema: record('Order', 'int') });
+  await source.run('pub orders \0\0\0\0\x02\x04');
+  await copy.run('topic alter orders --table-every 1s --table-schema orders-value');
+  await poll(() => copy.http('GET', '/api/v1/tables/orders')).toMatchObject({ rows: 1, undecoded: 0 });
+
+  proxy.intercept = (_, response) => response.writeHead(401).end();
+  expect((await copy.http('GET', '/schemas/ids/9')).error_code).toBe(503);
+  await expect(copy.run('mirror promote orders')).rejects.toThrow(/MIRROR_NOT_READY.*status 401/);
+  proxy.intercept = undefined;
+  expect(await copy.run('mirror promote orders')).toContain('schema mode --set readwrite');
+
+  proxy.intercept = () => true;
+  await copy.restart([...proxy.sets, 'tables.dir=./tables', 'sources.old.timeoutMs=100']);
+  await poll(() => copy.run('status')).toContain('registry cannot be read: no response within 100 ms');
+});
+
+test('a registry that is in use is left alone, and a clash of ids is reported until it is resolved', async () => {
+  const [source, copy] = [await startSite(), await startSite()];
+  await source.run('topic create orders --shards 1');
+  await register(source, 'orders-value', { schema: '"int"' });
+  await register(copy, 'orders-value', { schema: '"string"' });
+  await copy.restart((await startProxy(source)).sets);
+  await poll(() => copy.run('status')).toContain('not in import mode');
+  await expect(copy.run('schema mode --set import')).rejects.toThrow('--force');
+  await copy.run('schema mode --set import --force');
+  await poll(() => copy.run('mirror status')).toContain('orders-value lacks version 1: the id 1 belongs to another');
+  await expect(copy.run('mirror promote orders')).rejects.toThrow('orders-value is not completely copied');
+  for (const query of ['', '?permanent=true']) await copy.http('DELETE', `/subjects/orders-value${query}`);
+  await copy.run('mirror promote orders');
+  expect(await copy.http('GET', '/schemas/ids/1')).toEqual({ schema: '"int"' });
+});
