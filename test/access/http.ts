@@ -83,7 +83,10 @@ const node = [
   route('DELETE /api/v1/added-engines/{name}', ALTER, { params: 'local', status: 400 }),
   route('PUT /api/v1/default-engine', ALTER, { body: { instance: 'nowhere' }, status: 400 }),
   route('GET /api/v1/mirror', DESCRIBE),
-  route('POST /api/v1/mirror/promote', [...ALTER, 'alter topic'], { body: (a) => ({ topics: [a.topic] }), status: 400 }),
+  route('POST /api/v1/mirror/promote', [...ALTER, 'alter topic'], {
+    body: (a) => ({ topics: [a.topic] }),
+    status: 400,
+  }),
   route('POST /api/v1/mirror/topics/{name}/resume', [...ALTER, 'alter topic'], { params: topic, status: 400 }),
   route('POST /api/v1/mirror/topics/{name}/verify', [...ALTER, 'read topic'], { params: topic, status: 400 }),
   route('POST /api/v1/snapshots', ALTER, { status: 400 }),

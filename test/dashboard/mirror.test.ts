@@ -7,7 +7,7 @@ import { ServerProcess } from '../support/server-process.ts';
 import { startPage } from './browser-page.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));
-const source = new ServerProcess({ data: join(folder, 'source') });
+const source = new ServerProcess({ data: join(folder, 'source'), sets: ['engines.fast.use=local-file'] });
 await source.ready();
 const sets = [`servers=["127.0.0.1:${source.ports.kafka}"]`, 'topics=orders', 'refreshIntervalMs=100'];
 const copy = new ServerProcess({ data: join(folder, 'copy'), sets: sets.map((set) => `sources.old.${set}`) });
@@ -20,9 +20,9 @@ afterAll(async () => {
 });
 
 test('the Mirror page shows the lag, the settings not taken over, a stopped mirror and a lost source', async () => {
-  await atSource('topic create orders --engine local');
+  await atSource('topic create orders --engine fast');
   await open('mirror');
-  await expectText(/connected.*orders\s*old\s*following\s*0.*robustmq\.engine=local/s);
+  await expectText(/connected.*orders\s*old\s*following\s*0.*robustmq\.engine=fast/s);
   await atSource('topic delete orders');
   await atSource('topic create orders');
   await expectText(/stopped.*Delete the topic here/s);

@@ -18,6 +18,7 @@ const NEEDS_RESTART = [
   'snapshots',
   'tables',
   'later',
+  'sources',
 ] as const;
 
 /**

@@ -9,7 +9,9 @@ async function startMirrored() {
   await source.run('topic create orders-secret --shards 1');
   await source.run('pub orders one');
   const copy = await startSite(following(source));
-  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 .*\norders-secret +old +following +0 /);
+  await poll(() => copy.run('mirror status')).toMatch(
+    /orders +old +following +0 .*\norders-secret +old +following +0 /,
+  );
   return { source, copy };
 }
 
@@ -43,7 +45,7 @@ test('a stopped mirror and a lost source raise warnings, and force promotes even
   await source.run('topic create orders --shards 1');
   await poll(() => copy.run('status')).toContain('MIRROR_STOPPED orders');
   expect(await copy.http('GET', '/metrics')).toContain('robust_mirror_stopped{source="old",topic="orders"} 1');
-  await expect(copy.run('mirror verify orders')).rejects.toThrow('MIRROR_STOPPED');
+  await expect(copy.run('mirror verify orders')).rejects.toThrow('orders cannot be compared');
   await copy.run('mirror resume orders');
   await poll(() => copy.run('mirror status')).toContain('orders: stopped (recreated)');
 

@@ -7,7 +7,8 @@ import { following, startSite } from './site.ts';
 const poll = (read) => expect.poll(read, { timeout: 60_000 });
 const record = (name, type) => JSON.stringify({ type: 'record', name, fields: [{ name: 'f', type }] });
 const register = (site, subject, body, user) => site.http('POST', `/subjects/${subject}/versions`, body, user);
-const contentOf = (site) => Promise.all(['/schemas?deleted=true', '/schemas', '/config/orders-value'].map((path) => site.http('GET', path)));
+const contentOf = (site) =>
+  Promise.all(['/schemas?deleted=true', '/schemas', '/config/orders-value'].map((path) => site.http('GET', path)));
 
 /** A proxy in front of the source's registry. `intercept` returns true if it has handled the request. */
 async function startProxy(source) {

@@ -22,9 +22,12 @@ export async function startSite(sets = []) {
       return out;
     },
     async http(method, path, body, user) {
-      const headers = { ...(body && { 'content-type': 'application/json' }), ...(user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` }) };
+      const headers = {
+        ...(body && { 'content-type': 'application/json' }),
+        ...(user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` }),
+      };
       const response = await fetch(urlOf(site.node) + path, { method, headers, body: JSON.stringify(body) });
-      return path === '/metrics' ? response.text() : response.json();
+      return path === '/metrics' || response.status === 204 ? response.text() : response.json();
     },
     async addUser(name, ...rules) {
       await site.http('PUT', `/api/v1/users/${name}`, { role: 'none', password: PASSWORD });
@@ -42,5 +45,7 @@ const PASSWORD = 'a-long-test-password';
 
 /** The settings for a source named `old`. */
 export function following({ node }, ...more) {
-  return [`servers=["127.0.0.1:${portOf(node, 'kafka')}"]`, 'topics=orders*', 'refreshIntervalMs=100', ...more].map((set) => `sources.old.${set}`);
+  return [`servers=["127.0.0.1:${portOf(node, 'kafka')}"]`, 'topics=orders*', 'refreshIntervalMs=100', ...more].map(
+    (set) => `sources.old.${set}`,
+  );
 }

@@ -2,11 +2,13 @@ import type { Explanations } from '../../errors-explained.ts';
 
 export const ERRORS: Explanations = {
   MIRROR_NOT_READY: {
-    means: 'A mirror cannot be promoted or resumed yet: its source is still written or unreachable, or something has not been copied.',
+    means:
+      'A mirror cannot be promoted, resumed or compared: its source is still written or unreachable, or something has not been copied.',
     todo: 'Remove the cause that the message names, and repeat the command. If the source is lost, use `mirror promote --force`.',
   },
   MIRROR_STOPPED: {
-    means: 'A mirrored topic no longer follows its source, because it would not be an exact copy. It can still be read.',
+    means:
+      'A mirrored topic no longer follows its source, because it would not be an exact copy. It can still be read.',
     todo: '`robust-server mirror status` gives the cause. Then resume the mirror, promote it by force, or delete the topic to copy it again.',
   },
   MIRROR_FAILING: {

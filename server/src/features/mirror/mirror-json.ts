@@ -1,5 +1,10 @@
 /** The mirror's routes, as the command line and the dashboard see them. */
-import type { MirrorControl, MirroredTopicStatus, PromotedTopic, SourceStatus } from '@robustmq/broker-kafka/internal/mirror';
+import type {
+  MirrorControl,
+  MirroredTopicStatus,
+  PromotedTopic,
+  SourceStatus,
+} from '@robustmq/broker-kafka/internal/mirror';
 
 export const MIRROR: string = '/api/v1/mirror';
 export const MAX_PROMOTED_TOPICS = 10_000;

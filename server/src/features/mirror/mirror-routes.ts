@@ -73,7 +73,12 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
 
   app.post<Named>(
     `${MIRROR}/topics/:name/resume`,
-    documented({ summary: 'Lets a stopped mirror follow its source again', body: RESUME_BODY, isBodyOptional: true, responses: { 204: 'resumed' } }),
+    documented({
+      summary: 'Lets a stopped mirror follow its source again',
+      body: RESUME_BODY,
+      isBodyOptional: true,
+      responses: { 204: 'resumed' },
+    }),
     async (request, reply) => {
       allow(request, 'alter');
       allow(request, 'alter', request.params.name);
@@ -85,7 +90,11 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
 
   app.post<Named>(
     `${MIRROR}/topics/:name/verify`,
-    documented({ summary: 'Compares every record of a mirrored topic with its source', responses: { 200: 'the result for each shard' }, config: { isUnaudited: true } }),
+    documented({
+      summary: 'Compares every record of a mirrored topic with its source',
+      responses: { 200: 'the result for each shard' },
+      config: { isUnaudited: true },
+    }),
     async (request, reply): Promise<VerifiedJson> => {
       const topic = request.params.name;
       // it puts load on the source, under the node's own login
@@ -105,8 +114,10 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
 }
 
 function visibleStatus(request: FastifyRequest, context: AdminContext, { sources, topics }: MirrorJson): MirrorJson {
-  const isVisible = ({ topic: name }: { readonly topic: string }): boolean => mayDo(request, 'describe', { type: 'topic', name });
-  const censored = (text: string | undefined): string | undefined => text && withoutHiddenTopics(request, context.storage(), text);
+  const isVisible = ({ topic: name }: { readonly topic: string }): boolean =>
+    mayDo(request, 'describe', { type: 'topic', name });
+  const censored = (text: string | undefined): string | undefined =>
+    text && withoutHiddenTopics(request, context.storage(), text);
   const isOperator = mayDo(request, 'alter', { type: 'cluster', about: request.url });
   return {
     sources: sources.map(({ skipped, groupsError, schemas, ...source }) => ({

@@ -27,7 +27,8 @@ export function verifiedText({ topic, shards }: VerifiedJson): string {
   const differences = shards.flatMap(({ shard, difference }) =>
     difference ? `shard ${shard} differs at offset ${difference.offset}: ${difference.message}` : [],
   );
-  const sum = (field: 'records' | 'compacted' | 'lagRecords'): number => shards.reduce((all, one) => all + one[field], 0);
+  const sum = (field: 'records' | 'compacted' | 'lagRecords'): number =>
+    shards.reduce((all, one) => all + one[field], 0);
   const equal = `equal. Records: ${sum('records')} compared, ${sum('compacted')} compacted on one side, ${sum('lagRecords')} not copied yet`;
   return notes(topic, differences.length > 0 ? differences : [equal]);
 }
@@ -35,7 +36,9 @@ export function verifiedText({ topic, shards }: VerifiedJson): string {
 export function promotedText({ topics, isImportingSchemas }: PromotedJson): string {
   const lines = topics.map(({ topic }) => `Promoted ${topic}. It accepts writes.\n`);
   if (isImportingSchemas)
-    lines.push('Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n');
+    lines.push(
+      'Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n',
+    );
   return lines.join('');
 }
 

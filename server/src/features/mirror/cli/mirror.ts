@@ -75,7 +75,10 @@ const mirrorResume: Command = {
 
 export const mirrorCommands: readonly Command[] = [mirrorStatus, mirrorVerify, mirrorPromote, mirrorResume];
 
-async function topicsOf(call: Call, isWanted: (topic: MirrorJson['topics'][number]) => boolean): Promise<readonly string[]> {
+async function topicsOf(
+  call: Call,
+  isWanted: (topic: MirrorJson['topics'][number]) => boolean,
+): Promise<readonly string[]> {
   const source = call.flags.get('source');
   if (call.operands.length > 0) {
     if (source !== undefined) throw new RobustError('USAGE', 'give either topics or --source, not both');
