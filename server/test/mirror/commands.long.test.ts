@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { urlOf } from '../node-fixture.ts';
 import { following, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });
@@ -59,4 +60,21 @@ test('a stopped mirror and a lost source raise warnings, and force promotes even
   await copy.run('mirror promote --source old --force');
   await copy.run('pub orders two');
   expect(await copy.run('status')).not.toContain('MIRROR_');
+});
+
+test('a standby of all topics leaves out the internal ones, and takes over when the primary is lost', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  await primary.run('later add orders two --delay 1h');
+  await primary.http('POST', '/subjects/orders-value/versions', { schema: '"int"' });
+  const standby = await startSite(following(primary, 'topics=["*"]', `schemaRegistry.url=${urlOf(primary.node)}`));
+  await poll(() => standby.http('GET', '/api/v1/mirror')).toMatchObject({
+    sources: [{ skipped: [], schemas: { state: 'following' } }],
+    topics: [{ topic: 'orders', lagRecords: 0 }],
+  });
+  await primary.node.stop();
+  await standby.run('mirror promote --source old --force');
+  await standby.run('schema mode --set readwrite');
+  await standby.run('pub orders two');
+  expect(await standby.http('POST', '/subjects/orders-value/versions', { schema: '"long"' })).toEqual({ id: 2 });
 });
