@@ -60,6 +60,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   start: { what: 'time until a node is ready, time of a CLI command; idle memory', file: 'server/start.ts' },
   testing: { what: 'robustmq/testing compared with Apache Kafka', file: 'server/testing.ts', needs: ['kafka'] },
+  mirror: {
+    what: 'a mirror of Apache Kafka compared with MirrorMaker 2; its lag',
+    file: 'mirror/mirror.ts',
+    needs: ['kafka', 'kafka mirror-maker'],
+  },
   import: { what: "time to import 100,000 users from mosquitto's files", file: 'server/import.ts' },
   recovery: { what: 'time until every shard responds after kill -9 with 11 GiB of data', file: 'storage/recovery.ts' },
   takeover: { what: 'time to take over a thousand open segments after kill -9', file: 'storage/takeover.ts' },

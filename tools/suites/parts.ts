@@ -135,6 +135,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['kafka', 'kafka mirror-maker', 'rabbitmq', 'commands curl'],
     run: 'vitest run --project migrating',
   },
+  mirror: {
+    what: 'mirrors of Apache Kafka are exact on every durable engine, through kill -9 and promotion',
+    needs: ['kafka-clients', 's3-servers minio', 'azurite', 'hdfs', 'postgres'],
+    run: 'vitest run --project mirror',
+  },
   librdkafka: {
     what: "librdkafka's own tests",
     needs: ['kafka', 'librdkafka'],

@@ -93,6 +93,7 @@ export const ALL: readonly Step[] = [
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
   { suite: 'tables', minutes: 20 },
   { suite: 'migrating', minutes: 15 },
+  { suite: 'mirror', minutes: 25 },
   { suite: 'zones', minutes: 10 },
   { suite: 'lag-monitors', minutes: 10 },
   { suite: 'amqp-management', minutes: 8 },
