@@ -1,4 +1,4 @@
-import { type Clock, globMatches, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { type Clock, globMatches, RobustError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { type SourceConfig, servicesOf, settlesWithin } from '@robustmq/core/internal';
 import { Coordinators } from '../coordinator/coordinators.ts';
 import { validateId } from '../coordinator/records.ts';
@@ -50,7 +50,13 @@ class PositionsRound {
     const listed = new Map(metadata.topics.map((one) => [one.name, one]));
     for (const topic of topics)
       if (isOriginOf(topic, metadata.clusterId, listed.get(topic.name))) this.#topics.set(topic.name, topic);
-      else this.#fail(sourceUnavailable(`the source does not show the topic that ${topic.name} was copied from`));
+      else
+        this.#fail(
+          new RobustError(
+            'SOURCE_UNAVAILABLE',
+            `the source does not show the topic that ${topic.name} was copied from`,
+          ),
+        );
     // no broker would list those groups
     if (listed.get(OFFSETS_TOPIC)?.partitions.some(({ leaderId }) => leaderId < 0))
       this.#fail(sourceUnavailable('some groups have no coordinator at the source'));

@@ -61,7 +61,7 @@ function shardsText({ shards }: MirroredTopicStatus): string {
 function sourceNotes({ name, error, groupsError, skipped, schemas }: SourceJson): string {
   return notes(name, [
     error,
-    groupsError && `positions are not copied: ${groupsError}`,
+    groupsError && `some positions are not copied: ${groupsError}`,
     ...skipped.map(({ topic, reason }) => `topic ${topic} is not mirrored: ${reason}`),
     schemas?.error,
     schemas?.state === 'off' && 'schemas are copied only in import mode: robust-server schema mode --set import',
