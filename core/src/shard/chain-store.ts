@@ -31,6 +31,7 @@ export interface ChainChange {
   readonly isManual?: boolean;
 }
 
+const MAX_JOINED_ROWS = 16;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
 const REPORT_ERROR_AFTER_MS = 3000;
@@ -56,6 +57,8 @@ export class ChainStore {
   #isOwnerRowBehind = false;
   #isOwnerManual = false;
   #last: Promise<void> = Promise.resolve();
+  /** The last queued commit, if it has not been sent and more rows may join it. */
+  #joinable: { readonly rows: Map<number, SegmentRow>; readonly result: Promise<void> } | undefined;
   #stopped = false;
   #failingSince: number | undefined;
   #failure: StorageError | undefined;
@@ -158,7 +161,26 @@ export class ChainStore {
 
   /** @throws NOT_OWNER when another owner has taken over, or the topic is gone; CLOSED after {@link stop}. */
   commit(change: ChainChange): Promise<void> {
-    const result = this.#last.then(() => this.#send(change));
+    const { puts = [] } = change;
+    if (!isJoinable(change)) {
+      this.#joinable = undefined;
+      return this.#inOrder(() => this.#send(change));
+    }
+    // if segments roll faster than Meta commits, a commit for each roll would hold up moves and retention
+    if (this.#joinable === undefined || this.#joinable.rows.size >= MAX_JOINED_ROWS) {
+      const rows = new Map<number, SegmentRow>();
+      const result = this.#inOrder(() => {
+        if (this.#joinable?.rows === rows) this.#joinable = undefined;
+        return this.#send({ puts: [...rows.values()] });
+      });
+      this.#joinable = { rows, result };
+    }
+    for (const row of puts) this.#joinable.rows.set(row.seq, row);
+    return this.#joinable.result;
+  }
+
+  #inOrder(send: () => Promise<void>): Promise<void> {
+    const result = this.#last.then(send);
     this.#last = result.catch(() => {});
     return result;
   }
@@ -247,4 +269,11 @@ export class ChainStore {
       }
     }
   }
+}
+
+/** Whether the change stores only the rows of one roll. Rows that list transactions may be too large. */
+function isJoinable({ head, owner, puts = [], deletes, otherPuts, otherDeletes }: ChainChange): boolean {
+  if (head !== undefined || owner !== undefined || puts.length > 2) return false;
+  const lists = [deletes, otherPuts, otherDeletes, ...puts.flatMap((row) => [row.aborted, row.uncommitted])];
+  return lists.every((list) => !list?.length);
 }
