@@ -7,6 +7,8 @@ import { schemaFailureCause } from './formats.ts';
 import type { ConfigCode, ConfigIssue } from './issue.ts';
 import { pathFlaw } from './local-path.ts';
 import { accidentalKeyHint, mismatchHint, neverHint } from './mismatch.ts';
+import { narrowSchema } from './narrow-schema.ts';
+import { CORE_SCHEMA } from './schema.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { formatUnit, UNIT_EXAMPLES, type Unit } from './units.ts';
@@ -19,7 +21,9 @@ import { printableValue } from './variables.ts';
 export function validatePart(draft: Draft, path: Path, schema: JsonSchema): ConfigIssue[] {
   const part = draft.get(path);
   if (part === undefined) return [];
-  const validate = compile(schema);
+  // Compiling the whole core schema takes a seventh of a node's start, and only the hints in errors need all of it.
+  // A plug-in's schema is always compiled whole, which also checks it.
+  const whole = schema === CORE_SCHEMA ? compiled.get(schema) : compile(schema);
   applyTypes(schema, part, (inner, value) => {
     const at = [...path, ...inner];
     const parent = draft.get(at.slice(0, -1));
@@ -29,6 +33,9 @@ export function validatePart(draft: Draft, path: Path, schema: JsonSchema): Conf
     else if (Array.isArray(parent)) parent[Number(key)] = value;
     else if (isObject(parent) && key !== undefined) parent[String(key)] = value;
   });
+  // the shared instance would keep every narrowed schema
+  if (whole === undefined && createAjv().compile(narrowSchema(schema, part))(part)) return [];
+  const validate = whole ?? compile(schema);
   if (validate(part)) return [];
   return mostRelevant(validate.errors ?? []).map((error) => toIssue(draft, path, error));
 }
