@@ -113,4 +113,15 @@ describe("the npm package's command, which the image also runs", () => {
     const options: SpawnSyncOptions = { env: { NODE_CHANNEL_FD: '3' }, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] };
     expect(launch(`node ${PACKAGED} start`, options).hasChannel).toBe(true);
   });
+
+  test.each([
+    ['', 'start -c /dev/fd/3 3<<<text', { file: 'text\n' }],
+    ['ROBUST_CONFIG=/dev/fd/3', 'start', {}],
+    ['NODE_CHANNEL_FD=3', 'start', { hasChannel: true }],
+  ])('is still tuned through the shell script: %s %s', (variable, args, inherited) => {
+    const env = { NODE_OPTIONS: '--max-semi-space-size=64' };
+    const { flags, tuning } = launch('bin/robust-server start', { env });
+    const report = launch(`env ${variable} bin/robust-server ${args}`, { env, stdio: Array(4).fill('pipe') });
+    expect(report).toMatchObject({ flags, tuning, ...inherited });
+  });
 });
