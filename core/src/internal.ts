@@ -79,6 +79,7 @@ export { errorToJson } from './errors.ts';
 export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { blockBytesOf } from './fs/block-size.ts';
 export { openDirectoryMarker } from './fs/directory-marker.ts';
+export { openFile } from './fs/open-file.ts';
 export { recordedEngine } from './guard/incarnation.ts';
 export { metaOfInstance, scopedMeta } from './guard/scoped-meta.ts';
 export { BILLED_GB } from './guard/storage-forecast.ts';

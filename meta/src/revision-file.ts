@@ -1,5 +1,6 @@
-import { type FileHandle, open } from 'node:fs/promises';
+import type { FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { openFile } from '@robustmq/core/internal';
 import { SEAL_BYTES, seal, unseal } from './sealed-row.ts';
 
 /** The newest revision, in a file beside the database. Overwritten in place without a sync after each commit. */
@@ -12,8 +13,8 @@ export class RevisionFile {
 
   static async open(dir: string): Promise<RevisionFile> {
     const path = join(dir, 'WITNESS');
-    await (await open(path, 'a', 0o600)).close(); // creates it
-    return new RevisionFile(await open(path, 'r+'));
+    await (await openFile(path, 'a', 0o600)).close(); // creates it
+    return new RevisionFile(await openFile(path, 'r+'));
   }
 
   /**

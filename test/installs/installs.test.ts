@@ -13,6 +13,7 @@ import { Project } from './project.ts';
 const MAX_INSTALL_MB = 100;
 const OK = 'ok\n';
 const NPX = 'npx --no-install robust-server';
+const NO_PNP = 'yarn config set nodeLinker node-modules';
 const home = mkdtempSync(join(tmpdir(), 'robust-installs-'));
 const { version, exports, devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 const tarball = process.env.ROBUST_TEST_TARBALL ?? join(home, `robustmq-${version}.tgz`);
@@ -77,7 +78,8 @@ test.each([
   ['pnpm-10', 22, 'pnpm add ', 'pnpm exec robust-server', 'node entries.mjs'],
   ['pnpm-11', 24, 'pnpm add --ignore-scripts ', 'pnpm exec robust-server', 'node entries.mjs'],
   ['yarn-1', 24, 'yarn add ', 'yarn --silent robust-server', 'node entries.mjs --aliases'],
-  ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'node entries.mjs --aliases'],
+  ['yarn-4', 24, 'yarn add robustmq@', 'yarn robust-server', 'yarn node entries.mjs'],
+  ['yarn-4', 22, `${NO_PNP} && yarn add robustmq@`, 'yarn robust-server', 'node entries.mjs --aliases'],
 ] as const)('%s on Node %i installs the tarball, and runs a node', async (manager, node, install, command, program) => {
   const project = newProject(manager, node).withPrograms();
   await project.run(install + tarball);

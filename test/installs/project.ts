@@ -39,7 +39,6 @@ export class Project {
       // Yarn would reuse an earlier tarball of the same version
       YARN_CACHE_FOLDER: join(home, 'yarn'),
       YARN_GLOBAL_FOLDER: join(home, 'yarn'),
-      YARN_NODE_LINKER: 'node-modules',
       YARN_ENABLE_TELEMETRY: '0',
       [manager === 'yarn-1' ? 'YARN_REGISTRY' : 'YARN_NPM_REGISTRY_SERVER']: REGISTRY,
     };

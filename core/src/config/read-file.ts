@@ -1,5 +1,6 @@
-import { open, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { type Document, LineCounter, visit } from 'yaml';
+import { openFile } from '../fs/open-file.ts';
 import { dataOf, parseYaml } from './document.ts';
 import { Draft, dotted, type Path, put } from './draft.ts';
 import { type ConfigCode, ConfigError, type ConfigIssue, type Origin } from './issue.ts';
@@ -101,7 +102,7 @@ async function readBounded(file: string, shownAs: string): Promise<Uint8Array> {
       const what = kind.isDirectory() ? 'it is a directory' : 'it is not a regular file';
       throw new ConfigError([issue('CONFIG_UNREADABLE', origin, `the file cannot be read: ${what}`)]);
     }
-    await using handle = await open(file, 'r');
+    await using handle = await openFile(file, 'r');
     const limit = CONFIG_LIMITS.fileBytes;
     const bytes = Buffer.alloc(limit + 1);
     let length = 0;

@@ -1,7 +1,8 @@
-import { open, readFile, rename, stat } from 'node:fs/promises';
+import { readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock, Timer } from '../world.ts';
 import { nodeFileSystem } from './node-file-system.ts';
+import { openFile } from './open-file.ts';
 
 /**
  * When a directory is suspected of being restored from a backup. `copies`: its files were copied. `unclean`: also after
@@ -92,7 +93,7 @@ async function isSuspect(path: string, check: RestoreCheck): Promise<boolean> {
 async function replace(dir: string, state: Omit<Contents, keyof Identity>, withBirthTime = true): Promise<void> {
   const path = join(dir, FILE);
   const draft = `${path}.new`;
-  const file = await open(draft, 'w', 0o600);
+  const file = await openFile(draft, 'w', 0o600);
   let identity: Identity;
   try {
     const { inode, born } = await identityOf(draft);

@@ -12,4 +12,5 @@ export { didYouMean } from '../config/suggest.ts';
 export { decodeText } from '../config/text.ts';
 export { ambiguityHint, formatUnit, parseUnit } from '../config/units.ts';
 export { describeError, errorToJson, messageWithHint, RobustError } from '../errors.ts';
+export { openFile } from '../fs/open-file.ts';
 export { systemClock } from '../system.ts';

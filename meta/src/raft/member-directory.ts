@@ -16,7 +16,7 @@
  * addresses.
  */
 import { createHash } from 'node:crypto';
-import { open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   type Clock,
@@ -26,7 +26,7 @@ import {
   type RestoreCheck,
   RobustError,
 } from '@robustmq/core';
-import { openDirectoryMarker } from '@robustmq/core/internal';
+import { openDirectoryMarker, openFile } from '@robustmq/core/internal';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';
@@ -264,7 +264,7 @@ async function replace(path: string, text: string): Promise<void> {
 }
 
 async function write(path: string, text: string): Promise<void> {
-  await using file = await open(path, 'w', 0o600);
+  await using file = await openFile(path, 'w', 0o600);
   await file.writeFile(text);
   await file.datasync();
 }

@@ -1,7 +1,7 @@
-import { open, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { readdir, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, openFile } from '@robustmq/core/internal';
 import { releaseBallast } from './ballast.ts';
 import { makePrivate } from './private-files.ts';
 
@@ -169,7 +169,7 @@ export async function hasFiles(dir: string): Promise<boolean> {
 /** Writes the file atomically, even if the power fails. */
 async function writeAtomically(path: string, file: string, text: string): Promise<void> {
   const tempFile = `${file}.new`;
-  await using handle = await open(tempFile, 'w', 0o600);
+  await using handle = await openFile(tempFile, 'w', 0o600);
   await handle.writeFile(text);
   await handle.datasync();
   await rename(tempFile, file);

@@ -32,6 +32,9 @@ await withNode({ data: 'features', flags: ['-c', '../robust.yaml'], sets }, asyn
   await run('later', 'add', 'third', 'daily', '--cron', '30 8 * * *');
   for (const path of ['metrics', 'openapi.json', 'dashboard/app.ts'])
     assert.equal((await fetch(`${admin}/${path}`)).status, 200, path);
+  const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+  const exchanges = await fetch(`${admin}/api/exchanges?use_regex=true&name=fan.*t&columns=name`, { headers });
+  assert.deepEqual(await exchanges.json(), [{ name: 'amq.fanout' }]);
 
   for (const [file, schema] of Object.entries(SCHEMAS)) {
     writeFileSync(file, schema);

@@ -1,7 +1,7 @@
-import { open } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { RobustError } from '@robustmq/core';
 import { composeSchema, configLines, configValues } from '@robustmq/core/config';
+import { openFile } from '@robustmq/core/internal/cli';
 import { stringify } from 'yaml';
 import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
 import { configure } from '../configure.ts';
@@ -70,7 +70,7 @@ export const configInit: Command = {
     }
     const name = operands[0] ?? 'robust.yaml';
     try {
-      await using handle = await open(resolve(io.cwd, name), 'wx');
+      await using handle = await openFile(resolve(io.cwd, name), 'wx');
       await handle.writeFile(EXAMPLE);
     } catch (error) {
       const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';

@@ -1,6 +1,7 @@
-import { chmod, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type BlobStore, isDiskFull, nodeFileSystem, type Random, StorageError } from '@robustmq/core';
+import { openFile } from '@robustmq/core/internal';
 
 export interface DirectoryUse {
   /** For messages. The directory's setting is `<noun>s.dir`. */
@@ -78,7 +79,7 @@ async function writeAtomically(path: string, bytes: Uint8Array, random: Random, 
   const tempFile = bytes.length === 0 ? path : join(folder, `.${basename(path)}.${random.uuid()}`);
   try {
     {
-      await using handle = await open(tempFile, 'w', 0o600);
+      await using handle = await openFile(tempFile, 'w', 0o600);
       if (mode !== PRIVATE_FOLDER) await handle.chmod(mode & 0o666).catch(ignoreFixedModes);
       await handle.writeFile(bytes);
       await handle.datasync();
@@ -97,7 +98,7 @@ function ignoreFixedModes(error: NodeJS.ErrnoException): void {
 }
 
 async function readAtMost(path: string, maxBytes: number): Promise<Uint8Array> {
-  await using handle = await open(path, 'r');
+  await using handle = await openFile(path, 'r');
   const bytes = Buffer.allocUnsafe(Math.min((await handle.stat()).size, maxBytes));
   for (let at = 0; at < bytes.length; ) {
     const { bytesRead } = await handle.read(bytes, at, bytes.length - at, at);
