@@ -124,6 +124,7 @@ export type {
   SourceSettings,
   TopicMirror,
 } from './mirror/state.ts';
+export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';

@@ -4,6 +4,7 @@ import type { Topic } from '../adapter.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import { retentionAnnotations } from '../mirror/settings.ts';
 import { type HeadRow, NEW_HEAD } from '../shard/chain.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import { instancesOf, isArchiveTier } from '../topics/tiers.ts';
@@ -100,13 +101,13 @@ export class ManifestContents {
     const { id, name, shards: shardCount, settings } = topic;
     const archives = this.#source.archives?.().filter((archive) => archive !== this.#source.instance) ?? [];
     const otherInstances = await this.others.of(topic, archives);
-    const annotations = annotationsToRestore(topic);
+    const annotations = { ...annotationsToRestore(topic), ...retentionAnnotations(topic, this.#source.clock.wall()) };
     return {
       name,
       id,
       shardCount,
       settings,
-      ...(annotations && { annotations }),
+      ...(Object.keys(annotations).length > 0 && { annotations }),
       ...(otherInstances.length > 0 && { otherInstances }),
       shards: shards.filter(({ nextSeq }) => nextSeq > 1).map((shard) => withOwnLinks(topic, shard)),
     };

@@ -35,7 +35,7 @@ export interface ArchivedTopic {
   readonly shardCount: number;
   /** The effective settings at the time. */
   readonly settings: TopicSettings;
-  /** What a restore needs to return the topic to its queue, if it has one. */
+  /** What a restore needs to return the topic to its queue, if it has one, and to date a mirror's records. */
   readonly annotations?: Readonly<Record<string, string>>;
   /** Other archives that hold segments of the topic, such as a removed tier that is not empty yet. */
   readonly otherInstances?: readonly string[];

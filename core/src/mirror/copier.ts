@@ -5,7 +5,7 @@ import { checkOffset } from '../guard/arguments.ts';
 import { AppendEntry } from '../shard/append-entry.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { maxBatchBytesOf } from '../topics/tiers.ts';
-import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { type BegunTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
 import { type CopiedBatch, checkCopies, epochsWith, isDense, piecesOf } from './copied-batches.ts';
 import { LogEnd } from './log-end.ts';
 import { checkMirrorEngines } from './refusal.ts';
@@ -86,10 +86,11 @@ export class Copier {
     });
   }
 
-  abortBelow(offset: number): Promise<void> {
+  abort(isAborted: (open: BegunTransaction) => boolean): Promise<void> {
     return this.#inOrder(async () => {
       await this.#admit();
-      await this.#logEnd.reset(offset);
+      await this.#logEnd.settle();
+      if (this.#parts.dispatcher.state.transactions.list().some(isAborted)) await this.#logEnd.reset(isAborted);
     });
   }
 
@@ -105,7 +106,7 @@ export class Copier {
       const { transactions, producers } = dispatcher.state;
       for (const { producerId } of transactions.list())
         await log.endTransaction({ producerId, producerEpoch: producers.epochOf(producerId) ?? 0, outcome: 'abort' });
-      await this.#logEnd.reset(0);
+      await this.#logEnd.reset(() => false);
       await this.#store({ isPromoted: true, epochs: [] });
     });
   }

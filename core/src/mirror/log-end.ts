@@ -8,6 +8,7 @@ import { instanceOf } from '../shard/environment.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { gapAfter, sealedRow } from '../shard/recovery.ts';
 import { dropUnswapped, storeCopy } from '../shard/rewrite.ts';
+import type { BegunTransaction } from '../transactions/aborted.ts';
 import { type CopiedBatch, piecesOf } from './copied-batches.ts';
 import { resetRow, resetState } from './reset.ts';
 import { dateOfCopy } from './settings.ts';
@@ -81,12 +82,12 @@ export class LogEnd {
     dispatcher.count(records, bytes, batches.length);
   }
 
-  /** Aborts the transactions that began below `offset` without a marker, and forgets all producers. */
-  async reset(offset: number): Promise<void> {
+  /** Aborts the chosen transactions without a marker, and forgets all producers. */
+  async reset(isAborted: (open: BegunTransaction) => boolean): Promise<void> {
     await this.seal();
     const { log, dispatcher } = this.#parts;
     const { state } = dispatcher;
-    const aborted = state.transactions.list().flatMap(({ producerId, first }) => (first < offset ? producerId : []));
+    const aborted = state.transactions.list().flatMap((open) => (isAborted(open) ? open.producerId : []));
     await this.#commit(log.committed, resetState(state, aborted), () => {
       const last = log.rows.at(-1);
       return last?.state === 'SEALED' ? { puts: [resetRow(last, state, aborted)] } : undefined;
@@ -96,7 +97,7 @@ export class LogEnd {
 
   async skipTo(end: number): Promise<void> {
     const { log } = this.#parts;
-    await this.reset(end);
+    await this.reset(() => true);
     await this.#reserve(end);
     await this.#commit(end, new ShardState(), () => {
       const last = log.rows.at(-1);

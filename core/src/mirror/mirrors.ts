@@ -10,6 +10,7 @@ import type { Shards } from '../shard/shards.ts';
 import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { mergeOverrides } from '../topics/settings.ts';
+import { retiredKey, topicCodec } from '../topics/table.ts';
 import { appliesRetention } from './settings.ts';
 import type { MirrorOrigin, MirrorPosition, MirrorPromotion, MirrorRow, MirrorStop, SourceSettings } from './state.ts';
 
@@ -45,11 +46,26 @@ export class Mirrors {
 
   /**
    * Only a new topic can be a mirror, so a promoted one never follows again.
-   * @throws as `createTopic`; NOT_SUPPORTED if the engine is not durable, or a node's release lacks mirrors
+   * @throws as `createTopic`; NOT_SUPPORTED if the engine is not durable, or a node's release lacks mirrors;
+   * TOPIC_INVALID if this topic of the source was promoted here and then deleted
    */
-  create(name: string, origin: MirrorOrigin, { shards, settings }: SourceTopic): Promise<Topic> {
+  async create(name: string, origin: MirrorOrigin, { shards, settings }: SourceTopic): Promise<Topic> {
     const { source, clusterId, topicId } = origin;
+    const retired = await this.#environment.meta.get(retiredKey(name));
+    const promoted = retired && topicCodec.decode(retired.value, retired.key).promoted;
+    if (promoted?.clusterId === clusterId && promoted.topicId === topicId)
+      throw new StorageError('TOPIC_INVALID', `${name} was promoted here and then deleted`, {
+        hint: `Leave it out of the source's topics, or copy it again: robust-server mirror resume ${name}`,
+      });
     return this.#changes.create(name, { overrides: { shards } }, { source, clusterId, topicId, settings });
+  }
+
+  /** Lets a topic that was promoted and then deleted be mirrored again. @returns false if there is no such topic */
+  async forgetPromotion(name: string): Promise<boolean> {
+    const { meta, random } = this.#environment;
+    if ((await meta.get(retiredKey(name))) === undefined) return false;
+    await meta.commit({ id: random.uuid(), deletes: [retiredKey(name)] });
+    return true;
   }
 
   /** Adds shards, and replaces the source's settings. Costs nothing if neither has changed. @throws as `alterTopic` */
@@ -121,7 +137,12 @@ export class Mirrors {
   async endOrphans(shard: Shard, source: { readonly lastStable: number; readonly committed: number }): Promise<void> {
     const log = this.#logOf(shard);
     if (log.committed >= source.committed && log.lastStable < source.lastStable)
-      await log.copier.abortBelow(source.lastStable);
+      await log.copier.abort(({ first }) => first < source.lastStable);
+  }
+
+  /** Aborts the open transactions of these producers at the log's end, without using an offset. */
+  async abort(shard: Shard, producerIds: ReadonlySet<number>): Promise<void> {
+    await this.#logOf(shard).copier.abort(({ producerId }) => producerIds.has(producerId));
   }
 
   /** Step 1, which cannot be undone. Copying continues, and writes are still refused. */

@@ -4,6 +4,9 @@ import type { ResolvedSettings } from '../topics/settings.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { MirrorRow, SourceSettings, TopicMirror } from './state.ts';
 
+/** On a former mirror that was restored from an archive: wall time in ms. */
+const RETAINED_SINCE = 'robust.retained-since';
+
 /** @param own the topic's settings without the source's */
 export function resolveMirror(row: MirrorRow, own: ResolvedSettings, policy: TopicPolicy): TopicMirror {
   const isOwn = (path: string): boolean => (own.origins[path] ?? 'default') !== 'default';
@@ -33,8 +36,14 @@ export function appliesRetention({ settings, mirror }: Topic): boolean {
  * The earliest time from which retention counts. Copies are dated by their records, but the source may have counted
  * from their arrival, and a promotion must not delete what it still had.
  */
-export function retainedSince({ promoted }: Topic): number {
-  return promoted?.hadOwnRetention === false ? promoted.at : 0;
+export function retainedSince({ promoted, annotations }: Topic): number {
+  return promoted?.hadOwnRetention === false ? promoted.at : Number(annotations?.[RETAINED_SINCE]) || 0;
+}
+
+/** Carries {@link retainedSince} through an archive, whose restore makes a mirror an ordinary topic. */
+export function retentionAnnotations(topic: Topic, now: number): Topic['annotations'] {
+  const since = topic.mirror?.hasOwnRetention === false ? Math.floor(now) : retainedSince(topic);
+  return since > 0 ? { [RETAINED_SINCE]: String(since) } : undefined;
 }
 
 /** The time that stands for a copied batch's append. */

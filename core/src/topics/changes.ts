@@ -19,7 +19,7 @@ import {
 import { ALL_INTERNAL_TOPICS, type InternalTopic, PRESENCE_TOPIC } from './internal-names.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
-import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
+import { deletingKey, retiredKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkRequest, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
 /** How often a change of a mirror is tried while other nodes change the same row. */
@@ -251,10 +251,11 @@ export class TopicChanges {
     if (known.topic.internal)
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
     const { row } = known;
+    const keys = [deletingKey(row.id), ...(row.promoted ? [retiredKey(name)] : [])];
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
       guards: [{ key: topicKey(name), revision: known.revision }],
-      puts: [{ key: deletingKey(row.id), value: topicCodec.encode(row) }],
+      puts: keys.map((key) => ({ key, value: topicCodec.encode(row) })),
       deletes: [topicKey(name), liveKey(row.id)],
     });
     if (!result.ok)

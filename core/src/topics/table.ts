@@ -4,6 +4,7 @@
  *     topic/<name>        name, id, shards, overrides
  *     live/<id>           exists as long as the topic does; guards every commit of its shards
  *     deleting/<id>       a deleted topic that still has segments
+ *     retired/<name>      a promoted mirror that was deleted, and must not be copied again
  */
 import { isDeepStrictEqual } from 'node:util';
 import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../adapter.ts';
@@ -42,6 +43,10 @@ export function topicKey(name: string): string {
 
 export function deletingKey(id: string): string {
   return `deleting/${id}`;
+}
+
+export function retiredKey(name: string): string {
+  return `retired/${name}`;
 }
 
 export interface KnownTopic extends FollowedRow<TopicRow> {

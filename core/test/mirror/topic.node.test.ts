@@ -1,3 +1,4 @@
+import { restoreArchive, systemClock, systemRandom } from '@robustmq/core';
 import { holdAnnotations, readUsedFeatures, TABLE_HOLD } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { upkeep } from '../../src/shard/upkeep.ts';
@@ -148,4 +149,26 @@ test("old records go straight to the archive, whose manifest leaves out the sour
   await storage.alterTopic('t', { archive: { after: 1 } });
   await expect.poll(() => world.listed()).toEqual(['0-2', '2-4']);
   expect(JSON.stringify(await world.manifest())).not.toContain('linked');
+});
+
+test.each([false, true])('backdated records outlive an archive restore (promoted: %s)', async (isPromoted) => {
+  const world = await ShelfWorld.open();
+  onTestFinished(() => world.remove());
+  const { shard, promote } = await mirrorOn(world.node.storage, 't', { retention: { ms: DAY_MS } });
+  await copySegments(shard, [at(0, 'a', daysAgo(9))]);
+  if (isPromoted) await promote();
+  await expect.poll(() => world.listed()).toEqual(['0-1']);
+  // the second restore reads the restored cluster's manifest
+  for (let round = 0; round < 2; round++) {
+    await world.node.storage.drain();
+    await world.loseAllButArchive();
+    const source = { reader: await world.archive(), manifest: await world.manifest(), instance: 'cold' };
+    const target = { meta: world.meta, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
+    await restoreArchive({ ...source, ...target, clock: systemClock, random: systemRandom });
+    await world.start();
+    const restored = await world.shard();
+    await restored.offsets();
+    await upkeep(restored.log);
+    expect(await world.read()).toEqual(['0:a']);
+  }
 });

@@ -110,6 +110,8 @@ export interface CommitCommand {
   readonly retentionMs: number;
   /** The offsets come from a mirror's source. */
   readonly isCopy?: true;
+  /** The copy is a promotion's. */
+  readonly isLastCopy?: boolean;
   /** If set, the offsets take effect when this transaction commits. */
   readonly transaction?: { readonly producerId: number; readonly number: number };
   readonly offsets: readonly (Position & {

@@ -33,7 +33,7 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
   const group = groups.add(command.group);
   const member = group.members.get(command.memberId);
   if (member !== undefined) renewSession(member, step);
-  const { transaction, isCopy } = command;
+  const { transaction, isCopy, isLastCopy } = command;
   if (transaction !== undefined) keepWithoutOffsets(group, step);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
     if (metadata.length > step.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
@@ -46,6 +46,7 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
       ...expiry,
       ...(topic !== undefined && { topic }),
       ...(isCopy && { isCopy }),
+      ...(isLastCopy && { isLastCopy }),
     };
     const position = { topicId, partition };
     if (isCopy) {
@@ -79,6 +80,7 @@ export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, 
 function isReplacedByCopy(stored: CommittedOffset | undefined, copy: CommittedOffset, step: StepContext): boolean {
   if (stored === undefined) return true;
   if (stored.isCopy !== true) return copy.offset > stored.offset;
+  if (stored.isLastCopy !== copy.isLastCopy) return copy.isLastCopy === true;
   const isOld = copy.at - stored.at >= step.settings.offsetsRetentionMs / COPY_RENEWALS;
   return isOld || copy.offset !== stored.offset || copy.metadata !== stored.metadata;
 }

@@ -80,6 +80,8 @@ export interface CommittedOffset {
   readonly topic?: string;
   /** A mirror copied it from its source. */
   readonly isCopy?: true;
+  /** A promotion copied it, so a periodic copy that arrives later is out of date. */
+  readonly isLastCopy?: true;
 }
 
 /** An offset of a transaction that has not ended. */

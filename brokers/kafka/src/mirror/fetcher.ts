@@ -24,6 +24,8 @@ export interface Fetched
     Pick<PartitionResponse, 'highWatermark' | 'lastStableOffset' | 'logStartOffset' | 'divergingEpoch'> {
   /** The response had no records in front of this partition, so no limit kept the source from sending a batch. */
   readonly wasFirst: boolean;
+  /** By offset: the producers whose transactions a source of ours has aborted before it, without a marker. */
+  readonly aborts: ReadonlyMap<number, readonly { readonly producerId: number }[]>;
 }
 
 export interface PartitionRequest {
@@ -147,7 +149,8 @@ export class Fetcher {
             const fetched = splitBatches(detached(records), one.request.fetchOffset);
             if (fetched.end > one.request.fetchOffset) one.member.servedIn = this.#round;
             one.member.isBehind = fetched.end < highWatermark;
-            return { highWatermark, lastStableOffset, logStartOffset, divergingEpoch, wasFirst, ...fetched };
+            const aborts = Map.groupBy(answer.abortedTransactions ?? [], ({ firstOffset }) => firstOffset);
+            return { highWatermark, lastStableOffset, logStartOffset, divergingEpoch, wasFirst, aborts, ...fetched };
           });
       }
     if (outOfRange.length > 0) await this.#findRanges(outOfRange);

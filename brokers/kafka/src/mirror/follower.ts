@@ -119,6 +119,8 @@ export class Follower {
       hasStarted = true;
       this.#lag.sawSourceEnd(answer.highWatermark);
       window.add(answer.bytes, this.#store(end, answer));
+      // no later copy may overtake an abort
+      if (answer.aborts.size > 0) await window.drained();
       end = answer.end;
       if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
         trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
@@ -128,7 +130,16 @@ export class Follower {
     }
   }
 
-  async #store(from: number, { batches, end, timestamp, highWatermark, lastStableOffset }: Fetched): Promise<void> {
+  async #store(start: number, fetched: Fetched): Promise<void> {
+    const { end, timestamp, highWatermark, lastStableOffset } = fetched;
+    let [from, batches] = [start, fetched.batches];
+    for (const [offset, aborted] of fetched.aborts) {
+      if (offset < from || offset >= end) continue;
+      const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);
+      await this.#shard.copy?.(before, { from, end: offset });
+      await this.#context.mirrors.abort(this.#shard, new Set(aborted.map(({ producerId }) => producerId)));
+      [from, batches] = [offset, batches.slice(before.length)];
+    }
     if (end > from) {
       await this.#shard.copy?.(batches, { from, end });
       this.#lag.copied(end, timestamp);

@@ -116,6 +116,7 @@ class PositionsRound {
       await this.#inTime(this.#commit(group, offsets), `the coordinator of the group ${group}`);
   }
 
+  /** Read once per round. It is never below an earlier round's, and no longer moves when the last copy is made. */
   #endOf(topic: Topic, partition: number): Promise<number | undefined> {
     const name = `${topic.name}/${partition}`;
     const read = async (): Promise<number> => (await this.#options.storage.shard(topic, partition).offsets()).committed;
@@ -138,9 +139,20 @@ class PositionsRound {
     const offsets = wanted.filter(
       ({ topicId, topic = '' }) => storage.topicById(topicId)?.mirror?.state === this.#topics.get(topic)?.mirror?.state,
     );
+    const isLastCopy = offsets.every(({ topic = '' }) => this.#topics.get(topic)?.mirror?.state === 'promoting');
     const errors = await groups.requestOwner<CommitCommand, readonly ErrorName[]>(
       group,
-      { type: 'commit', group, generation: -1, memberId: '', instanceId: null, retentionMs: -1, isCopy: true, offsets },
+      {
+        type: 'commit',
+        group,
+        generation: -1,
+        memberId: '',
+        instanceId: null,
+        retentionMs: -1,
+        isCopy: true,
+        isLastCopy,
+        offsets,
+      },
       config.timeoutMs,
     );
     // a group with members refuses a commit from outside with UNKNOWN_MEMBER_ID

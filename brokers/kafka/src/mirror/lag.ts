@@ -45,10 +45,12 @@ export class Lag {
   report(): Omit<MirroredShardStatus, 'shard' | 'node'> {
     const [end, sourceEnd, now] = [this.#end, this.#sourceEnd, this.#clock.monotonic()];
     const since = this.#samples[0]?.at ?? (now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now);
-    const isInBacklog = (end ?? 0) < this.#backlogEnd && this.#timestamp > 0;
+    const isInBacklog = (end ?? 0) < this.#backlogEnd;
     const lagMs = Math.max(now - since, isInBacklog ? this.#clock.wall() - this.#timestamp : 0);
     const lagRecords = end === undefined || sourceEnd === undefined ? undefined : Math.max(0, sourceEnd - end);
-    return { end, sourceEnd, lagRecords, lagSeconds: Math.round(lagMs) / 1000 };
+    // the source may have been ahead long before this node began to watch it
+    const isKnown = sourceEnd !== undefined && (!isInBacklog || this.#timestamp > 0);
+    return { end, sourceEnd, lagRecords, lagSeconds: isKnown ? Math.round(lagMs) / 1000 : undefined };
   }
 
   /** Joins the two samples that span the least time. The earlier time stays, so the lag is never understated. */

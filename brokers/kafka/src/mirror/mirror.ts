@@ -51,6 +51,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
       });
     },
     async resume(name, { acceptGap = false } = {}) {
+      if (context.storage.topic(name) === undefined && (await context.mirrors.forgetPromotion(name))) return;
       const { topic, source } = mirrorNamed(name);
       await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
     },

@@ -100,7 +100,7 @@ export interface MirrorControl {
    */
   promote(topics: readonly string[], options?: PromoteOptions): Promise<PromotedTopic[]>;
   /**
-   * Lets a stopped mirror follow again. It stops again if the cause remains.
+   * Lets a stopped mirror, or a promoted and deleted one, follow again. It stops again if the cause remains.
    * @throws TOPIC_UNKNOWN, INVALID_ARGUMENT, SEGMENT_LOST, MIRROR_NOT_READY
    */
   resume(topic: string, options?: ResumeOptions): Promise<void>;

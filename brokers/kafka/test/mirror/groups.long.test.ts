@@ -118,6 +118,26 @@ test('a round that began before a promotion stores nothing', async () => {
   expect(await here.offset('g')).toBeUndefined();
 });
 
+test('a node that has not heard of a promotion cannot replace its last copy, even after a restart', async () => {
+  const { target, there, here, copy } = await sides();
+  const before = target.storage.topic('t');
+  await there.commit('g', 2);
+  await copy();
+  await mirrorsOf(target.storage).beginPromotion(before, { id: 'p', isForced: false });
+  await copy();
+  expect(await here.offset('g')).toBe(2);
+  await target.stop();
+  await target.start();
+  const { offset } = await clientOf(target);
+  await there.commit('g', 1);
+  const stale = vi.spyOn(target.storage, 'topicById').mockReturnValue(before);
+  await copy({}, before);
+  stale.mockRestore();
+  expect(await offset('g')).toBe(2);
+  await copy();
+  expect(await offset('g')).toBe(1);
+});
+
 test('leaves out share groups, and fails while the source is loading its groups', async () => {
   const { client, copy } = await sides();
   const request = vi.spyOn(client, 'request');

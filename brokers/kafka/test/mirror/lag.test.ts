@@ -41,3 +41,15 @@ test('the first backlog is dated by its records', () => {
   lag.copied(4, clock.wall() - 86_400_000);
   expect(lag.report()).toMatchObject({ lagRecords: 6, lagSeconds: 86_400 });
 });
+
+test('after a restart, the lag is unknown until the source answers and its backlog is dated', async () => {
+  const clock = new VirtualClock();
+  const lag = new Lag(clock);
+  lag.copied(4);
+  await clock.advance(5000);
+  expect(lag.report().lagSeconds).toBeUndefined();
+  lag.sawSourceEnd(10);
+  expect(lag.report().lagSeconds).toBeUndefined();
+  lag.copied(10);
+  expect(lag.report().lagSeconds).toBe(0);
+});

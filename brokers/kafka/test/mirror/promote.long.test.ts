@@ -116,3 +116,19 @@ test('an interrupted promotion needs force if the source was written meanwhile',
   await mirror.promote(['t'], { force: true });
   expect(await mirror.statusOf('u')).toMatchObject({ state: 'promoted' });
 });
+
+test('a promoted topic that is deleted is copied again only on request', async () => {
+  const { source, target, mirror } = await following();
+  await mirror.promote(['t']);
+  await mirror.close();
+  await target.storage.deleteTopic('t');
+  await target.stop();
+  await target.start();
+  const second = startMirror(source, target);
+  await expect
+    .poll(() => second.localStatus().sources[0].skipped)
+    .toEqual([{ topic: 't', reason: expect.stringContaining('mirror resume t') }]);
+  expect(target.storage.topic('t')).toBeUndefined();
+  await second.resume('t');
+  await second.caughtUp('t');
+});

@@ -36,7 +36,8 @@ export function addMirrorMetrics(metrics: PrometheusMetrics, status: () => Mirro
   metrics.gauges(
     'robust_mirror_lag_seconds',
     "How long the source may have had records that this node's shards of a mirror lack",
-    series(({ lagSeconds }) => lagSeconds, Math.max),
+    // a missing series would end the alert
+    series(({ lagSeconds }) => lagSeconds ?? Number.POSITIVE_INFINITY, Math.max),
   );
   metrics.gauges(
     'robust_mirror_stopped',

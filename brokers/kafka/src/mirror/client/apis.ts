@@ -1,4 +1,5 @@
 import { malformed } from '../../errors.ts';
+import { MIRROR_CLIENT_ID } from '../../fetch/for-mirror.ts';
 import { skipHeaderTags } from '../../messages.ts';
 import { apiVersionsSchema } from '../../schema/api-versions.ts';
 import { codecOf } from '../../schema/compile.ts';
@@ -64,7 +65,6 @@ export interface Call<A extends ApiName> {
   readonly correlationId: number;
 }
 
-const CLIENT_ID = 'robustmq-mirror';
 /** Enough for the metadata of 250,000 partitions with three replicas. */
 const MAX_RESPONSE_ELEMENTS = 2_000_000;
 
@@ -77,7 +77,7 @@ export function encodeRequest<A extends ApiName>(call: Call<A>, request: SourceR
   writer.int16(key);
   writer.int16(call.version);
   writer.int32(call.correlationId);
-  writer.string(CLIENT_ID, false);
+  writer.string(MIRROR_CLIENT_ID, false);
   if (codec.flexible) writer.uvarint(0);
   codec.encode(writer, request);
   const frame = Buffer.concat(writer.finish());

@@ -1,0 +1,32 @@
+import { forEachBatch, nextOffset } from '@robustmq/core/batch';
+import { unmarkedAborts } from '@robustmq/core/internal';
+import { failure } from '../storage-errors.ts';
+import type { PartitionFetch } from './read-round.ts';
+import { skipMarker } from './skip-marker.ts';
+
+export const MIRROR_CLIENT_ID = 'robustmq-mirror';
+
+/**
+ * Tells a mirror of the aborts that no marker shows. Its list of aborted transactions, which Kafka leaves out of an
+ * uncommitted fetch, has the offsets before which they end. The commit markers of hidden transactions become holes.
+ */
+export function adaptForMirror(one: PartitionFetch): void {
+  if (one.shard === undefined || one.filtered !== undefined || one.chunks.length === 0) return;
+  const found = unmarkedAborts(one.shard, one.asked.fetchOffset, one.from);
+  if (found === undefined) {
+    one.failed ??= failure('NOT_LEADER_OR_FOLLOWER', 'the partition was closed during the fetch');
+    return;
+  }
+  const { ends, isVoidCommit } = found;
+  for (const { producerId, offset } of ends) one.aborted.push({ producerId, first: offset, last: offset });
+  if (isVoidCommit === undefined) return;
+  for (const chunk of one.chunks.splice(0)) {
+    let start = 0;
+    forEachBatch(chunk, (header, at) => {
+      if (!isVoidCommit(header, chunk, at)) return;
+      one.chunks.push(chunk.subarray(start, at), skipMarker(nextOffset(header)));
+      start = at + header.bytes;
+    });
+    one.chunks.push(chunk.subarray(start));
+  }
+}
