@@ -268,9 +268,6 @@ export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings):
     });
 }
 
-/** An Ajv instance keeps what it has compiled. Each schema has its own, because two engines may use the same `$id`. */
-const validators: WeakMap<object, Ajv> = new WeakMap();
-
 function checkEngineSettings(settings: TopicSettings, engine: EngineInfo): void {
   const schema = engine.definition.segmentConfigSchema;
   if (schema === undefined) {
@@ -279,13 +276,12 @@ function checkEngineSettings(settings: TopicSettings, engine: EngineInfo): void 
       hint: `Remove engineSettings.${Object.keys(settings.engineSettings)[0]}`,
     });
   }
-  const ajv = validators.get(schema) ?? new Ajv({ strict: false, allErrors: true });
+  const ajv = new Ajv({ strict: false, allErrors: true });
   if (!ajv.validate(schema, settings.engineSettings))
     throw new StorageError(
       'TOPIC_INVALID',
       `engineSettings: ${ajv.errorsText(ajv.errors, { dataVar: 'engineSettings' })}`,
     );
-  validators.set(schema, ajv);
   engine.definition.checkSegmentConfig?.(settings.engineSettings);
 }
 

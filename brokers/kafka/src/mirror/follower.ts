@@ -82,7 +82,7 @@ export class Follower {
       if (last !== undefined) await compareLastBatch(shard, last, reader);
       await this.#copy(position, reader, window, () => {
         if (!this.#isActive || shard.topic.settings.engine !== engine) return false;
-        // a leader that is cut off from its cluster may go on answering
+        // a leader that is cut off from its cluster may continue to answer
         return this.#source.view?.has(route) === true;
       });
     } finally {
