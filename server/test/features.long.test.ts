@@ -170,9 +170,9 @@ test('a node refuses a feature of a later release before it writes anything', ()
   const meta = new MemoryMeta();
   const revision = async () => (await meta.list({ prefix: '', limit: 1 })).revision;
   return withNodes(meta, async ({ start }) => {
-    await setUsed(meta, { tables: 'a633bc55', mirrors: '0.2.0' });
+    await setUsed(meta, { tables: 'a633bc55', unknown: '0.2.0' });
     const before = await revision();
-    await expect(start(1)).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW', message: /mirrors \(since 0.2.0\)$/ });
+    await expect(start(1)).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW', message: /unknown \(since 0.2.0\)$/ });
     expect(await revision()).toBe(before);
   });
 });

@@ -77,9 +77,9 @@ async function featureOfLaterRelease() {
     await meta.close();
   };
   await (await start('later', BIN)).stop();
-  await record({ mirrors: '0.2.0' });
+  await record({ unknown: '0.2.0' });
   await assert.rejects(start('later', LAST), /FORMAT_TOO_NEW.*uses-features-of-a-later-release/s);
-  await assert.rejects(start('later', BIN), /FORMAT_TOO_NEW.*mirrors \(since 0.2.0\)/s);
+  await assert.rejects(start('later', BIN), /FORMAT_TOO_NEW.*unknown \(since 0.2.0\)/s);
   await record({});
   await (await start('later', LAST)).stop();
   console.log('ok: a633bc55 and this release refuse a feature of a later release');

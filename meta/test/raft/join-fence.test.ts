@@ -44,7 +44,7 @@ test('a node that lists no features joins only if it keeps asking, as a633bc55 d
 });
 
 test('a633bc55 is refused for a feature of a later release', async () => {
-  const { ask, insist } = await clusterUsing({ mirrors: '0.2.0' });
+  const { ask, insist } = await clusterUsing({ unknown: '0.2.0' });
   expect((await ask('old')).refused.code).toBe('JOIN_REFUSED');
   expect(await insist('old', 20, 400)).toBeUndefined();
 });
