@@ -39,8 +39,14 @@ function send(reply: Reply): void {
   process.send?.(JSON.stringify(reply), () => {});
 }
 
+/** Replacing the process ends the node's threads, which could otherwise recreate the removed directory. */
 function exit(): void {
-  removeDirectory(directory);
-  // `process.exit` would wait for the node's threads
-  process.kill(process.pid, 'SIGKILL');
+  const remove = 'fs.rmSync(process.argv[1], { recursive: true, force: true })';
+  try {
+    process.execve?.(process.execPath, [process.execPath, '-e', remove, directory], process.env);
+  } finally {
+    // reached only on a system without `execve`, where `process.exit` would wait for the threads
+    removeDirectory(directory);
+    process.kill(process.pid, 'SIGKILL');
+  }
 }
