@@ -74,7 +74,7 @@ test('every link of the navigation loads its page', async () => {
   await open('');
   await expectText('Access', menu);
   const links = await menu.getByRole('link').all();
-  expect(links).toHaveLength(14);
+  expect(links).toHaveLength(15);
   for (const link of links) {
     const title = await link.innerText();
     await link.click();
