@@ -6,6 +6,11 @@ import { Site } from './site.ts';
 test('snapshots and manifests match those that PyIceberg writes for the same rows', async () => {
   const site = await Site.start();
   onTestFinished(() => site.close());
+  // The first job also starts the encoder's thread. On a busy machine that uses up its turn, which splits the file.
+  const writeFirst = await registerReadings(site, 'first', 'AVRO', 2);
+  await site.createTopic('first', { shards: 1, valueSchema: 'first-value' });
+  await site.produce('first', [writeFirst(0)]);
+  await site.untilTable('first', ({ rows }) => rows === 1);
   const write = await registerReadings(site, 'compared', 'AVRO', 2);
   await site.createTopic('compared', { shards: 1, valueSchema: 'compared-value' });
   for (const commit of [1, 2]) {
