@@ -12,7 +12,37 @@ import type { TopicChanges } from '../topics/changes.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { retiredKey, topicCodec } from '../topics/table.ts';
 import { appliesRetention } from './settings.ts';
-import type { MirrorOrigin, MirrorPosition, MirrorPromotion, MirrorRow, MirrorStop, SourceSettings } from './state.ts';
+import type {
+  CopyOptions,
+  MirrorOrigin,
+  MirrorPosition,
+  MirrorPromotion,
+  MirrorRow,
+  MirrorStop,
+  Promoted,
+  SourceSettings,
+  TopicMirror,
+} from './state.ts';
+
+// Not public API. Members that are marked as internal would be hidden from our other packages too.
+declare module '../adapter.ts' {
+  interface Topic {
+    /** Set while the topic is a read-only copy of a topic in another cluster. */
+    readonly mirror?: TopicMirror;
+    /** Set if the topic was a mirror. */
+    readonly promoted?: Promoted;
+  }
+  interface Shard {
+    /**
+     * Stores whole batches of a mirror's source at their own offsets, and passes over those below the log's end. Works
+     * only on the owner. Calls take effect in call order, and several should be in flight. The batches' epochs are
+     * overwritten, so after an error, which may leave some stored, fetch again from the end of the log.
+     * @throws OFFSET_MISMATCH if `from` is past the log's end, as after a failed call; TOPIC_INVALID if the mirror is
+     * stopped or promoted; BATCH_INVALID, BATCH_TOO_LARGE, NOT_SUPPORTED, SEGMENT_LOST; the storage errors of `append`
+     */
+    copy?(batches: readonly Uint8Array[], options: CopyOptions): Promise<void>;
+  }
+}
 
 export interface SourceTopic {
   readonly shards: number;
