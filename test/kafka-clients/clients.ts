@@ -55,6 +55,9 @@ export const CLIENTS = {
   ],
 } satisfies Readonly<Record<string, readonly Client[]>>;
 
+/** confluent-kafka, whose `read` also reports offsets, offset validations and seeks. */
+export const TRACED_CONFLUENT: Client = defineClient(PYTHON, 'traced-confluent-kafka');
+
 function defineClient(command: readonly string[], name: string): Client {
   return {
     name,

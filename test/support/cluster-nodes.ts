@@ -99,6 +99,10 @@ export class ClusterNodes {
     this.#bins.set(id, bin);
   }
 
+  binOf(id: number): string {
+    return this.#bins.get(id) ?? this.#options.bin ?? BIN;
+  }
+
   /** Assigns new ports for the node's next start. */
   async assignPorts(id: number): Promise<void> {
     const [kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster] = await freePorts(8);
@@ -117,7 +121,7 @@ export class ClusterNodes {
       data: this.dataOf(id),
       gid: gidOf?.(id),
       logFile: join(folder, `${id}.log`),
-      bin: this.#binOf(id),
+      bin: this.binOf(id),
       sets: [
         `node.id=${id}`,
         `meta.port=${ports.meta}`,
@@ -252,7 +256,7 @@ export class ClusterNodes {
   async command(id: number, ...args: string[]): Promise<string> {
     const admin = ['--admin', `http://127.0.0.1:${this.portsOf(id).admin}`];
     const options = { timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-    return (await promisify(execFile)(this.#binOf(id), [...args, ...admin], options)).stdout;
+    return (await promisify(execFile)(this.binOf(id), [...args, ...admin], options)).stdout;
   }
 
   async status(id: number): Promise<ClusterJson> {
@@ -325,10 +329,6 @@ export class ClusterNodes {
   /** The last log lines of each node. */
   get log(): string {
     return [...this.#running].map(([id, server]) => `-- node ${id}\n${server.log}`).join('\n');
-  }
-
-  #binOf(id: number): string {
-    return this.#bins.get(id) ?? this.#options.bin ?? BIN;
   }
 
   #nextId(): number {

@@ -33,7 +33,7 @@ const folder = await mkdtemp(join(tmpdir(), 'robust-upgrade-features-'));
 const tiers = await Tiers.open(join(folder, 'store'));
 const table = new Table(join(folder, 'tables'));
 const bridge = await Bridge.open();
-const features: readonly Feature[] = [tiers, table, bridge, new Policies(), new ConsumerGroup()];
+const features: readonly Feature[] = [tiers, table, bridge, new Policies(), new ConsumerGroup(BUILDS.old.bin)];
 const sets = ['storage.internalShards=3', ...tiers.sets, ...table.sets, ...bridge.sets];
 const cluster = new LoadedCluster(seed, { folder, sets, amqp: true, bin: BUILDS.old.bin, startMs: START_TIMEOUT_MS });
 const { nodes, workload } = cluster;

@@ -10,6 +10,7 @@ import sys
 # only what is asked for is loaded
 CLIENTS = {
     "confluent-kafka": ("with_confluent", "Confluent"),
+    "traced-confluent-kafka": ("with_traced_confluent", "TracedConfluent"),
     "aiokafka": ("with_aiokafka", "AioKafka"),
     "kafka-python": ("with_kafka_python", "KafkaPython"),
 }

@@ -78,9 +78,12 @@ class Confluent:
             if message and message.error():
                 raise RuntimeError(message.error().str())
             if message and (self.copier is None or self.copy(message)):
-                self.got.append(message.value().decode())
+                self.got.append(self.describe(message))
         values, self.got = self.got, []
         return values
+
+    def describe(self, message):
+        return message.value().decode()
 
     def copy(self, message):
         """Copies a record and commits its offset in one transaction. After an abort, the record is read again."""

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CLIENTS } from '../../kafka-clients/clients.ts';
+import { TRACED_CONFLUENT } from '../../kafka-clients/clients.ts';
 import type { Program } from '../../kafka-clients/program.ts';
 import { numbered } from '../../support/bridge-site.ts';
 import type { ClusterNodes } from '../../support/cluster-nodes.ts';
 import { inTime, until } from '../../support/wait.ts';
+import { Deliveries, type TraceEvent } from './deliveries.ts';
 import { type Feature, SHARDS, type Stage } from './feature.ts';
 
 const GROUP = 'visitors';
@@ -23,13 +24,19 @@ interface GroupJson {
 export class ConsumerGroup implements Feature {
   readonly #programs: Program[] = [];
   readonly #members: Program[] = [];
-  readonly #received: string[] = [];
+  readonly #deliveries: Deliveries[] = [];
+  readonly #faultyBin: string;
   #acknowledged = 0;
   #isProducing = true;
   #isConsuming = true;
   #producing: Promise<void> | undefined;
   #consuming: Promise<unknown> | undefined;
   #failure: unknown;
+
+  /** @param faultyBin the executable of a633bc55; see {@link Deliveries} */
+  constructor(faultyBin: string) {
+    this.#faultyBin = faultyBin;
+  }
 
   async begin(nodes: ClusterNodes): Promise<void> {
     await nodes.admin(1, 'POST', 'topics', { name: TOPIC, settings: { shards: SHARDS } });
@@ -38,7 +45,7 @@ export class ConsumerGroup implements Feature {
     const fail = (error: unknown): void => {
       this.#failure ??= error;
     };
-    this.#consuming = Promise.all(this.#members.map((member) => this.#consume(member).catch(fail)));
+    this.#consuming = Promise.all(this.#members.map((member) => this.#consume(member, nodes).catch(fail)));
     await until(`${MEMBERS} members`, async () => (await describeGroup(nodes, 1)).members === MEMBERS);
     this.#producing = this.#produce(this.#start(nodes)).catch(fail);
   }
@@ -54,7 +61,8 @@ export class ConsumerGroup implements Feature {
     this.#isConsuming = false;
     await this.#consuming;
     assert.deepEqual(this.#received.toSorted(), numbered(this.#acknowledged).sort());
-    return `the KIP-848 group read and committed ${this.#acknowledged} records, once each`;
+    const excused = this.#deliveries.reduce((sum, member) => sum + member.excused, 0);
+    return `the KIP-848 group read and committed ${this.#acknowledged} records; old nodes made it reread ${excused}`;
   }
 
   async close(): Promise<void> {
@@ -63,17 +71,25 @@ export class ConsumerGroup implements Feature {
     await Promise.all(this.#programs.map((program) => program.end()));
   }
 
+  get #received(): string[] {
+    return this.#deliveries.flatMap(({ values }) => values);
+  }
+
   #start(nodes: ClusterNodes): Program {
-    const client = CLIENTS.python.find(({ name }) => name === 'confluent-kafka');
-    assert.ok(client);
-    const program = client.start(nodes.ids.map((id) => `127.0.0.1:${nodes.portsOf(id).kafka}`).join());
+    const program = TRACED_CONFLUENT.start(nodes.ids.map((id) => `127.0.0.1:${nodes.portsOf(id).kafka}`).join());
     this.#programs.push(program);
     return program;
   }
 
-  async #consume(member: Program): Promise<void> {
-    // `read` returns the values as strings
-    while (this.#isConsuming) this.#received.push(...((await member.do('read', { count: 1000, ms: 500 })) as string[]));
+  async #consume(member: Program, nodes: ClusterNodes): Promise<void> {
+    const deliveries = new Deliveries();
+    this.#deliveries.push(deliveries);
+    while (this.#isConsuming) {
+      const faultyNodes = nodes.ids.filter((id) => nodes.binOf(id) === this.#faultyBin);
+      // the format of with_traced_confluent.py
+      const events = (await member.do('read', { count: 1000, ms: 500 })) as TraceEvent[];
+      for (const event of events) deliveries.add(event, faultyNodes);
+    }
   }
 
   async #produce(producer: Program): Promise<void> {
