@@ -12,6 +12,12 @@ export const REPLICA_TIMEOUT_MS = 1000;
 /** The longer timeout for a replica that cannot be replaced. */
 export const REQUIRED_REPLICA_TIMEOUT_MS = 5000;
 
+/**
+ * Timeout for an append that is sent again after a timeout. It is longer than the first one, or overloaded nodes would
+ * store every append and acknowledge none.
+ */
+export const RETRY_TIMEOUT_MS: number = REQUIRED_REPLICA_TIMEOUT_MS - REPLICA_TIMEOUT_MS;
+
 /** Timeout for infrequent requests. */
 export const REQUEST_TIMEOUT_MS = 3000;
 

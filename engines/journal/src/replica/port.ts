@@ -24,6 +24,8 @@ export interface AppendOptions {
   readonly base: number;
   /** All offsets below this are acknowledged, as far as the writer knows. */
   readonly committed: number;
+  /** The previous attempt timed out, so this one waits longer. It is not sent to the replica. */
+  readonly hasTimedOut?: boolean;
 }
 
 export interface FencedCopy {

@@ -6,7 +6,7 @@ import {
   type SegmentId,
   type SegmentRead,
 } from '@robustmq/core';
-import { REPLICA_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from '../limits.ts';
+import { REPLICA_TIMEOUT_MS, REQUEST_TIMEOUT_MS, RETRY_TIMEOUT_MS } from '../limits.ts';
 import { AppendBatcher } from './append-batcher.ts';
 import { appendsService } from './append-message.ts';
 import type {
@@ -41,17 +41,12 @@ export interface RemoteReplicaOptions {
 export class RemoteReplica implements ReplicaPort {
   readonly #options: RemoteReplicaOptions;
   readonly #appends: AppendBatcher;
+  readonly #retries: AppendBatcher;
 
   constructor(options: RemoteReplicaOptions) {
     this.#options = options;
-    const { call, signal } = options;
-    const service = appendsService(options.service);
-    const timeoutMs = REPLICA_TIMEOUT_MS;
-    this.#appends = new AppendBatcher({
-      many: (request) => call(service, request, { timeoutMs, signal }),
-      one: async ({ batches, ...append }) =>
-        (await this.#call<{ end: number }>('append', append, append, { pieces: [batches], timeoutMs })).json,
-    });
+    this.#appends = this.#batcher(REPLICA_TIMEOUT_MS);
+    this.#retries = this.#batcher(RETRY_TIMEOUT_MS);
   }
 
   async hello(): Promise<Greeting> {
@@ -63,7 +58,7 @@ export class RemoteReplica implements ReplicaPort {
   }
 
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ readonly end: number }> {
-    return this.#appends.append(target, options, batches);
+    return (options.hasTimedOut ? this.#retries : this.#appends).append(target, options, batches);
   }
 
   async fence(target: Target, options: { readonly term: number }): Promise<FencedCopy> {
@@ -109,6 +104,16 @@ export class RemoteReplica implements ReplicaPort {
 
   async delete(target: Target): Promise<void> {
     await this.#call('delete', target, {});
+  }
+
+  #batcher(timeoutMs: number): AppendBatcher {
+    const { call, signal } = this.#options;
+    const service = appendsService(this.#options.service);
+    return new AppendBatcher({
+      many: (request) => call(service, request, { timeoutMs, signal }),
+      one: async ({ batches, ...append }) =>
+        (await this.#call<{ end: number }>('append', append, append, { pieces: [batches], timeoutMs })).json,
+    });
   }
 
   async #call<Json>(

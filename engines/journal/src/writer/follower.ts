@@ -86,6 +86,7 @@ export class Follower {
     // send all appends of this tick together
     await null;
     const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    let hasTimedOut = false;
     while (!this.#isStopped && this.end < leader.end) {
       const since = this.behindSince ?? leader.clock.monotonic();
       this.behindSince = since;
@@ -93,7 +94,8 @@ export class Follower {
         // The caller may reuse a waiting append's memory once it is acknowledged, so the append must be sent in this
         // same tick.
         const batches = leader.waiting(this.end) ?? (await leader.acknowledged(this.end));
-        this.#updateEnd((await this.#send(batches)).end);
+        this.#updateEnd((await this.#send(batches, hasTimedOut)).end);
+        hasTimedOut = false;
         this.behindSince = undefined;
         backoff.reset();
         leader.advanced();
@@ -104,6 +106,7 @@ export class Follower {
           leader.ended(refusal);
           break;
         }
+        hasTimedOut = isStorageError(error, 'TIMEOUT');
         this.isDown = isStorageError(error, 'NODE_DOWN');
         if (leader.clock.monotonic() - since >= REPLICA_TIMEOUT_MS || leader.isLongDown(this)) leader.silent(this);
         await sleep(leader, backoff.next());
@@ -113,11 +116,11 @@ export class Follower {
     this.behindSince = undefined;
   }
 
-  #send(batches: readonly Uint8Array[]): Promise<{ readonly end: number }> {
+  #send(batches: readonly Uint8Array[], hasTimedOut = false): Promise<{ readonly end: number }> {
     const { term, committed } = this.#leader;
     const last = batches.at(-1);
     if (last !== undefined) this.sent = nextOf(last);
-    return this.#port.append(this.#target, { term, base: this.end, committed }, batches);
+    return this.#port.append(this.#target, { term, base: this.end, committed, hasTimedOut }, batches);
   }
 
   #updateEnd(end: number): void {

@@ -10,6 +10,8 @@ export class SimNetwork {
   /** By direction: larger messages are lost. */
   readonly maxBytes = new Map();
   calm = false;
+  /** Added to the time that each message takes. */
+  delayMs = 0;
   /** Whether a few messages are randomly lost or delayed, in addition to the cuts. */
   losesAtRandom = true;
   readonly #clock;
@@ -69,6 +71,6 @@ export class SimNetwork {
       !this.calm && (this.cuts.has(`${from}>${to}`) || (this.losesAtRandom && this.#random.next() < 0.003));
     if (isLost) return;
     const isLate = !this.calm && this.losesAtRandom && this.#random.next() < 0.01;
-    this.#clock.timer(this.#random.next() * (isLate ? 3000 : 3), () => void run());
+    this.#clock.timer(this.delayMs + this.#random.next() * (isLate ? 3000 : 3), () => void run());
   }
 }
