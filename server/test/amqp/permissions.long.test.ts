@@ -305,3 +305,15 @@ test('an import takes the permissions of guest only if that user exists here', (
     await http(node, 'POST definitions', file);
     expect((await http(node, 'GET definitions')).json).toMatchObject(file);
   }));
+
+test('the permission of a name without a stored user is not reported as deleted while old rules grant it', () =>
+  withNode({ sets }, async (node) => {
+    const rule = 'allow by-token read topic orders';
+    await run(node, `acl add ${rule}`);
+    const permissions = [{ user: 'by-token', vhost: '/', configure: '', write: '', read: '^orders$' }];
+    const named = { reason: expect.stringContaining('allow read orders') };
+    expect((await http(node, 'POST definitions', { permissions })).json.skipped).toMatchObject([named]);
+    expect(await http(node, 'DELETE permissions/%2F/by-token')).toMatchObject({ status: 400, json: named });
+    await run(node, `acl delete ${rule}`);
+    expect((await http(node, 'DELETE permissions/%2F/by-token')).status).toBe(204);
+  }));

@@ -56,7 +56,7 @@ export class Permissions {
   async set(name: string, permission: HostPermission): Promise<void> {
     const { vhost } = permission;
     const user = await this.accounts.find(name);
-    if (user !== undefined) await this.translated.checkOtherRules(user, vhost, permission);
+    if (user !== undefined) await this.translated.checkOtherRules(name, vhost, permission);
     if (!(await this.arePatternsSupported())) return this.translated.set(name, user, permission);
     await this.#store.require();
     await this.#store.change(name, (row) => ({ permissions: withPermission(row.permissions, permission) }));
@@ -67,10 +67,9 @@ export class Permissions {
   /** @returns whether there was a permission */
   async remove(name: string, vhost: string): Promise<boolean> {
     const user = await this.accounts.find(name);
-    if (user !== undefined) {
-      await this.translated.checkOtherRules(user, vhost, undefined);
-      await this.translated.remove(user, vhost);
-    }
+    if (user !== undefined || (await this.#store.read(name)).permissions.some((each) => each.vhost === vhost))
+      await this.translated.checkOtherRules(name, vhost, undefined);
+    if (user !== undefined) await this.translated.remove(user, vhost);
     let existed = user !== undefined && permissionsIn(user, vhost).length > 0;
     await this.#store.change(name, ({ permissions }) => {
       existed ||= permissions.some((each) => each.vhost === vhost);

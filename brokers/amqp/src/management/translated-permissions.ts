@@ -134,9 +134,10 @@ export class TranslatedPermissions {
   }
 
   /** Rules without patterns may have been written by hand, so they are named and not deleted. */
-  async checkOtherRules({ name }: User, vhost: string, patterns: Patterns | undefined): Promise<void> {
+  async checkOtherRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<void> {
     const stored = await filterInSlices(this.#call, this.#access.storedRules(), ({ user }) => user === name);
-    const known = permissionsIn(await this.#accounts.get(name), vhost).flatMap((each) => this.rulesOf(name, each));
+    const account = await this.#accounts.find(name);
+    const known = (account ? permissionsIn(account, vhost) : []).flatMap((each) => this.rulesOf(name, each));
     const keys = new Set(known.map(keyOf));
     const { store } = this.#call.topology;
     const others = await filterInSlices(
