@@ -52,6 +52,7 @@ export { MTU_PROBE } from './cluster/health/mtu-probe.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
 export { isRemote, type OwnerPeek, peekAtOwner } from './cluster/owner-peek.ts';
+export { skipLostTails } from './cluster/restored-disk.ts';
 export { countMachines, isSplit, traitsOf } from './cluster/roles.ts';
 export { HEARTBEATS, NODES, type NodeRow, nodeCodec } from './cluster/rows.ts';
 export {

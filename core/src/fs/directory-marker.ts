@@ -21,12 +21,19 @@ export interface DirectoryMarker {
   close(): Promise<void>;
 }
 
+export interface DatedMarker extends DirectoryMarker {
+  /** For a directory that was opened as a copy: a wall time in ms before which it was made. Long ago if unknown. */
+  readonly copiedBefore: number | undefined;
+}
+
 const FILE = 'MARKER';
 /**
  * A restore into the existing directory, as rsync does it, skips unchanged files. Replacing the marker regularly makes
  * it one of the changed files.
  */
 const RENEW_MS = 10_000;
+/** Allows for a late renewal. */
+const MAX_AGE_MS = 1.5 * RENEW_MS;
 
 interface Identity {
   readonly inode: string;
@@ -37,6 +44,8 @@ interface Identity {
 interface Contents extends Identity {
   readonly isRunning: boolean;
   readonly isCopy: boolean;
+  /** Wall time of the last renewal, in ms. A copy keeps the original's until it is trusted. */
+  readonly at: number;
 }
 
 /**
@@ -47,13 +56,17 @@ interface Contents extends Identity {
 export async function openDirectoryMarker(
   dir: string,
   { check, clock }: { readonly check: RestoreCheck; readonly clock: Clock },
-): Promise<DirectoryMarker> {
-  let isCopy = check !== 'off' && (await isSuspect(join(dir, FILE), check));
+): Promise<DatedMarker> {
+  const suspect = check === 'off' ? undefined : await readIfSuspect(join(dir, FILE), check);
+  const renewedAt = suspect?.at ?? 0;
+  let isCopy = suspect !== undefined;
   let isRunning = true;
   let timer: Timer | undefined;
   let writing = Promise.resolve();
   const save = (): Promise<void> => {
-    writing = writing.then(() => replace(dir, { isRunning, isCopy })).catch(() => {});
+    writing = writing
+      .then(() => replace(dir, { isRunning, isCopy, at: isCopy ? renewedAt : clock.wall() }))
+      .catch(() => {});
     return writing;
   };
   const renew = async (): Promise<void> => {
@@ -62,6 +75,7 @@ export async function openDirectoryMarker(
   };
   await renew();
   return {
+    copiedBefore: suspect && renewedAt + MAX_AGE_MS,
     get isCopy() {
       return isCopy;
     },
@@ -78,16 +92,16 @@ export async function openDirectoryMarker(
   };
 }
 
-async function isSuspect(path: string, check: RestoreCheck): Promise<boolean> {
+async function readIfSuspect(path: string, check: RestoreCheck): Promise<Partial<Contents> | undefined> {
   let stored: Partial<Contents> | null;
   try {
     stored = JSON.parse(await readFile(path, 'utf8'));
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== 'ENOENT';
+    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? undefined : {};
   }
   const { inode, born } = await identityOf(path);
-  if (stored?.inode !== inode || (stored.born ?? born) !== born) return true;
-  return stored.isCopy === true || (check === 'unclean' && stored.isRunning === true);
+  if (stored?.inode !== inode || (stored.born ?? born) !== born) return stored ?? {};
+  return stored.isCopy === true || (check === 'unclean' && stored.isRunning === true) ? stored : undefined;
 }
 
 async function replace(dir: string, state: Omit<Contents, keyof Identity>, withBirthTime = true): Promise<void> {

@@ -101,3 +101,14 @@ it('keeps the previous marker when a new one cannot be written', async () => {
   await mkdir(join(dir, 'MARKER.new'));
   expect([await startAndStop(dir), await startAndStop(dir)]).toEqual([false, false]);
 });
+
+it('tells when a copy was made, also after a start that did not trust it', async () => {
+  const clock = new VirtualClock();
+  const madeAt = clock.wall();
+  await (await open(dir, 'copies', clock)).close();
+  execFileSync('cp', ['-a', dir, other]);
+  await clock.advance(3_600_000);
+  await (await open(other, 'copies', clock)).close();
+  expect((await open(other)).copiedBefore).toBe(madeAt + 15_000);
+  expect((await open(dir)).copiedBefore).toBeUndefined();
+});

@@ -17,6 +17,7 @@ export const DATA_FORMAT = 1;
  *     CLUSTER             the id of the cluster whose data it holds
  *     DISPOSABLE          only on a disposable broker, which empties the directory at every start
  *     LOCK.level/         held while a node runs
+ *     MARKER              in a cluster: distinguishes the directory from a copy of it
  *     meta/               the Meta Service's database
  *     raft/               the metadata and Raft state of a cluster member
  *     engines/<instance>/ the data of each engine instance

@@ -7,6 +7,7 @@ import {
   type InternalStorage,
   openDirectoryMarker,
   openInternalStorage,
+  skipLostTails,
 } from '@robustmq/core/internal';
 import { COMMIT } from '../commit.ts';
 import { unregisterPools } from '../memory/memory-account.ts';
@@ -95,6 +96,8 @@ export async function startStorage(
   const { meta, clock } = common;
   const { config, random, logger, traits, expedite, metrics, readiness, steps, shutdown, nodeId, links, member } =
     parts;
+  if (links !== undefined && config.node.disposable !== true)
+    await steps.run('storage', () => checkForRestore(parts, { meta, engines: given.engines }));
   const storage = await steps.run('storage', () =>
     openInternalStorage({
       nodeId,
@@ -142,4 +145,19 @@ export async function serveStorage(
     // announce this node's cluster port now, because brokers call other nodes while they open
     await steps.run('the other nodes', () => storage.announce([listener]));
   }
+}
+
+/** Keeps a node that was restored from a backup from reusing the offsets of its unreplicated topics. */
+async function checkForRestore(parts: NodeParts, given: Pick<StorageOptions, 'meta' | 'engines'>): Promise<void> {
+  const { config, machineClock, random, logger, shutdown, nodeId } = parts;
+  // `off` releases a node that waits for others, which this check never does
+  const check = config.node.restoreCheck === 'unclean' ? 'unclean' : 'copies';
+  const marker = await openDirectoryMarker(config.data, { check, clock: machineClock });
+  shutdown.add('the marker of the data directory', () => marker.close());
+  const { copiedBefore } = marker;
+  if (copiedBefore === undefined) return;
+  const shards = await skipLostTails({ ...given, random, node: nodeId, copiedBefore });
+  if (shards > 0)
+    logger.warn({ shards }, 'the data directory is an older copy: unreplicated shards continue after an offset gap');
+  await marker.trust();
 }
