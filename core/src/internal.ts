@@ -113,18 +113,9 @@ export {
   settleMeta,
 } from './meta/state-machine.ts';
 export { WatchHub } from './meta/watch-hub.ts';
-export { type Mirrors, mirrorsOf, type SourceTopic } from './mirror/mirrors.ts';
+export { type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
-export type {
-  CopyOptions,
-  MirrorOrigin,
-  MirrorPosition,
-  MirrorPromotion,
-  MirrorStop,
-  Promoted,
-  SourceSettings,
-  TopicMirror,
-} from './mirror/state.ts';
+export type { MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
@@ -174,6 +165,7 @@ export { startAfterRestore } from './topics/restored-start.ts';
 export { resolveSettings, settingsOfPolicy } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';
+export { endingOf } from './transactions/control-batch.ts';
 export { type LinksOf, linkParticipants } from './transactions/links.ts';
 export { unpooledCopy } from './unpooled-copy.ts';
 export { CORE_VERSION } from './version.ts';

@@ -35,6 +35,13 @@ test("the total is the container's limit unless it is set, and never raises a li
   expect(plan.warnings()).toEqual([expect.stringContaining("the container's limit is 512 MiB")]);
 });
 
+test("a total lowers a mirror's fetched records, and the other pools make room for them", async () => {
+  const source = ['sources.old.servers=["127.0.0.1:1"]', 'sources.old.topics=t'];
+  expect((await planOf(0, ...source)).mirrorBytes).toBe(32 * MiB);
+  expect((await planOf(512 * MiB, ...source)).mirrorBytes).toBe(12 * MiB);
+  expect((await planOf(1024 * MiB, ...source)).requestBytes).toBeLessThan((await planOf(1024 * MiB)).requestBytes);
+});
+
 test('the sizes agree with the defaults and minimums of the settings', async () => {
   for (const [plugIn, settings] of Object.entries(POOL_SETTINGS)) {
     const { default: definition } = await (FIRST_PARTY_ENGINES.get(plugIn) ?? FIRST_PARTY_BROKERS.get(plugIn))();

@@ -16,7 +16,7 @@ async function copyLog(storage, name = 't') {
   await mirrors.skipTo(shard, 501);
   await shard.copy([at(500, 'ab'), at(502, 'x', { txn: 2, span: 8 })], { from: 501 });
   await shard.copy([], { from: 510, end: 700 });
-  await mirrors.endOrphans(shard, { lastStable: 700, committed: 700 });
+  await mirrors.abort(shard, new Set([2]));
   await Promise.all([
     shard.copy([at(700, 'c', { txn: 2 }), marker(701, 2, 'commit')], { from: 700 }),
     shard.copy([at(702, 'd', { id: 1 }), at(703, 'y', { txn: 3 })], { from: 702 }),
@@ -77,7 +77,10 @@ test('`archive restore` makes an ordinary topic of a mirror', async () => {
   await expect.poll(async () => (await archive('cat t')).out).toContain('b\nc\nd');
   await old.stop();
   expect(await archive('restore --data new --old-cluster-is-gone')).toMatchObject({ code: 0 });
-  const { shard } = await mirrorOn((await site.start('new', [lake])).storage);
+  const restored = await site.start('new', [lake]);
+  // this stops the mirrors of the old cluster, which may have copied transactions that the restore has hidden
+  expect(restored.clusterId).not.toBe(old.clusterId);
+  const { shard } = await mirrorOn(restored.storage);
   const { base } = await shard.append([at(0, 'e', { id: 1 })]);
   expect(await committedOf(shard)).toBe(`${COPIED} ${base}:e`);
 });

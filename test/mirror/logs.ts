@@ -41,13 +41,16 @@ export class Logs {
     await (await writer.begin(open, 'stuck')).send(keys('undecided', 5));
 
     await writer.create(compacted, 1, { ...COMPACTED, 'segment.ms': `${HOUR_MS}` });
+    const spanning = await writer.begin(compacted, 'spanning');
+    await spanning.send(['spans-the-holes'], { timestamp: Date.now() - 2 * HOUR_MS });
     for (let batch = 0; batch < 20; batch++) {
       const kept = keys(`kept-${batch}`, batch % 2);
       const options = { timestamp: Date.now() - 2 * HOUR_MS, codec: CODECS[batch % CODECS.length] };
       await writer.send(compacted, ['first', ...kept, 'last'], options);
     }
+    await spanning.end('commit');
     await writer.send(compacted, ['rolls-the-segment']);
-    await until('compaction at the source', async () => (await recordsOf(this.#port, compacted)).length === 13);
+    await until('compaction at the source', async () => (await recordsOf(this.#port, compacted)).length === 14);
     await this.write();
   }
 

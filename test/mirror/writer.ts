@@ -9,7 +9,7 @@ interface SendOptions extends EncodeOptions {
 }
 
 export interface Transaction {
-  send(keys: readonly string[]): Promise<void>;
+  send(keys: readonly string[], options?: SendOptions): Promise<void>;
   end(how: 'commit' | 'abort'): Promise<void>;
 }
 
@@ -69,8 +69,13 @@ export class Writer implements Disposable {
     await this.call('AddPartitionsToTxn', added, { version: 3 });
     let sequence = 0;
     return {
-      send: async (keys) => {
-        await this.send(name, keys, { transactionalId, transactional: true, producer: { id, epoch, sequence } });
+      send: async (keys, options) => {
+        await this.send(name, keys, {
+          ...options,
+          transactionalId,
+          transactional: true,
+          producer: { id, epoch, sequence },
+        });
         sequence += keys.length;
       },
       end: (how) => this.call('EndTxn', { ...ids, committed: how === 'commit' }, { version: 3 }),

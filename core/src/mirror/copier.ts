@@ -66,10 +66,11 @@ export class Copier {
       await this.#logEnd.settle();
       this.#checkNotLost();
       const { logStart, committed } = this.#parts.log;
-      const { epochs = [], end, isPromoted = false } = this.#head;
+      const { epochs = [], end } = this.#head;
       const sourceEpoch = epochs.findLast(({ base }) => base < committed)?.epoch ?? -1;
       const hasStarted = committed > 0 || this.#head.epochs !== undefined;
-      return { logStart, end: end ?? committed, sourceEpoch, hasStarted, isClosed: end !== undefined, isPromoted };
+      const open = this.#parts.dispatcher.state.transactions.list();
+      return { logStart, end: end ?? committed, sourceEpoch, hasStarted, isClosed: end !== undefined, open };
     });
   }
 
@@ -86,7 +87,8 @@ export class Copier {
     });
   }
 
-  abort(isAborted: (open: BegunTransaction) => boolean): Promise<void> {
+  abort(producerIds: ReadonlySet<number>): Promise<void> {
+    const isAborted = ({ producerId }: BegunTransaction): boolean => producerIds.has(producerId);
     return this.#inOrder(async () => {
       await this.#admit();
       await this.#logEnd.settle();

@@ -159,20 +159,9 @@ export class Mirrors {
     await trimTo(log, Math.min(sourceStart, heldFrom(log), log.lastStable));
   }
 
-  /**
-   * Aborts the transactions whose markers the source has lost, without using an offset. Pass the offsets of one fetch
-   * response, after the `copy` of its batches. Does nothing, cheaply, unless the log has reached that high watermark
-   * and has an open transaction below that last stable offset.
-   */
-  async endOrphans(shard: Shard, source: { readonly lastStable: number; readonly committed: number }): Promise<void> {
-    const log = this.#logOf(shard);
-    if (log.committed >= source.committed && log.lastStable < source.lastStable)
-      await log.copier.abort(({ first }) => first < source.lastStable);
-  }
-
   /** Aborts the open transactions of these producers at the log's end, without using an offset. */
   async abort(shard: Shard, producerIds: ReadonlySet<number>): Promise<void> {
-    await this.#logOf(shard).copier.abort(({ producerId }) => producerIds.has(producerId));
+    await this.#logOf(shard).copier.abort(producerIds);
   }
 
   /** Step 1, which cannot be undone. Copying continues, and writes are still refused. */

@@ -1,4 +1,5 @@
 /** What Meta stores about a mirror. It is apart from the topic's overrides, so no request can set or remove it. */
+import type { BegunTransaction } from '../transactions/aborted.ts';
 
 /** What a mirrored topic follows. */
 export interface MirrorOrigin {
@@ -92,5 +93,6 @@ export interface MirrorPosition {
   readonly hasStarted: boolean;
   /** The shard's promotion has begun, so it takes no more copies. */
   readonly isClosed: boolean;
-  readonly isPromoted: boolean;
+  /** The transactions that are open at `end`, oldest first. */
+  readonly open: readonly BegunTransaction[];
 }

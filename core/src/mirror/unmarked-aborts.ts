@@ -1,4 +1,4 @@
-/** The source's side: a mirror derives aborts from markers, but a data loss or a restore aborts without one. */
+/** The source's side: the aborts that a mirror can find neither by a marker nor by a hole in the log. */
 import type { Shard } from '../adapter.ts';
 import { type BatchHeader, isControl } from '../batch/header.ts';
 import { LogShard } from '../shard/shard.ts';
@@ -19,12 +19,9 @@ export function unmarkedAborts(shard: Shard, from: number, to: number): Unmarked
   const { rows } = shard.log;
   // both kinds of abort are in sealed segments
   if (from > (rows.at(-1)?.end ?? -1)) return { ends: [] };
-  const ends = rows.flatMap(({ end: offset, reset = [], uncommitted = [] }, index) => {
-    if (offset < from || offset >= to) return [];
-    const next = rows[index + 1];
-    const lost = next !== undefined && (next.state === 'LOST' || next.base > offset) ? uncommitted : [];
-    return [...reset, ...lost.map(({ producerId }) => producerId)].map((producerId) => ({ producerId, offset }));
-  });
+  const ends = rows.flatMap(({ end: offset, reset = [] }) =>
+    offset < from || offset >= to ? [] : reset.map((producerId) => ({ producerId, offset })),
+  );
   const aborted = abortedIn(rows, [], { from, to });
   if (aborted.length === 0) return { ends };
   const index = new AbortedIndex(aborted);

@@ -132,9 +132,9 @@ test.each([1, 8])('an accepted gap aborts open transactions, and may end in a ba
 test("an orphaned transaction is aborted, and does not hide its producer's later ones", async () => {
   const world = await openWorld();
   await world.shard.copy([at(0, 'a', { txn: 1 }), at(5, 'b'), at(6, 'c', { txn: 2 })], { from: 0 });
-  await world.mirrors.endOrphans(world.shard, { lastStable: 8, committed: 8 });
+  await world.mirrors.abort(world.shard, new Set([3]));
   expect(await committedOf(world.shard)).toBe('');
-  await world.mirrors.endOrphans(world.shard, { lastStable: 6, committed: 7 });
+  await world.mirrors.abort(world.shard, new Set([1]));
   await world.crash();
   expect(await committedOf(world.shard)).toBe('5:b');
   const later = [marker(7, 2, 'commit'), at(8, 'd', { txn: 1 }), marker(9, 1, 'commit'), at(10, 'e')];

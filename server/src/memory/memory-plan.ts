@@ -1,6 +1,13 @@
 import { totalmem } from 'node:os';
 import type { Config, ConfiguredBroker, ConfiguredEngine, Path } from '@robustmq/core/config';
-import { type PoolSetting, poolSettingsOf, REQUESTS, SECTION_POOLS, type SectionPool } from './pool-settings.ts';
+import {
+  MIRROR,
+  type PoolSetting,
+  poolSettingsOf,
+  REQUESTS,
+  SECTION_POOLS,
+  type SectionPool,
+} from './pool-settings.ts';
 
 const MiB = 1024 * 1024;
 /** For code, threads, heaps and small caches. */
@@ -11,7 +18,7 @@ const SCALE_STEP = 1 / 256;
 
 interface Pool extends PoolSetting {
   /** The value that the operator has set. */
-  readonly explicit: number | undefined;
+  readonly explicit?: number | undefined;
 }
 
 /**
@@ -38,6 +45,10 @@ export class MemoryPlan {
 
   get requestBytes(): number {
     return this.sectionBytes(REQUESTS);
+  }
+
+  get mirrorBytes(): number {
+    return this.#sizeOf(MIRROR);
   }
 
   sectionBytes(setting: SectionPool): number {
@@ -82,11 +93,13 @@ export class MemoryPlan {
   }
 
   #pools(): Pool[] {
-    const { engines, brokers, policy } = this.#config;
+    const { engines, brokers, policy, sources = [] } = this.#config;
     const overrides = [policy.defaults, ...policy.rules.map((rule) => rule.overrides)];
     const isUsed = ({ topicSetting }: SectionPool): boolean =>
       !topicSetting || overrides.some((one) => one[topicSetting]);
+    const written = new Set([policy.defaults.engine, ...overrides.flatMap(({ engine }) => engine ?? [])]);
     return [
+      { ...MIRROR, times: sources.length > 0 ? written.size : 0 },
       ...SECTION_POOLS.filter(isUsed).map((setting) => this.#sectionPool(setting)),
       ...engines.flatMap((engine) => this.#poolsOf('engines', engine)),
       ...brokers.flatMap((broker) => this.#poolsOf('brokers', broker)),

@@ -34,6 +34,8 @@ export const TABLES: SectionPool = {
   least: 64 * MiB,
 };
 export const SECTION_POOLS: readonly SectionPool[] = [REQUESTS, TABLES];
+/** A mirror's fetched records, for each engine instance. It has no setting. */
+export const MIRROR: PoolSetting = { name: 'fetched', full: 32 * MiB, least: 12 * MiB };
 
 const SEGMENT_STORE: readonly PoolSetting[] = [
   { name: 'ringBytes', full: 32 * MiB, least: 20 * MiB },

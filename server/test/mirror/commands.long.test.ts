@@ -38,6 +38,9 @@ test('a mirror is shown, verified and promoted, and users see only their topics'
   await copy.run('pub orders two');
   expect(await copy.run('topic describe orders')).toContain('Promoted from a mirror');
   expect(await copy.http('GET', '/metrics')).not.toContain('robust_mirror_lag_records{');
+  await source.run('pub orders late');
+  await poll(() => copy.run('status')).toMatch(/MIRROR_FAILING orders.*not copied before the promotion/);
+  expect(await copy.run('mirror status')).toContain('partition 0 from offset 1');
 });
 
 test('a stopped mirror and a lost source raise warnings, and force promotes even without the setting', async () => {

@@ -1,6 +1,7 @@
 /** Checks that the source's log still continues the copy. */
 import type { Shard } from '@robustmq/core';
 import { type BatchHeader, nextOffset, readHeader } from '@robustmq/core/batch';
+import { tableSettingsOf } from '@robustmq/core/internal';
 import { sourceUnavailable } from './client/errors.ts';
 import { CannotFollow } from './errors.ts';
 import { contradicts, lastBatchOf } from './fetched-batches.ts';
@@ -8,6 +9,8 @@ import type { OutOfRange, PartitionReader } from './fetcher.ts';
 
 /** Compaction in older releases of Kafka can leave nothing to fetch between an offset and the high watermark. */
 const MAX_EMPTY_ANSWERS = 10;
+/** The names of Kafka Streams' repartition topics, including those of foreign-key joins. */
+const REPARTITION = /-(repartition|subscription-(registration|response)(-\d+)?-topic)$/i;
 
 /**
  * Fetches the last copied batch again and compares it. Unlike leader epochs, this also works after a restore of either
@@ -37,6 +40,17 @@ export async function compareLastBatch(shard: Shard, last: BatchHeader, reader: 
   }
   if (shard.topic.mirror?.settings.cleanup === 'delete')
     throw sourceUnavailable(`the source does not deliver offset ${end - 1} of partition ${shard.index}`);
+}
+
+/**
+ * Whether to continue without the unread records below the source's log start. A repartition topic without a retention
+ * loses records only when its one reader has processed and deleted them, and the copy would delete them too.
+ */
+export function maySkipTo({ topic: { name, mirror, settings }, index }: Shard, start: number): boolean {
+  if (start <= (mirror?.acceptedGaps?.[index] ?? 0)) return true;
+  if (mirror?.hasOwnRetention !== false || tableSettingsOf(settings) !== undefined) return false;
+  const { retention, cleanup } = mirror.settings;
+  return REPARTITION.test(name) && cleanup === 'delete' && retention?.ms === -1 && retention.bytes === -1;
 }
 
 /** Why a copy that ends at `end` cannot continue. */

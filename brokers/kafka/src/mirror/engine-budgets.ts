@@ -1,8 +1,6 @@
 import { MemoryShare } from '@robustmq/core';
 import { Semaphore } from '@robustmq/core/internal';
 
-/** No fetch starts while this much waits for an engine. Each broker of a source may still deliver one response. */
-const MAX_WAITING_BYTES = 32 * 1024 * 1024;
 const MAX_OPENING_SHARDS = 32;
 
 export interface EngineBudget {
@@ -13,10 +11,15 @@ export interface EngineBudget {
 /** Each engine instance has its own limits, so that a slow one delays no topic on another. */
 export class EngineBudgets {
   readonly #byInstance = new Map<string, EngineBudget>();
+  readonly #waitingBytes: number;
+
+  constructor(waitingBytes: number) {
+    this.#waitingBytes = waitingBytes;
+  }
 
   of(instance: string): EngineBudget {
     const budget = this.#byInstance.get(instance) ?? {
-      memory: new MemoryShare(instance, MAX_WAITING_BYTES),
+      memory: new MemoryShare(instance, this.#waitingBytes),
       opening: new Semaphore(MAX_OPENING_SHARDS),
     };
     this.#byInstance.set(instance, budget);

@@ -24,8 +24,8 @@ export interface Fetched
     Pick<PartitionResponse, 'highWatermark' | 'lastStableOffset' | 'logStartOffset' | 'divergingEpoch'> {
   /** The response had no records in front of this partition, so no limit kept the source from sending a batch. */
   readonly wasFirst: boolean;
-  /** By offset: the producers whose transactions a source of ours has aborted before it, without a marker. */
-  readonly aborts: ReadonlyMap<number, readonly { readonly producerId: number }[]>;
+  /** In offset order: a source of ours has aborted the producer's transaction before it, without a marker. */
+  readonly aborts: readonly { readonly producerId: number; readonly offset: number }[];
 }
 
 export interface PartitionRequest {
@@ -149,7 +149,7 @@ export class Fetcher {
             const fetched = splitBatches(detached(records), one.request.fetchOffset);
             if (fetched.end > one.request.fetchOffset) one.member.servedIn = this.#round;
             one.member.isBehind = fetched.end < highWatermark;
-            const aborts = Map.groupBy(answer.abortedTransactions ?? [], ({ firstOffset }) => firstOffset);
+            const aborts = (answer.abortedTransactions ?? []).map((abort) => ({ ...abort, offset: abort.firstOffset }));
             return { highWatermark, lastStableOffset, logStartOffset, divergingEpoch, wasFirst, aborts, ...fetched };
           });
       }

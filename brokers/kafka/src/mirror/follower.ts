@@ -1,8 +1,9 @@
 import { readHeader, type Shard, sleep } from '@robustmq/core';
 import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
+import { AbortFinder, type Aborts } from './abort-finder.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
-import { compareLastBatch, outOfRange, truncated } from './divergence.ts';
+import { compareLastBatch, maySkipTo, outOfRange, truncated } from './divergence.ts';
 import { reasonOf, stopFor } from './errors.ts';
 import { lastBatchOf } from './fetched-batches.ts';
 import type { Fetched, PartitionReader } from './fetcher.ts';
@@ -78,9 +79,10 @@ export class Follower {
     );
     const reader = this.#source.read(route, engine);
     const window = new CopyWindow(memory);
+    const finder = new AbortFinder(position, (from) => this.#source.readCommitted(route, from, signal));
     try {
       if (last !== undefined) await compareLastBatch(shard, last, reader);
-      await this.#copy(position, reader, window, () => {
+      await this.#copy(position, reader, finder, window, () => {
         if (!this.#isActive || shard.topic.settings.engine !== engine) return false;
         // a leader that is cut off from its cluster may continue to answer
         return this.#source.view?.has(route) === true;
@@ -94,6 +96,7 @@ export class Follower {
   async #copy(
     position: MirrorPosition,
     reader: PartitionReader,
+    finder: AbortFinder,
     window: CopyWindow,
     isCurrent: () => boolean,
   ): Promise<void> {
@@ -106,8 +109,7 @@ export class Follower {
       if (!this.#isActive) return;
       if ('range' in answer) {
         const { start } = answer.range;
-        const isAccepted = !hasStarted || start <= (shard.topic.mirror?.acceptedGaps?.[shard.index] ?? 0);
-        if (start > end && isAccepted) return mirrors.skipTo(shard, start);
+        if (start > end && (!hasStarted || maySkipTo(shard, start))) return mirrors.skipTo(shard, start);
         throw outOfRange(shard, end, answer);
       }
       // KIP-595. Asking once is enough, because a new leader refuses the route's epoch.
@@ -118,9 +120,10 @@ export class Follower {
       if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
       hasStarted = true;
       this.#lag.sawSourceEnd(answer.highWatermark);
-      window.add(answer.bytes, this.#store(end, answer));
+      const aborts = finder.abortsIn(end, answer);
+      window.add(answer.bytes, this.#store(end, answer, aborts));
       // no later copy may overtake an abort
-      if (answer.aborts.size > 0) await window.drained();
+      if ((await aborts).size > 0) await window.drained();
       end = answer.end;
       if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
         trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
@@ -130,23 +133,19 @@ export class Follower {
     }
   }
 
-  async #store(start: number, fetched: Fetched): Promise<void> {
-    const { end, timestamp, highWatermark, lastStableOffset } = fetched;
+  async #store(start: number, fetched: Fetched, aborts: Promise<Aborts>): Promise<void> {
+    const { end, timestamp } = fetched;
     let [from, batches] = [start, fetched.batches];
-    for (const [offset, aborted] of fetched.aborts) {
-      if (offset < from || offset >= end) continue;
+    for (const [offset, aborted] of await aborts) {
       const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);
       await this.#shard.copy?.(before, { from, end: offset });
       await this.#context.mirrors.abort(this.#shard, new Set(aborted.map(({ producerId }) => producerId)));
       [from, batches] = [offset, batches.slice(before.length)];
     }
-    if (end > from) {
-      await this.#shard.copy?.(batches, { from, end });
-      this.#lag.copied(end, timestamp);
-    }
-    await this.#context.mirrors.endOrphans(this.#shard, { lastStable: lastStableOffset, committed: highWatermark });
+    if (end > from) await this.#shard.copy?.(batches, { from, end });
+    if (end > start) this.#lag.copied(end, timestamp);
     // an empty answer says nothing about a copy that keeps failing
-    if (end === from && !this.#lag.isCaughtUp) return;
+    if (end === start && !this.#lag.isCaughtUp) return;
     this.#error = undefined;
     this.#backoff.reset();
   }

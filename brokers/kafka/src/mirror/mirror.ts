@@ -15,6 +15,8 @@ import { verifyTopic } from './verify.ts';
 export interface MirrorOptions extends Omit<MirrorContext, 'mirrors' | 'budgets' | 'signal'> {
   readonly sources: readonly SourceConfig[];
   readonly metrics: Metrics;
+  /** No fetch starts while this much waits for an engine. Each broker of a source may still deliver one response. */
+  readonly waitingBytes: number;
 }
 
 /** Starts this node's part of all mirrors. Returns at once, and contacts the sources in the background. */
@@ -22,7 +24,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   const closing = new AbortController();
   // one for each fetcher
   setMaxListeners(0, closing.signal);
-  const budgets = new EngineBudgets();
+  const budgets = new EngineBudgets(options.waitingBytes);
   registerPools(options.metrics, 'sources', { fetched: { used: () => budgets.usedBytes } });
   const context = { ...options, mirrors: mirrorsOf(options.storage), budgets, signal: closing.signal };
   const sources = new Map(options.sources.map((config) => [config.name, new Source(context, config)]));

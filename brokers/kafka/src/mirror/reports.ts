@@ -83,8 +83,11 @@ export class Reports {
 
   #topicStatus(topic: Topic, shards: MirroredShardStatus[]): MirroredTopicStatus {
     const { name, mirror, promoted } = topic;
-    if (mirror === undefined)
-      return { topic: name, source: promoted?.source ?? '', state: 'promoted', settingsNotTaken: [], shards };
+    if (mirror === undefined) {
+      const source = promoted?.source ?? '';
+      const error = this.#sources.get(source)?.lateWrites.errorOf(topic.id);
+      return { topic: name, source, state: 'promoted', error, settingsNotTaken: [], shards };
+    }
     const { source, state, stop } = mirror;
     const discovered = this.#sources.get(source)?.discovery.topics.get(name);
     const records = shards.flatMap(({ lagRecords }) => lagRecords ?? []);

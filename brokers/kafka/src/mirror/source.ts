@@ -1,25 +1,30 @@
 import { sleep, type Topic } from '@robustmq/core';
-import { Loop, type SourceConfig } from '@robustmq/core/internal';
+import { Loop, Semaphore, type SourceConfig } from '@robustmq/core/internal';
 import { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { Discovery } from './discovery.ts';
 import { reasonOf } from './errors.ts';
 import { Fetcher, type PartitionReader } from './fetcher.ts';
 import { copyPositions } from './groups.ts';
+import { LateWrites } from './late-writes.ts';
+import { readSource, type SourceRead } from './read-source.ts';
 import { type Route, SourceView } from './source-view.ts';
 import type { SourceStatus } from './status.ts';
 
 const MIN_METADATA_INTERVAL_MS = 250;
+const MAX_COMMITTED_READS = 8;
 
 /** One node's contact with one source. */
 export class Source {
   readonly config: SourceConfig;
   readonly client: SourceClient;
   readonly discovery: Discovery;
+  readonly lateWrites: LateWrites;
   readonly #context: MirrorContext;
   readonly #loops: readonly Loop[];
   /** By the source's broker and our engine instance. */
   readonly #fetchers = new Map<string, Fetcher>();
+  readonly #committedReads = new Semaphore(MAX_COMMITTED_READS);
   #view: SourceView | undefined;
   #nextView: Promise<SourceView> | undefined;
   #mayRefresh: Promise<void> = Promise.resolve();
@@ -31,7 +36,12 @@ export class Source {
     this.config = config;
     this.client = new SourceClient(config, context);
     this.discovery = new Discovery(context, config, this.client);
-    const rounds = { topics: () => this.#discover(), groups: () => this.#followGroups() };
+    this.lateWrites = new LateWrites(context, config, this.client);
+    const rounds = {
+      topics: () => this.#discover(),
+      groups: () => this.#followGroups(),
+      'late writes': async () => this.#view && this.lateWrites.round(this.#view),
+    };
     this.#loops = Object.entries(rounds).map(
       ([job, round]) => new Loop({ ...context, name: `mirror ${job}`, intervalMs: config.refreshIntervalMs, round }),
     );
@@ -58,6 +68,11 @@ export class Source {
     const fetcher = this.#fetchers.get(key) ?? new Fetcher(this.#context, this.client, route.leader, memory);
     this.#fetchers.set(key, fetcher);
     return fetcher.join(route);
+  }
+
+  readCommitted(route: Route, from: number, signal: AbortSignal): Promise<SourceRead> {
+    const options = { client: this.client, signal, isCommitted: true };
+    return this.#committedReads.run(() => readSource(options, route, from), signal);
   }
 
   /** Skips stopped mirrors, in which the source's offsets may stand for other records. */

@@ -26,7 +26,7 @@ export interface MirroredTopicStatus extends MirrorLag {
   readonly state: 'following' | 'stopped' | 'promoting' | 'promoted';
   /** `cause` is a {@link StopCause}, `restored` or `lost`. */
   readonly stop?: { readonly cause: string; readonly message: string } | undefined;
-  /** A failure that the mirror retries by itself. */
+  /** A failure that the mirror retries by itself. After a promotion: the source has records that are not here. */
   readonly error?: string | undefined;
   readonly settingsNotTaken: readonly SettingNotTaken[];
   /** Empty once the topic is promoted. */

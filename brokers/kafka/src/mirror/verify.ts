@@ -1,17 +1,11 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import { type Clock, Pace, type Shard, type StorageAdapter, type Topic } from '@robustmq/core';
-import { ERRORS } from '../error-codes.ts';
-import { checkErrorCode, sourceUnavailable } from './client/errors.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { type ComparedLog, compareLogs } from './compare-logs.ts';
 import { splitBatches } from './fetched-batches.ts';
-import { listOffsets, type Route, SourceView } from './source-view.ts';
+import { offsetAtSource, READ_BYTES, readSource } from './read-source.ts';
+import { type Route, SourceView } from './source-view.ts';
 import type { VerifiedShard } from './status.ts';
-
-const READ_BYTES = 1_048_576;
-const FETCH_WAIT_MS = 500;
-/** A source answers without records while it throttles the client, or loads them from an archive. */
-const MAX_EMPTY_FETCHES = 60;
 
 export interface VerifyOptions {
   readonly storage: StorageAdapter;
@@ -58,34 +52,6 @@ async function verifyShard(options: VerifyOptions, topic: Topic, route: Route): 
   if (committed > 0 && (await shard.offsets()).committed < sourceStart)
     return differs(`the source deleted the records up to ${sourceStart} before they were copied`);
   return compared;
-}
-
-async function offsetAtSource(client: SourceClient, route: Route, which: 'start' | 'end'): Promise<number> {
-  return (await listOffsets(client, [{ ...route, leaderEpoch: -1 }], which))(route);
-}
-
-async function readSource(
-  { client, signal }: VerifyOptions,
-  route: Route,
-  from: number,
-): ReturnType<ComparedLog['read']> {
-  const { topic, topicId, partition, leader } = route;
-  const action = `read ${topic}/${partition} at offset ${from}`;
-  const topics = [{ topic, topicId, partitions: [{ partition, fetchOffset: from, partitionMaxBytes: READ_BYTES }] }];
-  for (let attempt = 0; attempt < MAX_EMPTY_FETCHES; attempt++) {
-    const response = await client.fetch(leader, { maxWaitMs: FETCH_WAIT_MS, minBytes: 1, topics }, signal);
-    checkErrorCode(response.errorCode, action);
-    const fetched = response.responses[0]?.partitions[0];
-    if (fetched === undefined) continue;
-    if (fetched.errorCode === ERRORS.OFFSET_OUT_OF_RANGE) {
-      const logStart = await offsetAtSource(client, route, 'start');
-      if (logStart > from) return { batches: [], next: logStart, logStart };
-    }
-    checkErrorCode(fetched.errorCode, action);
-    const { batches, end } = splitBatches(fetched.records ?? new Uint8Array(), from);
-    if (end > from || from >= fetched.highWatermark) return { batches, next: end };
-  }
-  throw sourceUnavailable(`the source could not ${action}: it keeps answering without records`);
 }
 
 function copyOf(shard: Shard, signal: AbortSignal): ComparedLog {

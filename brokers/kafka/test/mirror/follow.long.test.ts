@@ -142,7 +142,7 @@ test('the status names unreachable sources, skipped topics and settings that wer
 
 test.each([
   { what: 'a shard', engine: 'disk', shards: 1, least: 4, most: 8 },
-  { what: 'an engine', engine: 'other', shards: 12, least: 32, most: 36 },
+  { what: 'an engine', engine: 'other', shards: 12, least: 12, most: 16 },
 ])('$what that hangs holds at most $most MiB, and delays no other topic', async ({ engine, shards, least, most }) => {
   const { source, target, mirror } = await following();
   await source.storage.createTopic('slow', { overrides: { shards } });

@@ -32,6 +32,21 @@ test('no topic is promoted while one of them is still written', async () => {
   expect(target.storage.topic('t').mirror.state).toBe('following');
 });
 
+test('a record that reaches the source after the promotion is reported, but a marker is not', async () => {
+  const { source, target, mirror } = await following();
+  await source.shard('t').append([transactional(1, 'open')]);
+  await mirror.promote(['t']);
+  await source.shard('t').endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'abort' });
+  await source.write('t', ['late']);
+  const reported = { state: 'promoted', error: expect.stringContaining('partition 0 from offset 5') };
+  await mirror.reaches('t', reported);
+  await mirror.close();
+  const second = startMirror(source, target);
+  await second.reaches('t', reported);
+  await source.storage.deleteTopic('t');
+  await second.reaches('t', { error: undefined });
+});
+
 test('a mirror that is behind is not promoted', async () => {
   const { source, target, mirror } = await following();
   await mirror.close();

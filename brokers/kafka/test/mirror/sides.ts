@@ -83,7 +83,8 @@ export function sourceAt(port: number, more = {}) {
 
 export function startMirror(source: Side, { storage }: { storage: Storage }, options: Partial<MirrorOptions> = {}) {
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
-  const mirror = openMirror({ sources: [sourceAt(source.port)], storage, node: { id: 1 }, ...world, ...options });
+  const defaults = { sources: [sourceAt(source.port)], node: { id: 1 }, waitingBytes: 12 * 2 ** 20 };
+  const mirror = openMirror({ storage, ...defaults, ...world, ...options });
   onTestFinished(() => mirror.close());
   const statusOf = async (name: string) => (await mirror.status()).topics.find(({ topic }) => topic === name);
   const reaches = (name: string, status: object) => expect.poll(() => statusOf(name)).toMatchObject(status);

@@ -102,6 +102,28 @@ test.each([
   expect((await target.records(name))[0]).toEqual(expect.arrayContaining(records));
 });
 
+test('only the repartition topics of Kafka Streams continue by themselves after a gap', async () => {
+  const { source, target, mirror } = await following();
+  const skipped = ['app-counts-repartition', 'app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic'];
+  const stopped = ['orders', 'expiring-repartition', 'capped-repartition', 'kept-repartition'];
+  for (const name of [...skipped, ...stopped]) {
+    const retention = { ms: name.startsWith('expiring') ? 1e9 : -1, bytes: name.startsWith('capped') ? 1e9 : -1 };
+    await source.storage.createTopic(name, { overrides: { retention } });
+    await source.write(name, ['copied']);
+    await mirror.caughtUp(name);
+  }
+  await mirror.close();
+  await target.storage.alterTopic('kept-repartition', { retention: { ms: -1 } });
+  for (const name of [...skipped, ...stopped]) {
+    for (const value of ['processed', 'waiting']) await source.write(name, [value]);
+    await source.shard(name).trim(2);
+  }
+  const second = startMirror(source, target);
+  for (const name of stopped) await second.reaches(name, { stop: { cause: 'overtaken' } });
+  for (const name of skipped) await expect.poll(() => target.records(name)).toEqual([['2:waiting']]);
+  expect(await second.promote(skipped)).toMatchObject([{ ends: [3] }, { ends: [3] }]);
+});
+
 test('a source that has deleted exactly what was copied is still followed', async () => {
   const { source, target, mirror } = await following();
   await mirror.close();

@@ -36,13 +36,71 @@ test.each([true, false])(
   },
 );
 
+/** The source has lost offsets 2 to 99. After them, producer 1 commits another transaction. */
+async function withGap(copied) {
+  const [source, target] = [await Side.open(), await Side.open()];
+  const { shard, mirrors } = await mirrorOn(source.storage);
+  await shard.copy([at(0, 'a'), at(1, 'x', { txn: 1 })], { from: 0 });
+  if (copied !== undefined) {
+    await expectCopy(source, target, /^0:a$/);
+    await target.storage.alterTopic('t', { retention: { ms: -1 } });
+    await target.shard('t').copy(copied, { from: 2 });
+  }
+  await mirrors.skipTo(shard, 100);
+  await shard.copy([at(100, 'b', { txn: 1 }), marker(101, 1, 'commit')], { from: 100 });
+  return { source, target, mirrors };
+}
+
+test('a source that does not report the abort at a gap, like an older release, is asked for it', async () => {
+  const { source, target } = await withGap(undefined);
+  const { log } = source.shard('t');
+  await log.change(() => ({ puts: [{ ...log.rows[0], reset: undefined }] }));
+  await expectCopy(source, target, /^0:a 100:b$/);
+});
+
+test('an open transaction is aborted if the copy ends inside the gap', async () => {
+  const { source, target } = await withGap([at(2, 'y', { txn: 1, epoch: -1 })]);
+  await startMirror(source, target).caughtUp('t');
+  expect(await committedOf(target.shard('t'))).toBe('0:a 100:b');
+});
+
+test('an open transaction is aborted if the segment before the gap is gone', async () => {
+  const { source, target, mirrors } = await withGap([]);
+  await mirrors.followLogStart(source.shard('t'), 2);
+  await expect.poll(() => source.shard('t').log.rows[0].base).toBe(2);
+  await expectCopy(source, target, /^(0:a )?100:b$/);
+});
+
+test('copying waits at a hole until the source has decided, and a committed transaction survives it', async () => {
+  const [source, target] = [await Side.open(), await Side.open()];
+  const { shard } = await mirrorOn(source.storage);
+  const aborted = [at(0, 'x', { txn: 1 }), marker(1, 1, 'abort')];
+  await shard.copy([...aborted, at(2, 'y', { txn: 2 }), at(3, 'a', { txn: 1 }), at(5, 'b', { txn: 1 })], { from: 0 });
+  const mirror = startMirror(source, target);
+  await mirror.reaches('t', { state: 'following', error: expect.stringContaining('open transaction') });
+  await mirror.close();
+  await shard.copy([at(7, 'z', { txn: 2 }), marker(8, 2, 'abort'), marker(10, 1, 'commit')], { from: 6 });
+  await expectCopy(source, target, /^3:a 5:b$/);
+});
+
 test('a mirror of a mirror aborts the same transactions, and no others', async () => {
   const [source, target] = [await Side.open(), await Side.open()];
   const { shard, mirrors } = await mirrorOn(source.storage);
   await shard.copy([at(0, 'x', { txn: 1 }), at(1, 'a', { txn: 2 })], { from: 0 });
-  await mirrors.endOrphans(shard, { lastStable: 1, committed: 2 });
+  await mirrors.abort(shard, new Set([1]));
   await shard.copy([at(2, 'b', { txn: 1 }), marker(3, 1, 'commit'), marker(4, 2, 'commit')], { from: 2 });
   await expectCopy(source, target, /^1:a 2:b$/);
+});
+
+test('a transaction that the source aborts at its end no longer holds back readers', async () => {
+  const [source, target] = [await Side.open(), await Side.open()];
+  const { shard, mirrors } = await mirrorOn(source.storage);
+  await shard.copy([at(0, 'x', { txn: 1 }), at(1, 'a'), at(2, 'b', { txn: 2 })], { from: 0 });
+  await startMirror(source, target).caughtUp('t');
+  await mirrors.abort(shard, new Set([1]));
+  await expect.poll(() => committedOf(target.shard('t'))).toBe('1:a');
+  await shard.copy([marker(3, 2, 'commit')], { from: 3 });
+  await expect.poll(() => committedOf(target.shard('t'))).toBe('1:a 2:b');
 });
 
 test('transactions that a restore has hidden stay hidden, despite their commit markers', async () => {

@@ -23,7 +23,8 @@ export const feature: NodeFeature = (app, context, parts) => {
       import('./node-mirror.ts'),
       import('./monitoring.ts'),
     ]);
-    const mirror = new NodeMirror({ ...common, sources, storage, node, nodes: parts.links?.nodes });
+    const waitingBytes = parts.memoryPlan.mirrorBytes;
+    const mirror = new NodeMirror({ ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes });
     addMirrorMetrics(context.metrics, () => mirror.localStatus());
     context.readiness.warningSources.push(() => mirrorWarnings(mirror.localStatus()));
     return mirror;

@@ -56,7 +56,8 @@ export function addMirrorMetrics(metrics: PrometheusMetrics, status: () => Mirro
 
 export function mirrorWarnings(status: MirrorJson): Problem[] {
   const unreachable = new Set(status.sources.flatMap(({ name, state }) => (state === 'unreachable' ? name : [])));
-  const ofTopics = ownTopics(status).flatMap(({ topic: where, source, stop, error }) => {
+  const promoted = status.topics.filter(({ state }) => state === 'promoted');
+  const ofTopics = [...ownTopics(status), ...promoted].flatMap(({ topic: where, source, stop, error }) => {
     if (stop !== undefined) return { code: 'MIRROR_STOPPED', where, detail: stop.message };
     return error === undefined || unreachable.has(source) ? [] : { code: 'MIRROR_FAILING', where, detail: error };
   });

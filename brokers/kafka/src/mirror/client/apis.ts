@@ -9,7 +9,6 @@ import { listGroupsSchema } from '../../schema/list-groups.ts';
 import { listOffsetsSchema } from '../../schema/list-offsets.ts';
 import { metadataSchema } from '../../schema/metadata.ts';
 import { offsetFetchSchema } from '../../schema/offset-fetch.ts';
-import { offsetForLeaderEpochSchema } from '../../schema/offset-for-leader-epoch.ts';
 import { saslAuthenticateSchema } from '../../schema/sasl-authenticate.ts';
 import { saslHandshakeSchema } from '../../schema/sasl-handshake.ts';
 import type { ApiSchema, Decoded, Encodable, MessageTable } from '../../schema/table.ts';
@@ -23,7 +22,6 @@ interface Schemas {
   Metadata: typeof metadataSchema;
   Fetch: typeof fetchSchema;
   ListOffsets: typeof listOffsetsSchema;
-  OffsetForLeaderEpoch: typeof offsetForLeaderEpochSchema;
   DescribeConfigs: typeof describeConfigsSchema;
   ListGroups: typeof listGroupsSchema;
   OffsetFetch: typeof offsetFetchSchema;
@@ -53,7 +51,6 @@ export const SOURCE_APIS: { readonly [A in ApiName]: SourceApi<Schemas[A]> } = {
   Metadata: sourceApi(metadataSchema, 4, 12),
   Fetch: sourceApi(fetchSchema, 5, 15),
   ListOffsets: sourceApi(listOffsetsSchema, 2, 7),
-  OffsetForLeaderEpoch: sourceApi(offsetForLeaderEpochSchema, 0, 4),
   DescribeConfigs: sourceApi(describeConfigsSchema, 0, 4),
   ListGroups: sourceApi(listGroupsSchema, 0, 5),
   OffsetFetch: sourceApi(offsetFetchSchema, 2, 7),

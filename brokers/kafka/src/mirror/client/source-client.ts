@@ -4,7 +4,7 @@ import type { SourceRequest, SourceResponse } from './apis.ts';
 import { sourceUnavailable } from './errors.ts';
 import { type ClientOptions, ConnectionPool, type SourceAccess } from './pool.ts';
 
-type QueryName = 'ListOffsets' | 'OffsetForLeaderEpoch' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
+type QueryName = 'ListOffsets' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
 
 const LAST_FETCH_BY_NAME = 12;
 
