@@ -11,6 +11,7 @@ import { OffsetResets } from './groups/offset-resets.ts';
 import { InstanceMix } from './instance-mix.ts';
 import type { CloseReason } from './metrics.ts';
 import type { RequestHost, Slot } from './pending-request.ts';
+import { RecentFailures } from './produce/recent-failures.ts';
 import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
 import { RequestOrder } from './request-order.ts';
 import type { Endpoint, Services } from './services.ts';
@@ -139,6 +140,7 @@ export class Connection implements Receiver {
       order: this.#order,
       instances: new InstanceMix(services.clock),
       fetches: new RecentFetches(),
+      failures: new RecentFailures(),
       resets: new OffsetResets(),
       shareSessions: new ShareSessions(),
       disconnectIsolated: () => this.close('isolated'),

@@ -85,6 +85,21 @@ describe('the Kafka broker on the real storage layer', () => {
     },
   );
 
+  it('lets librdkafka retry the four batches behind one that timed out, and refuses other gaps', async () => {
+    await client.call(18, 3, { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.0.2' });
+    const send = async (baseSequence: number) =>
+      (await produced(makeBatch({ producerId: 77, baseSequence }))).errorCode;
+    expect(await send(0)).toBe(ERRORS.NONE);
+    expect(await send(2)).toBe(ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER);
+    const shard = storage.shard(await storage.ensureTopic('t'), 0);
+    vi.spyOn(shard, 'append').mockRejectedValueOnce(new StorageError('TIMEOUT', 'no recovery', { outcome: 'unknown' }));
+    expect(await send(1)).toBe(ERRORS.REQUEST_TIMED_OUT);
+    for (const sequence of [2, 3, 4, 5]) expect(await send(sequence)).toBe(ERRORS.NOT_ENOUGH_REPLICAS);
+    expect(await send(2)).toBe(ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER);
+    for (const sequence of [1, 2]) expect(await send(sequence)).toBe(ERRORS.NONE);
+    expect(await fetched(0)).toMatchObject({ highWatermark: 3 });
+  });
+
   it('refuses a wrong CRC and a batch over the topic limit', async () => {
     const broken = makeBatch();
     broken[70] = 0;

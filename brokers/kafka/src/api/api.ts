@@ -3,6 +3,7 @@ import type { Identity } from '../access/identity.ts';
 import type { RecentFetches } from '../fetch/recent-fetches.ts';
 import type { OffsetResets } from '../groups/offset-resets.ts';
 import type { InstanceMix } from '../instance-mix.ts';
+import type { RecentFailures } from '../produce/recent-failures.ts';
 import type { ApiSchema, MessageTable, RequestOf, ResponseOf } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
 import type { ShareSessions } from '../share/share-session.ts';
@@ -30,6 +31,7 @@ export interface RequestContext {
   readonly pace: Pace;
   readonly instances: InstanceMix;
   readonly fetches: RecentFetches;
+  readonly failures: RecentFailures;
   readonly resets: OffsetResets;
   readonly shareSessions: ShareSessions;
   /**
