@@ -2,10 +2,11 @@ import type { Duplex } from 'node:stream';
 import { type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
 import { ConnectionGate, watchIsolation } from '@robustmq/broker-common/internal';
 import type { Broker, BrokerContext, ConnectedClients, Listener, QueueSource } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { registerPools, settlesWithin } from '@robustmq/core/internal';
 import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
-import type { RocketSettings } from './settings.ts';
+import { ResponsePool } from './response-pool.ts';
+import { type RocketSettings, responseBytesOf } from './settings.ts';
 
 /**
  * The time limit for each of the two shutdown phases: answering in-flight requests, and closing the protocol frontends.
@@ -23,6 +24,7 @@ const FRONTENDS: Record<Protocol, (services: Services) => Promise<Frontend>> = {
 export class RocketBroker implements Broker {
   readonly #ctx: BrokerContext<RocketSettings>;
   readonly #model: OpenModel;
+  readonly #responses: ResponsePool;
   readonly #frontends: Frontend[] = [];
   readonly #listeners: OpenListener[] = [];
   readonly #streams = new Set<Duplex>();
@@ -33,6 +35,8 @@ export class RocketBroker implements Broker {
   private constructor(ctx: BrokerContext<RocketSettings>) {
     this.#ctx = ctx;
     this.#model = openModel(ctx);
+    this.#responses = new ResponsePool(responseBytesOf(ctx.config));
+    registerPools(ctx.metrics, `brokers.${ctx.instance}`, { responses: this.#responses });
     const refused = ctx.metrics.counter(
       'robust_rocketmq_connections_refused_total',
       'Connections closed immediately because the connection limit was reached',
@@ -96,7 +100,7 @@ export class RocketBroker implements Broker {
   async #listen(protocol: Protocol): Promise<void> {
     const ctx = this.#ctx;
     const { config, instance, clock, logger, metrics } = ctx;
-    const frontend = await FRONTENDS[protocol]({ ctx, model: this.#model });
+    const frontend = await FRONTENDS[protocol]({ ctx, model: this.#model, responses: this.#responses });
     this.#frontends.push(frontend);
     const setting = `brokers.${instance}`;
     const own =

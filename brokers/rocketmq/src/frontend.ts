@@ -3,11 +3,13 @@ import type { Duplex } from 'node:stream';
 import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { BrokerContext, ConnectedClients } from '@robustmq/core';
 import type { Model } from './model/port.ts';
+import type { ResponsePool } from './response-pool.ts';
 import type { RocketSettings } from './settings.ts';
 
 export interface Services {
   readonly ctx: BrokerContext<RocketSettings>;
   readonly model: Model;
+  readonly responses: ResponsePool;
 }
 
 export interface Frontend extends ConnectedClients {

@@ -74,7 +74,7 @@ export const settingsSchema: JsonSchema = {
       minimum: 1_048_576,
       default: DEFAULT_RESPONSE_BYTES,
       description:
-        'Memory for pull responses that clients have not read. Above it, each connection gets one response at a time. A gRPC connection may leave a quarter of this unread.',
+        'Memory for responses that clients of both protocols have not read. Above it, a connection must read its responses before it polls again. A gRPC connection may leave a quarter of this unread.',
     },
     maxMessageBytes: {
       type: 'integer',

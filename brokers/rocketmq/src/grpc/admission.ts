@@ -103,14 +103,14 @@ class BufferedCall extends ServerInterceptingCall {
       return;
     }
     this.#bytes += message.length;
-    this.connection.unsentBytes += message.length;
+    this.connection.countUnsent(message.length);
     super.sendMessage(message, () => {});
     written();
   }
 
   /** Releases the call's unsent bytes when it ends for any reason. */
   settle(): void {
-    if (this.connection !== undefined) this.connection.unsentBytes -= this.#bytes;
+    this.connection?.countUnsent(-this.#bytes);
     this.connection = undefined;
   }
 }

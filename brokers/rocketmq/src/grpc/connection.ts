@@ -2,6 +2,7 @@ import type { Duplex } from 'node:stream';
 import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
+import { MIN_BACKLOG_BYTES } from '../response-pool.ts';
 import { Session } from './session.ts';
 import { GrpcRefusal } from './status.ts';
 
@@ -13,13 +14,15 @@ const MAX_CONCURRENT_READS = 32;
 const MAX_CALLS_BEFORE_LOGIN = 64;
 /** The time allowed for the TLS handshake, HTTP/2 setup and the first login. */
 const LOGIN_TIMEOUT_MS = 30_000;
+/** The part of the response pool that one connection may leave unread. */
+const MAX_UNSENT_FRACTION = 1 / 4;
 
 /** One HTTP/2 connection, and the clients that use it. */
 export class Connection {
   readonly peer: Peer;
   readonly log: ClientLog;
   /** Response bytes that the client has not read yet. */
-  unsentBytes = 0;
+  readonly #unsent = { bytes: 0 };
   readonly #stream: Duplex;
   readonly #services: Services;
   readonly #sessions = new Map<string, Session>();
@@ -38,6 +41,21 @@ export class Connection {
 
   get sessions(): Iterable<Session> {
     return this.#sessions.values();
+  }
+
+  /** Whether the client must read its responses before it may poll again. */
+  get isBehind(): boolean {
+    const { bytes } = this.#unsent;
+    const { limit, used } = this.#services.responses;
+    return bytes > MAX_UNSENT_FRACTION * limit || (bytes > MIN_BACKLOG_BYTES && used() >= limit);
+  }
+
+  /** @param bytes negative once the client has read them */
+  countUnsent(bytes: number): void {
+    const { holders } = this.#services.responses;
+    this.#unsent.bytes += bytes;
+    if (this.#unsent.bytes > 0) holders.add(this.#unsent);
+    else holders.delete(this.#unsent);
   }
 
   /** @throws GrpcRefusal */

@@ -1,7 +1,6 @@
 import { machineTime } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { Filter } from '../model/port.ts';
-import { responseBytesOf } from '../settings.ts';
 import type { CallContext } from './admission.ts';
 import { type Decoded, type Encodable, msOf, toProtoTime } from './codec.ts';
 import { LEASE_MS } from './leases.ts';
@@ -13,7 +12,6 @@ const MAX_BATCH = 1024;
 const MAX_POLL_MS = 20_000;
 /** The margin that lets an empty response arrive before the client's deadline. */
 const RESPONSE_MARGIN_MS = 500;
-const MAX_UNSENT_FRACTION = 1 / 4;
 
 /**
  * Marks the receipt handles given to push consumers. The mark is in the handle because a consumer's failure report may
@@ -40,13 +38,13 @@ export interface Poll {
  * turn, would wait at each empty one.
  */
 export async function receiveMessage(
-  { ctx: { clock, config }, model, caller, session, connection }: CallContext,
+  { ctx: { clock }, model, caller, session, connection }: CallContext,
   request: Decoded<'ReceiveMessageRequest'>,
   { signal, deadline }: Poll,
 ): Promise<readonly Encodable<'ReceiveMessageResponse'>[]> {
   const { batchSize, autoRenew, invisibleDuration, longPollingTimeout } = request;
   if (batchSize < 1) throw new GrpcRefusal('BAD_REQUEST', 'the batch size must be at least 1');
-  if (connection.unsentBytes > MAX_UNSENT_FRACTION * responseBytesOf(config))
+  if (connection.isBehind)
     throw new GrpcRefusal('TOO_MANY_REQUESTS', 'the client has not read the messages that it was sent');
   const group = request.group?.name ?? '';
   const resource = request.messageQueue?.topic ?? { name: '' };

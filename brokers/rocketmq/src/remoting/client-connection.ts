@@ -6,7 +6,7 @@ import type { PullTurns } from './pull-turns.ts';
 import type { StoreHost } from './stored.ts';
 
 /** The part of a connection that is needed to send requests to its client and to act on the client's behalf. */
-export interface ClientConnection extends Services {
+export interface ClientConnection extends Pick<Services, 'ctx' | 'model'> {
   readonly peer: Peer;
   readonly storeHost: StoreHost;
   readonly commits: Commits;

@@ -14,7 +14,7 @@ import { Commits } from './commits.ts';
 import { credentialsIn } from './credentials.ts';
 import { type Command, encodeHead, type Fields, FrameError, FrameReader, ONE_WAY, RESPONSE } from './frame.ts';
 import { addressOf } from './names.ts';
-import { PullTurns, type ResponsePool } from './pull-turns.ts';
+import { PullTurns } from './pull-turns.ts';
 import { Registrations, SESSION_TIMEOUT_MS } from './registrations.ts';
 import type { Client, Handlers, Response } from './request.ts';
 import { StoreHost } from './stored.ts';
@@ -36,7 +36,6 @@ export interface SharedServices extends Services {
   readonly cluster: AllClients;
   readonly sweep: DeadlineSweep;
   readonly reading: TickBudget;
-  readonly responses: ResponsePool;
   closed(connection: Connection): void;
 }
 

@@ -1,9 +1,7 @@
 /** Remoting, the protocol of RocketMQ 4's clients and of `mqadmin`: name server and broker on one port. */
 import { DeadlineSweep } from '@robustmq/broker-common';
 import { ConnectionSet, TickBudget } from '@robustmq/broker-common/internal';
-import { registerPools } from '@robustmq/core/internal';
 import type { Frontend, Services } from '../frontend.ts';
-import { responseBytesOf } from '../settings.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';
 import { AllClients } from './all-clients.ts';
@@ -11,14 +9,13 @@ import { Connection, type SharedServices } from './connection.ts';
 import { groupHandlers } from './groups.ts';
 import { nameServer } from './name-server.ts';
 import { pullHandlers } from './pull.ts';
-import { ResponsePool } from './pull-turns.ts';
 import { sending } from './send.ts';
 
 /** The limit on received bytes processed in one event loop turn. */
 const BYTES_PER_TICK = 262_144;
 const SWEEP_MS = 1000;
 
-export function openRemoting({ ctx, model }: Services): Frontend {
+export function openRemoting({ ctx, model, responses }: Services): Frontend {
   const connections = new ConnectionSet<Connection>();
   const shared: SharedServices = {
     ctx,
@@ -27,10 +24,9 @@ export function openRemoting({ ctx, model }: Services): Frontend {
     cluster: new AllClients(ctx, connections),
     sweep: new DeadlineSweep(ctx.clock, SWEEP_MS),
     reading: new TickBudget(BYTES_PER_TICK),
-    responses: new ResponsePool(responseBytesOf(ctx.config)),
+    responses,
     closed: (connection) => connections.delete(connection),
   };
-  registerPools(ctx.metrics, `brokers.${ctx.instance}`, { responses: shared.responses });
   ctx.authenticator?.onChange(() => {
     for (const connection of connections) connection.checkLogin();
   });

@@ -1,34 +1,14 @@
 import type { Clock, Timer } from '@robustmq/core';
+import { MIN_BACKLOG_BYTES, type ResponsePool } from '../response-pool.ts';
 
 /** What a pull holds while it reads: the records, and the response made from them. */
 const READ_BYTES = 512 * 1024;
-/** A client with less unread output counts as keeping up. */
-const MIN_BACKLOG_BYTES = 65_536;
 /** How often waiting pulls check whether other connections have freed the pool. */
 const RECHECK_MS = 250;
 
 interface Lane {
   readonly waiting: ((leave: () => void) => void)[];
   reads: number;
-}
-
-/** The running reads and unread output of all connections. */
-export class ResponsePool {
-  readonly limit: number;
-  /** The connections that may hold something. */
-  readonly holders: Set<{ readonly bytes: number }> = new Set();
-
-  constructor(limit: number) {
-    this.limit = limit;
-  }
-
-  readonly used = (): number => {
-    let used = 0;
-    for (const holder of this.holders)
-      if (holder.bytes === 0) this.holders.delete(holder);
-      else used += holder.bytes;
-    return used;
-  };
 }
 
 /**

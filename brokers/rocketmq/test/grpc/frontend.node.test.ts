@@ -8,7 +8,8 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { RocketError } from '../../src/errors.ts';
 import { openGrpc } from '../../src/grpc/front.ts';
-import { rawClient } from './apache.ts';
+import { ResponsePool } from '../../src/response-pool.ts';
+import { MessagingService, rawClient } from './apache.ts';
 
 const QUEUE = { group: { name: 'g' }, messageQueue: { topic: { name: 't' } } };
 const delivery = (handle) => ({
@@ -28,7 +29,9 @@ const message = (body) => ({ topic: { name: 't' }, body, systemProperties: { mes
 async function openFrontend(model, config = {}) {
   const clock = new VirtualClock();
   const memory = new MemoryShare('requests', 4 * 1024 * 1024);
+  const responses = new ResponsePool(1024 * 1024);
   const front = openGrpc({
+    responses,
     ctx: { clock, memory, config: { maxMessageBytes: 1024, ...config } },
     model: { login: async () => ({ principal: { name: 'ann' } }), ...model },
   });
@@ -38,7 +41,7 @@ async function openFrontend(model, config = {}) {
   await once(server, 'listening');
   onTestFinished(() => front.close().then(() => void server.close()));
   const { port } = server.address();
-  return { front, clock, memory, server, port, client: rawClient(port) };
+  return { front, clock, memory, responses, server, port, client: rawClient(port) };
 }
 
 test("a push consumer's messages stay invisible until it acknowledges them, fails on them, or leaves", async () => {
@@ -202,6 +205,26 @@ test('a large request that stalls halfway is cancelled, and its memory is releas
   await expect.poll(() => memory.used).toBe(0x10_0000);
   await clock.advance(30_000);
   await expect.poll(() => memory.used).toBe(0);
+});
+
+test('unread responses of all connections share one limit, which stops only clients that do not read', async () => {
+  const receive = vi.fn(async () => [{ ...delivery('large'), body: Buffer.alloc(200_000) }]);
+  const { client, port, responses } = await openFrontend({ receive });
+  const { path, requestSerialize } = MessagingService.service.ReceiveMessage;
+  const request = requestSerialize({ ...QUEUE, batchSize: 1 });
+  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'x-mq-client-id': 'slow' };
+  const pollWithoutReading = (session) =>
+    once(session.request(headers).end(Buffer.of(0, 0, 0, 0, request.length, ...request)), 'response');
+  const sessions = Array.from({ length: 6 }, () =>
+    connectHttp2(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } }),
+  );
+  await Promise.all(sessions.map(pollWithoutReading));
+  await expect.poll(responses.used).toBeGreaterThan(responses.limit);
+  await Promise.all(sessions.map(pollWithoutReading));
+  expect(receive).toHaveBeenCalledTimes(6);
+  expect((await client.receive(QUEUE)).messages).toHaveLength(1);
+  for (const session of sessions) session.destroy();
+  await expect.poll(() => responses.holders.size).toBe(0);
 });
 
 test('64 calls may wait for the first login of a connection', async () => {
