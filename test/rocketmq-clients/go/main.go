@@ -26,8 +26,16 @@ type scenario struct {
 	heard    chan string
 }
 
+// SendSync times out after 3 s whatever the option says, which a busy machine exceeds. context.WithTimeout starts no
+// timer if the parent's deadline is earlier, so this context always reports one, and never expires.
+type withoutTimeout struct{ context.Context }
+
+func (withoutTimeout) Deadline() (time.Time, bool) {
+	return time.Now().Add(2 * time.Second), true
+}
+
 var (
-	ctx  = context.Background()
+	ctx  = withoutTimeout{context.Background()}
 	all  = consumer.MessageSelector{}
 	keys = primitive.Credentials{AccessKey: "app", SecretKey: "a secret"}
 )
@@ -174,7 +182,7 @@ func (s *scenario) listen(topic string, filter consumer.MessageSelector, succeed
 	check(pushed.Start())
 }
 
-// SendSync times out after 3 s whatever the option says. Its retry would look like a duplicate made by the broker.
+// A producer's retry would look like a duplicate made by the broker.
 func (s *scenario) producing(group string) []producer.Option {
 	return []producer.Option{producer.WithNameServer(os.Args[1:2:2]), producer.WithGroupName(group), producer.WithInstanceName(group + "-producer"),
 		producer.WithCredentials(keys), producer.WithSendMsgTimeout(time.Minute), producer.WithRetry(0), producer.WithQueueSelector(producer.NewHashQueueSelector())}
