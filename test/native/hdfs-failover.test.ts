@@ -26,15 +26,21 @@ describe('A node writes and archives to a NameNode pair with automatic failover:
 
   test('the active NameNode is paused, and resumes after the other has taken over', async () => {
     const active = await activeNameNode(pair);
+    // HDFS fails over when a NameNode stalls for 2 s, and the node reports nothing if the other one has already taken
+    // over. So the standby's failover controller is paused until the node has reported the outage.
+    const controller = pair.failoverControllers[1 - pair.nameNodes.indexOf(active)];
+    await controller.pause();
     await underStress(hdfsSettings(pair, { path: '/paused' }), async ({ live, logs }) => {
       await active.pause();
+      await logs(/STORE_UNAVAILABLE.*nameNodeTimeoutMs/s);
+      await controller.resume();
       const other = pair.nameNodes.find((nameNode) => nameNode !== active);
-      const paused = performance.now();
+      const began = performance.now();
       const takeoverMs = vi
         .waitFor(async () => expect(await other?.haState()).toBe('active'), { timeout: 60_000, interval: 50 })
-        .then(() => Math.round(performance.now() - paused));
-      const [afterMs] = await Promise.all([timeToAcknowledge(live), logs(/STORE_UNAVAILABLE.*nameNodeTimeoutMs/s)]);
-      console.log(`an append was acknowledged ${afterMs} ms after the active NameNode was paused`);
+        .then(() => Math.round(performance.now() - began));
+      const [afterMs] = await Promise.all([timeToAcknowledge(live), takeoverMs]);
+      console.log(`an append was acknowledged ${afterMs} ms after the failover began`);
       console.log(`the standby NameNode became active after ${await takeoverMs} ms`);
       if (other === undefined) throw new Error('there is no second NameNode');
       expect(await makeDirectory(other, '/made-since', 'root')).toBe('200');
