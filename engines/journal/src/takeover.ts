@@ -10,7 +10,7 @@ import { countMachines } from '@robustmq/core/internal';
 import { higherEpoch } from '@robustmq/engine-segment-store';
 import { isDamage } from './any-copy.ts';
 import { type GatherResult, gather } from './gather.ts';
-import { GRACE_MS, WINDOW_BYTES } from './limits.ts';
+import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import { isAmong, onOtherMachines } from './placement.ts';
 import { recruit } from './recruit.ts';
@@ -24,7 +24,10 @@ export interface TakeoverOptions {
   readonly rows: SegmentRows;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** If the true end can never be determined, seal at the end of the longest remaining copy. */
+  /**
+   * If the true end can never be determined, seal at the end of the longest remaining copy. If other disks are too full
+   * for a copy, seal with fewer than `quorum`.
+   */
   readonly acceptLoss?: boolean;
   /**
    * Called once the row records the takeover, so that a writer on this node fails without waiting for its replicas to
@@ -177,11 +180,9 @@ async function resolveEnd(
       hint: 'A disk has lost data that it had synced. Start the other replicas, or keep what is left with `topic recover --accept-loss`',
     });
   // A tail that may be acknowledged cannot be given up, and retention frees no space until the segment is sealed.
-  const isTailNeeded = counted === 1 && longer.length === 0;
-  const catchUps = responded.map(async ({ disk, end: replicaEnd, bytes: replicaBytes }): Promise<Disk> => {
-    const mayUseReserve = isTailNeeded && bytes - replicaBytes <= WINDOW_BYTES;
-    if (replicaEnd < end)
-      await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from, mayUseReserve });
+  const goal = { term, end, bytes, from, mayUseReserve: counted === 1 && longer.length === 0 };
+  const catchUps = responded.map(async ({ disk, end: replicaEnd }): Promise<Disk> => {
+    if (replicaEnd < end) await members.of(disk.node).raise({ copy, storage: disk.storage }, goal);
     return disk;
   });
   // only a replica that confirms having everything counts as a complete copy
@@ -199,7 +200,7 @@ async function resolveEnd(
     const shorter = { succeeded: responded.filter((response) => response !== longest), failed, damaged };
     return await resolveEnd(options, id, row, shorter, complete.failed.some(isDamage) ? longer : [...longer, from]);
   }
-  const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, complete);
+  const holders = await reachQuorum(options, { id, row, damaged, goal }, complete);
   if (holders === undefined) return undefined;
   logger.info({ segment: id, end, replicas: holders.length }, 'a segment was taken over');
   return { ...row, state: 'SEALED', end, replicas: holders };
@@ -226,7 +227,7 @@ async function reachQuorum(
     // a replica that was dropped from the segment earlier already has a partial copy
     await members
       .of(node)
-      .create({ copy, storage }, { base, state })
+      .create({ copy, storage }, { base, state, mayUseReserve: goal.mayUseReserve === true })
       .catch((error: unknown) => {
         if (!isStorageError(error, 'SEGMENT_EXISTS')) throw error;
       });
@@ -244,6 +245,12 @@ async function reachQuorum(
   // do not wait for disks that are no longer in the cluster, whose copy is damaged, or whose machine already has one
   const possible = [...all.filter((member) => isAmong(member, replicas) && !isAmong(member, damaged)), ...candidates];
   if (responded.length >= Math.min(quorum, countMachines(possible))) return responded;
+  const lacksSpace = [...complete.failed, ...failed].some((error) => isStorageError(error, 'DISK_FULL'));
+  // retention can then free space, and the missing copies are made later
+  if (lacksSpace && options.acceptLoss === true) return responded;
+  const remedy = lacksSpace
+    ? 'free disk space, or continue with fewer copies with `topic recover --accept-loss`'
+    : 'or check their disks and the network';
   const holders = all.filter((member) => isAmong(member, responded));
   const silent = onOtherMachines(possible, holders);
   throw new StorageError(
@@ -251,7 +258,7 @@ async function reachQuorum(
     `Sealing the segment requires a complete copy on ${quorum} disks, but only ${responded.length} have one`,
     {
       where: `segment ${id}`,
-      hint: `Start nodes ${silent.map(({ node }) => node).join(', ')} again, or check their disks and the network`,
+      hint: `Start nodes ${silent.map(({ node }) => node).join(', ')} again, ${remedy}`,
       cause: failed[0] ?? complete.failed[0],
     },
   );

@@ -1,6 +1,6 @@
 import { encodeBatch, nodeFileSystem } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { append, createSegment, Nodes, nodesOf } from './nodes.ts';
+import { append, createSegment, Nodes, nodesOf, until } from './nodes.ts';
 
 const MIB = 1024 * 1024;
 const FULL_DISK = { config: { reserveBytes: 64 * MIB }, fs: { ...nodeFileSystem, freeBytes: async () => 60 * MIB } };
@@ -53,3 +53,40 @@ test('with two full disks and the third node down, a takeover copies the acknowl
   expect(await nodes.engines.get(2).recover('records', { epoch: 2 })).toMatchObject({ end: 1 });
   expect(nodesOf(await nodes.row('records'))).toEqual([2, 3]);
 });
+
+test.each(['was dropped from the segment', 'never had a replica'])(
+  'a takeover also uses the reserve of a full node that %s',
+  async (history) => {
+    const nodes = await Nodes.start(1, 2, 3);
+    if (history === 'never had a replica') await nodes.stop(3);
+    const writer = await createSegment(nodes.engines.get(1), 'records');
+    if (nodes.engines.has(3)) await nodes.stop(3);
+    await append(writer, 0, 1);
+    await until(async () => expect(nodesOf(await nodes.row('records'))).toEqual([1, 2]));
+    await loseWriterAndFillDisks(nodes);
+    expect(await nodes.engines.get(2).recover('records', { epoch: 2 })).toMatchObject({ end: 1 });
+    expect(nodesOf(await nodes.row('records'))).toEqual([2, 3]);
+  },
+);
+
+test('a segment that is too large for the reserve is sealed with one copy only if an operator accepts that', async () => {
+  const nodes = await Nodes.start(1, 2);
+  const writer = await createSegment(nodes.engines.get(1), 'records');
+  const record = { key: null, value: Buffer.alloc(MIB), timestamp: 0 };
+  for (let base = 0; base < 16; base++) await writer.append([encodeBatch([record], { baseOffset: base })], { base });
+  await loseWriterAndFillDisks(nodes);
+  const engine = nodes.engines.get(2);
+  await expect(engine.recover('records', { epoch: 2 })).rejects.toMatchObject({
+    code: 'TIMEOUT',
+    hint: expect.stringContaining('--accept-loss'),
+  });
+  expect(await engine.recover('records', { epoch: 2, acceptLoss: true })).toEqual({ end: 16 });
+  expect(nodesOf(await nodes.row('records'))).toEqual([2]);
+  await nodes.start(1);
+  await nodes.settle('records', [1, 2]);
+});
+
+async function loseWriterAndFillDisks(nodes) {
+  for (const node of [1, 2]) await nodes.stop(node);
+  for (const node of [2, 3]) await nodes.start(node, FULL_DISK);
+}

@@ -16,6 +16,8 @@ export interface Target {
 export interface Content {
   readonly base: number;
   readonly state: Uint8Array;
+  /** Lets a full disk create the copy. Earlier releases ignore this. */
+  readonly mayUseReserve?: boolean;
 }
 
 export interface AppendOptions {
@@ -50,7 +52,7 @@ export interface RaiseOptions {
   readonly bytes: number;
   /** The replica to copy from. */
   readonly from: Disk;
-  /** Lets a full disk store the batches. Earlier releases ignore this. */
+  /** Lets a full disk store the batches, if it lacks at most `WINDOW_BYTES`. Earlier releases ignore this. */
   readonly mayUseReserve?: boolean;
 }
 

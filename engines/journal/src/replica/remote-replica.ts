@@ -53,8 +53,8 @@ export class RemoteReplica implements ReplicaPort {
     return (await this.#call<Greeting>('hello', NO_TARGET, {}, { timeoutMs: REPLICA_TIMEOUT_MS })).json;
   }
 
-  async create(target: Target, { base, state }: Content): Promise<void> {
-    await this.#call('create', target, { base }, { pieces: [state], timeoutMs: READ_TIMEOUT_MS });
+  async create(target: Target, { state, ...options }: Content): Promise<void> {
+    await this.#call('create', target, options, { pieces: [state], timeoutMs: READ_TIMEOUT_MS });
   }
 
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ readonly end: number }> {

@@ -79,9 +79,9 @@ export class Replica implements ReplicaPort {
     return await this.#options.store.copies.has(copy);
   }
 
-  async create(target: Target, { base, state }: Content): Promise<void> {
+  async create(target: Target, { base, state, mayUseReserve: needsReserve = false }: Content): Promise<void> {
     this.#checkStorageId(target);
-    const mayUseReserve = copyMayUseReserve(target.copy);
+    const mayUseReserve = needsReserve || copyMayUseReserve(target.copy);
     await this.#options.store
       .create(target.copy, { base, epoch: 1, config: {}, state, mayUseReserve })
       .finally(() => this.onNewCopy(target.copy));
@@ -139,7 +139,8 @@ export class Replica implements ReplicaPort {
       }
       return writer.offsets().committed;
     };
-    const reached = await this.#withWriter(copy, term, catchUp, mayUseReserve);
+    // a larger gap would use up the space for consumer state without being closed
+    const reached = await this.#withWriter(copy, term, catchUp, mayUseReserve && lacking <= WINDOW_BYTES);
     if (reached !== end) throw damagedError(target, `it ends at ${reached}, but the segment ends at ${end}`);
   }
 

@@ -50,7 +50,7 @@ async function handleRequest(replica: ReplicaPort, request: Uint8Array): Promise
     case 'hello':
       return encodeMessage(await replica.hello());
     case 'create':
-      await replica.create(target, { base: head.base, state: body });
+      await replica.create(target, { base: head.base, state: body, mayUseReserve: head.mayUseReserve === true });
       return encodeMessage({});
     case 'append':
       return encodeMessage(await replica.append(target, head, splitBatches(body)));
