@@ -1,5 +1,7 @@
 /** How the clocks of a cluster's permanent members are counted. Times are relative to this node's monotonic time. */
 
+/** Tolerated clock skew. A heartbeat may be a few seconds old when it arrives. */
+export const MAX_SKEW_MS = 10_000;
 /** Fewer members cannot outvote one of them. */
 const MIN_VOTERS = 3;
 
@@ -11,6 +13,8 @@ export interface ClockVote {
   /** How late the heartbeat may have been. `undefined` if that is unknown, as for one that was found at startup. */
   readonly delayMs: number | undefined;
   readonly isUp: boolean;
+  /** It has kept the time that the members last agreed on. */
+  readonly isSteady: boolean;
 }
 
 /** A majority of the clocks has reached `from`, and a majority has not passed `to`. */
@@ -29,10 +33,29 @@ export interface ClockTally {
 }
 
 /**
+ * Where no majority agrees, the steady clocks decide, so that a clock which has jumped or started wrong expires nothing.
+ * @returns also the time that a majority of current votes agrees on, if there is one
+ */
+export function tallyVotes(votes: readonly ClockVote[]): ClockTally & { readonly agreed?: number } {
+  const all = countVotes(votes);
+  const current = votes.filter(({ delayMs }) => delayMs !== undefined);
+  if ([all.wall, all.trusted].every(({ from, to }) => isNear(from, to)))
+    return current.length * 2 > votes.length ? { ...all, agreed: all.wall.from } : all;
+  const steady = current.filter(({ isSteady }) => isSteady);
+  if (steady.length === 0) return all;
+  const { wall, trusted } = countVotes(steady);
+  return { ...all, wall: clampRange(wall, all.wall), trusted: clampRange(trusted, all.trusted) };
+}
+
+export function isNear(time: number, other: number): boolean {
+  return Math.abs(time - other) <= MAX_SKEW_MS;
+}
+
+/**
  * Members that are down keep their vote, so that failures do not leave the decision to a wrong clock. They cannot
  * overrule the running members either, because they may be former nodes of one machine: both counts must agree.
  */
-export function tallyVotes(votes: readonly ClockVote[]): ClockTally {
+function countVotes(votes: readonly ClockVote[]): ClockTally {
   const up = votes.filter(({ isUp }) => isUp);
   const groups = up.length >= MIN_VOTERS ? [votes, up] : [votes];
   const reached = (timeOf: (vote: ClockVote) => number): number =>
@@ -50,6 +73,11 @@ export function tallyVotes(votes: readonly ClockVote[]): ClockTally {
     deletion: reached(({ wall, trusted }) => Math.min(wall, trusted)),
     dated: notPassed(({ wall }) => wall),
   };
+}
+
+function clampRange({ from, to }: TimeRange, bounds: TimeRange): TimeRange {
+  const clamp = (time: number): number => Math.min(Math.max(time, bounds.from), bounds.to);
+  return { from: clamp(from), to: clamp(to) };
 }
 
 /** `round` chooses between the two middle values of an even count. */

@@ -1,18 +1,16 @@
 import { deletionTime, timeToStore, trustedTime } from '../deletion-clock.ts';
 import type { Clock, Timer } from '../world.ts';
-import { type ClockTally, type ClockVote, type TimeRange, tallyVotes } from './clock-votes.ts';
+import { type ClockTally, type ClockVote, isNear, MAX_SKEW_MS, type TimeRange, tallyVotes } from './clock-votes.ts';
 import type { RegisteredNode } from './roles.ts';
 import type { TimeReport } from './rows.ts';
 
-/** Tolerated clock skew. A heartbeat may be a few seconds old when it arrives. */
-const MAX_SKEW_MS = 10_000;
 /** How much the delays of two punctual heartbeats may differ. */
 const MAX_JITTER_MS = 1000;
 
 export type ClockNode = Pick<RegisteredNode, 'id' | 'isUp' | 'isDisposable' | 'machine'>;
 
 /** The time in a node's last heartbeat. While that node is down, its time is extrapolated from it. */
-interface ReportedTime extends Pick<ClockVote, 'wall' | 'trusted'> {
+interface ReportedTime extends Pick<ClockVote, 'wall' | 'trusted' | 'isSteady'> {
   /** This node's monotonic time when the heartbeat arrived. */
   readonly receivedAt: number;
   /** `wall` of the last heartbeat that is known to have arrived without delay. */
@@ -32,6 +30,8 @@ export class ClusterClock implements Clock {
   /** Counted at most once per heartbeat, because brokers read the time for every message. */
   #counted: ClockTally | undefined;
   #hasChanged = false;
+  /** The time that the members last agreed on while this process ran, relative to its monotonic time. */
+  #agreed: number | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -54,8 +54,15 @@ export class ClusterClock implements Clock {
 
   /** This node's vote, for its heartbeats. */
   report(): TimeReport {
+    this.#tally();
+    return this.#ownTime();
+  }
+
+  #ownTime(): TimeReport {
     const [at, trustedAt] = [Math.floor(this.#clock.wall()), Math.floor(trustedTime(this.#clock))];
-    return Math.abs(trustedAt - at) > MAX_SKEW_MS ? { at, trustedAt } : { at };
+    if (!isNear(trustedAt, at)) return { at, trustedAt };
+    const isSteady = this.#agreed !== undefined && isNear(at, this.#agreed + this.#clock.monotonic());
+    return { at, ...(isSteady && { isSteady }) };
   }
 
   /** The share of the votes that are current or agree with this node. The rest may date from before a downtime. */
@@ -134,20 +141,23 @@ export class ClusterClock implements Clock {
   #tally(): ClockTally | undefined {
     if (!this.#hasChanged) return this.#counted;
     this.#hasChanged = false;
-    this.#counted = this.#voters.some(({ id }) => this.#reports.has(id)) ? tallyVotes(this.#votes()) : undefined;
-    return this.#counted;
+    const tally = this.#voters.some(({ id }) => this.#reports.has(id)) ? tallyVotes(this.#votes()) : undefined;
+    const isOnlyMember = this.#voters.length === 1 && this.#voters[0] === this.#self;
+    this.#agreed = isOnlyMember ? this.#clock.wall() - this.#clock.monotonic() : (tally?.agreed ?? this.#agreed);
+    this.#counted = tally;
+    return tally;
   }
 
   /** The members of one machine share a clock, and so a vote. */
   #votes(): ClockVote[] {
-    const own = received(this.report(), this.#clock.monotonic(), undefined);
+    const own = received(this.#ownTime(), this.#clock.monotonic(), undefined);
     const byMachine = new Map<string | number, ClockVote>();
     for (const { id, machine = id, isUp } of this.#voters) {
       const report = id === this.#self?.id ? { ...own, punctual: own.wall } : this.#reports.get(id);
       if (report === undefined || (!isUp && byMachine.has(machine))) continue;
-      const { wall, trusted, punctual } = report;
+      const { wall, trusted, punctual, isSteady } = report;
       const delayMs = punctual === undefined ? undefined : Math.max(0, punctual - wall);
-      byMachine.set(machine, { wall, trusted, delayMs, isUp });
+      byMachine.set(machine, { wall, trusted, delayMs, isUp, isSteady });
     }
     return [...byMachine.values()];
   }
@@ -157,13 +167,10 @@ export class ClusterClock implements Clock {
  * A heartbeat is punctual if it follows the previous one at the interval at which they were sent. That excludes the
  * rows found at startup and the backlog after a pause or a partition, which would look like clocks that are behind.
  */
-function received({ at, trustedAt = at }: TimeReport, now: number, before: ReportedTime | undefined): ReportedTime {
+function received(report: TimeReport, now: number, before: ReportedTime | undefined): ReportedTime {
+  const { at, trustedAt = at, isSteady = false } = report;
   const wall = at - now;
   const isPunctual =
     before !== undefined && Math.abs(wall - before.wall) < Math.min(MAX_JITTER_MS, (now - before.receivedAt) / 2);
-  return { wall, trusted: trustedAt - now, receivedAt: now, punctual: isPunctual ? wall : before?.punctual };
-}
-
-function isNear(time: number, other: number): boolean {
-  return Math.abs(time - other) <= MAX_SKEW_MS;
+  return { wall, trusted: trustedAt - now, isSteady, receivedAt: now, punctual: isPunctual ? wall : before?.punctual };
 }

@@ -93,6 +93,8 @@ export interface TimeReport {
   readonly at: number;
   /** The time that the node trusts instead, if its clock has jumped. Earlier releases omit this. */
   readonly trustedAt?: number;
+  /** The clock has kept the time that the members last agreed on. Earlier releases omit this. */
+  readonly isSteady?: true;
 }
 
 export interface HeartbeatRow extends HealthReport, TimeReport {
@@ -105,10 +107,11 @@ export const HEARTBEAT_INTERVAL_MS = 500;
 export const heartbeatCodec: RowCodec<HeartbeatRow> = rowCodec(
   'B',
   1,
-  ({ count, at, trustedAt, timeoutMs, diskMs, unreachable }) => ({
+  ({ count, at, trustedAt, isSteady, timeoutMs, diskMs, unreachable }) => ({
     count: requireInteger(count),
     at: requireInteger(at),
     ...(trustedAt !== undefined && { trustedAt: requireInteger(trustedAt) }),
+    ...(isSteady === true && { isSteady }),
     ...(timeoutMs !== undefined && { timeoutMs: requireInteger(timeoutMs) }),
     ...(diskMs !== undefined && { diskMs: requireInteger(diskMs) }),
     ...(Array.isArray(unreachable) && { unreachable: unreachable.map(requireInteger) }),

@@ -2,6 +2,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { waitForClusterTime } from '../../src/cluster/clock-start.ts';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';
+import { heartbeatCodec } from '../../src/cluster/rows.ts';
 import { DeletionClock, timeToStore, trustedTime } from '../../src/deletion-clock.ts';
 
 const DAY = 86_400_000;
@@ -19,8 +20,11 @@ function cluster(...given) {
     return node;
   });
   const [{ clock }] = nodes;
-  clock.setNodes(nodes[0], nodes);
-  const hear = (node) => clock.recordTime(node.id, node.clock.report());
+  for (const node of nodes) node.clock.setNodes(node, nodes);
+  const hear = (node) => {
+    const report = heartbeatCodec.decode(heartbeatCodec.encode({ count: 1, ...node.clock.report() }), 'beat');
+    for (const other of nodes) other.clock.recordTime(node.id, report);
+  };
   nodes.forEach(hear);
   const beat = async () => {
     for (let count = 0; count < 2; count++) {
@@ -29,7 +33,7 @@ function cluster(...given) {
     }
   };
   const days = (at) => (at - time.wall()) / DAY;
-  const errors = () => ({
+  const errors = ({ clock } = nodes[0]) => ({
     wall: days(clock.wall()),
     trusted: days(trustedTime(clock)),
     dated: days(clock.dated()),
@@ -77,6 +81,43 @@ describe.each([30, -30])('a clock that is off by %i days', (days) => {
     const { beat, errors } = cluster({}, { days });
     await beat();
     expect(errors()).toEqual({ ...RIGHT, dated: Math.max(0, days), deletion: Math.min(0, days) });
+  });
+});
+
+describe.each([30, 0.5, -0.5, -30])('without a majority, a clock that changes by %d days', (days) => {
+  const STEADY = { wall: 0, trusted: 0 };
+
+  it('is overruled by the one that kept the agreed time, also after it is corrected', async () => {
+    const { nodes, beat, errors } = cluster({}, {});
+    await beat();
+    for (nodes[0].days of [days, 0]) {
+      expect(nodes.map(errors)).toMatchObject([STEADY, STEADY]);
+      await beat();
+      expect(nodes.map(errors)).toMatchObject([STEADY, STEADY]);
+    }
+  });
+
+  it.each([2, 3])('during a restart is overruled too, with two of %i members up', async (count) => {
+    const { nodes, beat, errors } = cluster(...Array(count).fill({}));
+    await beat();
+    for (const node of nodes.slice(2)) node.isUp = false;
+    const [restarted] = nodes;
+    restarted.days = days;
+    restarted.clock = new ClusterClock(restarted.own);
+    restarted.clock.setNodes(restarted, nodes);
+    for (const node of nodes) restarted.clock.recordTime(node.id, node.clock.report());
+    await beat();
+    expect(nodes.slice(0, 2).map(errors)).toMatchObject([STEADY, STEADY]);
+  });
+
+  it('is followed once the other has changed too', async () => {
+    const { nodes, beat, errors } = cluster({}, {});
+    await beat();
+    for (const node of nodes) {
+      node.days = days;
+      await beat();
+    }
+    expect(nodes.map(errors)).toMatchObject([{ wall: days }, { wall: days }]);
   });
 });
 
