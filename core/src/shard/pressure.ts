@@ -3,14 +3,17 @@ import type { EngineInstance } from '../storage-options.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 import { isSpareCopy } from './moved-segments.ts';
-import { dropLocalCopy, dropOldest } from './retention.ts';
+import { dropLocalCopy, dropOldest, heldFrom } from './retention.ts';
 
 /** Maximum drops per round, so that a health report that never changes cannot cause an endless loop. */
 const MAX_DROPS = 1000;
+/** Held segments are spared up to this share of the data, so that a stalled reader leaves room for other topics. */
+const MAX_HELD_SHARE = 0.5;
 
 /**
- * Frees space on an instance that reports pressure by dropping its oldest sealed segments. If it has none, the
- * largest open segment is sealed first. A full instance loses only local copies of archived segments.
+ * Frees space on an instance that reports pressure by dropping its oldest sealed segments, preferably those without
+ * a hold. If it has none, the largest open segment is sealed first. A full instance loses only local copies of archived
+ * segments.
  */
 export async function relievePressure(instance: EngineInstance, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
@@ -42,14 +45,33 @@ async function dropCopies(logs: readonly ShardLog[], instance: string): Promise<
 function logWithOldestSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
   let found: ShardLog | undefined;
   let oldest = Number.POSITIVE_INFINITY;
+  const spared = sparedSegments(logs, instance);
   for (const log of logs) {
     const isOnInstance = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || isSpareCopy(row));
     const row = log.deleting.find(isOnInstance) ?? log.rows.find(isOnInstance);
-    if (row === undefined || row.appendMaxTs >= oldest) continue;
+    if (row === undefined || spared.has(row) || row.appendMaxTs >= oldest) continue;
     found = log;
     oldest = row.appendMaxTs;
   }
   return found;
+}
+
+function sparedSegments(logs: readonly ShardLog[], instance: string): ReadonlySet<SegmentRow> {
+  const held = new Set<SegmentRow>();
+  let [heldBytes, bytes] = [0, 0];
+  for (const log of logs) {
+    if (log.open?.row.instance === instance) bytes += log.open.stats.bytes;
+    const rows = log.rows.filter((row) => row.instance === instance && row.state === 'SEALED');
+    if (rows.length === 0) continue;
+    const from = heldFrom(log);
+    for (const row of rows) {
+      bytes += row.bytes;
+      if (row.end <= from) continue;
+      held.add(row);
+      heldBytes += row.bytes;
+    }
+  }
+  return heldBytes <= MAX_HELD_SHARE * bytes ? held : new Set();
 }
 
 function logWithLargestOpenSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {

@@ -1,6 +1,7 @@
 import { encodeBatch } from '@robustmq/core/batch';
 import { holdAnnotations, TABLE_HOLD } from '@robustmq/core/internal';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { relievePressure } from '../../src/shard/pressure.ts';
 import { dropOldest } from '../../src/shard/retention.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 
@@ -70,6 +71,33 @@ describe.each(Object.entries(HOLDS))('With the hold of %s', (_, hold) => {
 
 test("a reader's trim passes its own hold, and stops at the next one", async () => {
   expect(await offsetsLeft(HOLDS['a queue behind a table'], trimAs('q'))).toEqual([4, 5]);
+});
+
+test.each([
+  ['spares held segments, although they are the oldest', { held: 2, free: 5 }, [0, 2]],
+  ['takes held segments while they are more than half of the data', { held: 5, free: 2 }, [2, 0]],
+])('eviction %s', async (_, segments, logStarts) => {
+  const world = await ArchiveWorld.open({});
+  onTestFinished(() => world.close());
+  const { storage } = world.node;
+  const logs = [];
+  for (const [name, count] of Object.entries(segments)) {
+    await storage.createTopic(name, { overrides: name === 'held' ? queueHold({}) : {} });
+    const shard = storage.shard(storage.topic(name), 0);
+    for (let made = 0; made < count; made++) {
+      await shard.append([encodeBatch([{ key: null, value: Buffer.alloc(400), timestamp: 1 }])]);
+      await shard.log.rollNow();
+    }
+    logs.push(shard.log);
+    world.clock.shift += MINUTE;
+  }
+  const health = {
+    get status() {
+      return logs.flatMap(({ rows }) => rows).length > 5 ? 'pressure' : 'ok';
+    },
+  };
+  await relievePressure({ name: 'hot', health }, logs);
+  expect(logs.map(({ logStart }) => logStart)).toEqual(logStarts);
 });
 
 function trimAs(reader) {
