@@ -45,6 +45,11 @@ export class Commits {
     });
   }
 
+  /** Probes the store after a failed call that was not a commit. */
+  checkHealth(): void {
+    this.#health.suspect();
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#health.close();

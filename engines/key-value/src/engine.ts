@@ -111,8 +111,14 @@ export class KeyValueEngine implements StorageEngine {
     return this.#table.list(options);
   }
 
-  maintain(options: MaintainOptions): Promise<void> {
-    return this.#sweeper.removeLeftovers(options);
+  async maintain(options: MaintainOptions): Promise<void> {
+    try {
+      await this.#sweeper.removeLeftovers(options);
+    } catch (error) {
+      // an idle node makes no other calls to the store
+      if (!options.signal.aborted) this.#commits.checkHealth();
+      throw error;
+    }
   }
 
   close(): Promise<void> {

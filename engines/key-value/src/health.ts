@@ -3,7 +3,7 @@ import { describeError, type EngineContext, type EngineHealth, isStorageError, t
 export const PROBE_INTERVAL_MS = 1000;
 
 /**
- * Reports the store as failed if a probe after a failed commit fails too. Probes continue until one succeeds, because
+ * Reports the store as failed if a probe after a failed call fails too. Probes continue until one succeeds, because
  * a node that is not ready may get no other writes.
  */
 export class Health {

@@ -164,3 +164,14 @@ test('a full store refuses data, still seals, and recovers its health without tr
   expect(instance.health.status).toBe('ok');
   expect(await first.append([batchAt(0)], { base: 0 })).toEqual({ next: 1 });
 });
+
+test('an idle instance notices during maintenance that its shared store is down', async () => {
+  const { engine, instance, network, clock } = await start();
+  network.link = () => Promise.reject(new Error('refused'));
+  await expect(maintain(engine)).rejects.toThrow('refused');
+  await clock.advance(5000);
+  expect(instance.health.status).toBe('failed');
+  network.link = direct;
+  await clock.advance(5000);
+  expect([instance.health.status, clock.pending]).toEqual(['ok', 0]);
+});
