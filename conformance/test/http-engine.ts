@@ -14,7 +14,8 @@ const SETTINGS = {
     host: { type: 'string' },
     port: { type: 'integer', minimum: 1, maximum: 65535 },
     dir: { type: 'string', minLength: 1, description: 'The directory on the service' },
-    timeoutMs: { type: 'integer', minimum: 1, default: 1000, description: 'The timeout of each request' },
+    // One request can carry the whole window of 16 MiB. late-responses.long.test.ts sets a short timeout for SHARD-296.
+    timeoutMs: { type: 'integer', minimum: 1, default: 60_000, description: 'The timeout of each request' },
   },
 } as const satisfies JsonSchema;
 

@@ -6,8 +6,12 @@ import { type FileHandle, type FileSystem, nodeFileSystem } from '@robustmq/core
 /**
  * A service that modifies files, for an engine with remote storage.
  * @param fences whether to reject a session's requests after seeing a later session on the same directory
+ * @param before delays a request
  */
-export async function fileServer(fences = true): Promise<{ readonly port: number; close(): Promise<void> }> {
+export async function fileServer(
+  fences = true,
+  before?: (call: Call) => Promise<void>,
+): Promise<{ readonly port: number; close(): Promise<void> }> {
   const newest = new Map<string, number>();
   let last = Promise.resolve();
   const server = createServer(async (incoming, reply) => {
@@ -21,6 +25,7 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
         if (fences && session < (newest.get(dir) ?? 0))
           throw Object.assign(new Error('a later session has begun'), { code: 'ESTALE' });
         newest.set(dir, session);
+        await before?.(call);
         await execute(call);
       });
       last = done.catch(() => {});
@@ -31,6 +36,8 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
       reply.end(JSON.stringify({ code, message }));
     }
   });
+  // the client does not retry a request that crosses the closing of an idle connection
+  server.keepAliveTimeout = 0;
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   return {

@@ -14,13 +14,14 @@ import { expect, onTestFinished, test } from 'vitest';
 import { batch } from '../src/batches.ts';
 import { open } from '../src/checks/segments.ts';
 import { checks } from '../src/promises.ts';
+import { pause } from '../src/resources.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 
 const engine = http as EngineDefinition; // the suite's config is untyped
 
-async function service() {
-  const server = await fileServer();
+async function service(before?: Parameters<typeof fileServer>[1]) {
+  const server = await fileServer(true, before);
   const root = await mkdtemp(join(tmpdir(), 'robust-service-'));
   onTestFinished(async () => {
     await server.close();
@@ -128,4 +129,14 @@ test('an engine that bypasses the link is caught, at the latest when its request
   await expect(runCheck(check, bypassingEngine, stage)).rejects.toThrow(
     'no request came through the fault-injecting proxy',
   );
+});
+
+test('SHARD-122 passes if the service needs more than a second to write a full window', async () => {
+  let largeWrites = 0;
+  const { options } = await service(async ({ bytes = '' }) => {
+    if (bytes.length > 1024 * 1024 && largeWrites++ === 0) await pause(1200);
+  });
+  const check = checks.find(({ id }) => id === 'SHARD-122');
+  expect(await runCheck(check, engine, { kind: 'engine', open: () => openServiceWorld(engine, options) })).toBe(true);
+  expect(largeWrites).toBeGreaterThan(0);
 });
