@@ -2,12 +2,20 @@
  * Takes the objects of a node that is away out of its hands. A removed node's session is ended. That of a node which is
  * only down is suspended, because its process may still be alive behind a broken link: rewriting the session's row
  * fails all its commits, until the process resumes the session. Either way, nothing adds a reference to an object that
- * was stored before the row was last written, so any node may delete such an object once it is unreferenced.
+ * was stored before the row was last written, so any node may delete such an object once it is unreferenced. Nor is
+ * an upload of records committed if it was unfinished at the suspension.
  */
 import type { EngineContext } from '@robustmq/core';
 import type { Environment } from './environment.ts';
 import type { GrowingFile } from './log/growing-file.ts';
-import { SESSION_PREFIX, type SessionRow, sessionCodec } from './meta/rows.ts';
+import {
+  type DeadRow,
+  reservationCodec,
+  reservationKey,
+  SESSION_PREFIX,
+  type SessionRow,
+  sessionCodec,
+} from './meta/rows.ts';
 import { endSession } from './meta/writer-session.ts';
 
 /** Long enough that restarts and short partitions suspend nothing. */
@@ -26,7 +34,19 @@ interface FoundSession {
   readonly row: SessionRow;
 }
 
+/** A session whose unfinished uploads are to be deleted. */
+export interface AbandonedUploads extends Pick<DeadRow, 'uid' | 'settled' | 'reserved'> {
+  readonly name: string;
+  /** Its requests may still arrive. */
+  readonly mayReappear: boolean;
+  /** For a suspended session. Rows that were read after it resumed may name uploads that it will commit. */
+  isStillSuspended?(): Promise<boolean>;
+  markDeleted(): Promise<unknown>;
+}
+
 export class SessionWatch {
+  /** The suspended sessions of other nodes as of the last check, by key and revision of their row. */
+  readonly abandoned: Map<string, AbandonedUploads> = new Map();
   readonly #options: SessionWatchOptions;
   /** When each node that is down was first seen so, in monotonic ms. */
   #downSince = new Map<number, number>();
@@ -39,6 +59,7 @@ export class SessionWatch {
     const { environment, isGone } = this.#options;
     const { meta, clock, random, session } = environment;
     const others = new Map<number, FoundSession>();
+    this.abandoned.clear();
     for await (const { key, value, revision } of meta.rows(SESSION_PREFIX)) {
       const node = Number(key.slice(SESSION_PREFIX.length));
       const row = sessionCodec.decode(value, key);
@@ -46,6 +67,8 @@ export class SessionWatch {
       if (key === session.guard.key || row.uid === '') continue;
       if (await isGone?.(node)) await endSession({ meta, node, random, clock });
       else if (row.canResume === true && row.isSuspended !== true) others.set(node, { key, revision, row });
+      else if (row.isSuspended === true && row.isErased !== true)
+        await this.#noteAbandoned(node, { key, revision, row });
     }
     await this.#suspendDown(others);
   }
@@ -57,12 +80,32 @@ export class SessionWatch {
       // other nodes may delete the files that were open, so nothing more may be committed to them
       await Promise.all(growing.map((file) => file.end()));
       if (objects.holdsFiles) return;
-      const { isSuspended: _, ...row } = found.row;
+      const { isSuspended: _, isErased: __, ...row } = found.row;
       const revision = await this.#rewrite(found, row);
       if (revision === undefined) return;
       session.resumed(revision);
+      // a file that was begun during that commit has a number from before the suspension
+      await Promise.all(growing.map((file) => file.end()));
     } else if (found.revision !== session.guard.revision) return;
     mayWrite();
+  }
+
+  async #noteAbandoned(node: number, found: FoundSession): Promise<void> {
+    const { meta } = this.#options.environment;
+    const { key, revision, row } = found;
+    const entry = await meta.get(reservationKey(node));
+    if (entry === undefined) return;
+    const { settled, reserved } = reservationCodec.decode(entry.value, entry.key);
+    const id = `${key} ${revision}`;
+    this.abandoned.set(id, {
+      name: `${node}-${row.life}`,
+      uid: row.uid,
+      settled,
+      reserved,
+      mayReappear: true,
+      isStillSuspended: async () => (await meta.get(key))?.revision === revision,
+      markDeleted: () => this.#rewrite(found, { ...row, isErased: true }).then(() => this.abandoned.delete(id)),
+    });
   }
 
   async #suspendDown(sessions: ReadonlyMap<number, FoundSession>): Promise<void> {

@@ -16,9 +16,7 @@ import { FileSizes, type StoredObject } from './file-sizes.ts';
 import { logObject, probeObjects, workFolder } from './keys.ts';
 import {
   DEAD_PREFIX,
-  type DeadRow,
   deadCodec,
-  deadKey,
   OBJECT_PREFIX,
   objectCodec,
   objectKey,
@@ -29,7 +27,7 @@ import {
   segmentCodec,
   sessionCodec,
 } from './meta/rows.ts';
-import type { SessionWatch } from './session-watch.ts';
+import type { AbandonedUploads, SessionWatch } from './session-watch.ts';
 
 interface References {
   /** For each object, the uids of the segments that reference it. */
@@ -38,14 +36,6 @@ interface References {
   readonly leftovers: ReadonlyMap<string, readonly { readonly object: string; readonly base: number }[]>;
   /** Segments that an ended session sealed but did not compact. */
   readonly sealed: readonly { readonly id: string; readonly bytes: number }[];
-}
-
-interface EndedSession {
-  readonly name: string;
-  readonly row: DeadRow;
-  readonly revision: number;
-  /** Its requests may still arrive. */
-  readonly mayReappear: boolean;
 }
 
 /** How often to check for nodes that are removed or down, which leave objects behind. */
@@ -278,18 +268,20 @@ export class Sweeper {
     return { users, leftovers: runs, sealed };
   }
 
-  /** Deletes the objects that ended sessions may have put without committing a reference. */
+  /** Deletes the objects that ended or suspended sessions may have put without committing a reference. */
   async #deleteOrphans(requests: number, signal: AbortSignal, graceMs = this.#orphanGraceMs): Promise<number> {
-    const { meta, random } = this.#environment;
     let used = 0;
     const due = await this.#dueSessions(graceMs);
     // forget sessions that this or another node has finished sweeping
     for (const sweep of this.#swept.keys()) if (!due.has(sweep)) this.#swept.delete(sweep);
-    for (const [sweep, { name, row, revision, mayReappear }] of due) {
+    for (const [sweep, uploads] of due) {
+      const { name, uid, mayReappear } = uploads;
       try {
+        const orphans = await this.#orphansOf(uploads);
+        if ((await uploads.isStillSuspended?.()) === false) continue;
         const swept = this.#swept.get(sweep) ?? new Set();
         this.#swept.set(sweep, swept);
-        for (const object of await this.#orphansOf(name, row)) {
+        for (const object of orphans) {
           if (swept.has(object)) continue;
           if (used >= requests || signal.aborted) return used;
           used += await this.#delete(object, mayReappear);
@@ -299,10 +291,9 @@ export class Sweeper {
         if (files !== undefined) {
           if (used >= requests || signal.aborted) return used;
           used++;
-          await store.deleteFolder(names.keyOf(workFolder(name, row.uid)), { priority: 'upkeep' });
+          await store.deleteFolder(names.keyOf(workFolder(name, uid)), { priority: 'upkeep' });
         }
-        if (mayReappear) await this.#replace(deadKey(name), revision, deadCodec.encode({ ...row, isErased: true }));
-        else await meta.commit({ id: random.uuid(), deletes: [deadKey(name)] });
+        await uploads.markDeleted();
       } catch (error) {
         if (stopsSweep(error)) return used;
         // continue with the orphans of the other sessions
@@ -314,31 +305,36 @@ export class Sweeper {
 
   /**
    * Returns a session's possible orphans: its probe objects, its planned objects, and reserved log numbers that Meta
-   * does not record as stored.
+   * does not record as stored. A suspended session may still use its probes and state objects, which hold no records.
    */
-  async #orphansOf(name: string, { uid, settled, reserved }: DeadRow): Promise<string[]> {
+  async #orphansOf({ name, uid, settled, reserved, isStillSuspended }: AbandonedUploads): Promise<string[]> {
     const { meta } = this.#environment;
-    const orphans = new Set(probeObjects(name, uid));
+    const hasEnded = isStillSuspended === undefined;
+    const orphans = new Set(hasEnded ? probeObjects(name, uid) : []);
     for (let number = settled; number < reserved; number++) orphans.add(logObject(name, uid, number));
     for await (const entry of meta.rows(OBJECT_PREFIX)) {
       const row = objectCodec.decode(entry.value, entry.key);
       if (row.life !== name) continue;
       const object = entry.key.slice(OBJECT_PREFIX.length);
-      if (row.state === 'planned') orphans.add(object);
+      if (row.state === 'planned' && (hasEnded || row.kind !== 'state')) orphans.add(object);
       else orphans.delete(object);
     }
     return [...orphans];
   }
 
-  /** The ended sessions whose orphans are to be deleted now. A session's two sweeps have different keys. */
-  async #dueSessions(graceMs: number): Promise<Map<string, EndedSession>> {
-    const { meta, clock } = this.#environment;
-    const due = new Map<string, EndedSession>();
+  /** The sessions whose orphans are to be deleted now. A session's two sweeps have different keys. */
+  async #dueSessions(graceMs: number): Promise<Map<string, AbandonedUploads>> {
+    const { meta, clock, random } = this.#environment;
+    const due = new Map(this.#sessions.abandoned);
     for await (const { key, value, revision } of meta.rows(DEAD_PREFIX)) {
       const row = deadCodec.decode(value, key);
       const mayReappear = deletionTime(clock) - row.fencedAt < graceMs;
       if (mayReappear && (row.isErased === true || row.fencedAt > this.#expeditedAt)) continue;
-      due.set(`${key} ${mayReappear}`, { name: key.slice(DEAD_PREFIX.length), row, revision, mayReappear });
+      const markDeleted = (): Promise<unknown> =>
+        mayReappear
+          ? this.#replace(key, revision, deadCodec.encode({ ...row, isErased: true }))
+          : meta.commit({ id: random.uuid(), deletes: [key] });
+      due.set(`${key} ${mayReappear}`, { ...row, name: key.slice(DEAD_PREFIX.length), mayReappear, markDeleted });
     }
     return due;
   }

@@ -33,6 +33,8 @@ export interface SessionRow {
   /** The process can resume the session after a suspension (session-watch.ts). Earlier releases cannot. */
   readonly canResume?: boolean;
   readonly isSuspended?: boolean;
+  /** The uploads that were unfinished at the suspension have been deleted. */
+  readonly isErased?: boolean;
 }
 
 export interface ReservationRow {

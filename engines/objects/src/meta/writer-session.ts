@@ -26,6 +26,8 @@ export class WriterSession {
   readonly #options: SessionOptions;
   readonly #sessionNumber: number;
   #guard: MetaGuard;
+  /** Other nodes may delete the log objects below this number that were not committed before the last suspension. */
+  #suspended: { readonly below: number; readonly guard: MetaGuard } | undefined;
   #next = 0;
   #reserved = 0;
   #reserving: Promise<void> | undefined;
@@ -40,13 +42,24 @@ export class WriterSession {
     this.#guard = { key: sessionKey(options.node), revision };
   }
 
-  /** The guard required on every commit that adds a reference to an object. */
+  /**
+   * The guard required on every commit that adds a reference to an object. An upload must commit with the guard from
+   * before it was planned, because other nodes delete it during a suspension.
+   */
   get guard(): MetaGuard {
     return this.#guard;
   }
 
+  /** The guard for the log object with this number. It fails if the number was reserved before a suspension. */
+  guardOf(logNumber: number): MetaGuard {
+    return this.#suspended !== undefined && logNumber < this.#suspended.below ? this.#suspended.guard : this.#guard;
+  }
+
   /** Records that this process has rewritten the session's row after a suspension. */
   resumed(revision: number): void {
+    // Meta may have applied one more reservation than this process knows of
+    this.#next = this.#reserved + RESERVATION_SIZE;
+    this.#suspended = { below: this.#next, guard: this.#guard };
     this.#guard = { key: this.#guard.key, revision };
   }
 

@@ -32,7 +32,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     changes: [
       {
         file: 'log/log-writer.ts',
-        from: 'guards: [{ key: segmentKey(writer.id), revision: writer.revision }, session.guard],',
+        from: 'guards: [{ key: segmentKey(writer.id), revision: writer.revision }, guard],',
         to: 'guards: [session.guard],',
       },
     ],
@@ -59,8 +59,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     changes: [
       {
         file: 'log/log-writer.ts',
-        from: '      const uids = await this.#commitPointers({ object, bytes, mayArriveLate }, runs);\n',
-        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#commitPointers({ object, bytes, mayArriveLate }, runs);\n',
+        from: '      const uids = await this.#commitPointers({ object, number, bytes, mayArriveLate }, runs);\n',
+        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#commitPointers({ object, number, bytes, mayArriveLate }, runs);\n',
       },
     ],
   },
@@ -191,7 +191,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     changes: [
       {
         file: 'images.ts',
-        from: 'guards: [{ key, revision: request.revision }, session.guard],',
+        from: 'guards: [{ key, revision: request.revision }, guard],',
         to: 'guards: [session.guard],',
       },
       {

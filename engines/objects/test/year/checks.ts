@@ -119,8 +119,7 @@ export class Checks {
       if (deleted.length === 0) continue;
       const first = deleted.reduce((a, b) => (b.deletedAt < a.deletedAt ? b : a));
       const isInterrupted = await this.#cluster.isInterrupted(instance, key);
-      // a node that seems to be down may still commit its upload
-      const ms = this.#uptimeSince(Math.max(first.deletedAt, isInterrupted ? this.#faults.lastDownAt : 0));
+      const ms = this.#uptimeSince(first.deletedAt);
       this.slowestErasureMs = Math.max(this.slowestErasureMs, ms);
       if (ms <= ERASE_WITHIN_MS) continue;
       const detail = `${first.shard.name} at ${first.offset}, deleted on ${day(first.deletedAt)}, is in ${where}`;

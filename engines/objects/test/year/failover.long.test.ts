@@ -63,6 +63,8 @@ describe.each<StoreKind>(['objects', 'files'])('in a store of %s', (kind) => {
     await passHours(6);
     // only the rewritten segment is left, and a file that the node has open is gone
     expect(holding('keep-me')).toHaveLength(1);
+    // the append was committed or erased
+    expect(holding('maybe').length > 0).toBe((await read()).includes('1:maybe'));
     node.process.resume();
     await clock.advance(FAILOVER_MS);
     const isAcknowledged = await clock.run(interrupted);

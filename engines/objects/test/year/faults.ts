@@ -23,8 +23,6 @@ const OUTAGES = {
 
 export class Faults {
   readonly counts = { outages: 0, crashes: 0, failovers: 0 };
-  /** When a node was last down, in monotonic ms. Immediate restarts do not count. */
-  lastDownAt = 0;
   readonly #cluster;
   readonly #say: (what: string) => void;
   /** All outages so far, in monotonic ms. */
@@ -92,7 +90,6 @@ export class Faults {
       this.counts[crash.downMs > 0 ? 'failovers' : 'crashes']++;
       if (crash.downMs > 0) await clock.advance(FAILOVER_MS);
     }
-    if (crash.downMs > 0) this.lastDownAt = clock.monotonic();
     if (clock.monotonic() < crash.startsAt) return;
     this.#say(`node ${id} is back`);
     this.#crash = undefined;
