@@ -33,7 +33,7 @@ export interface ClockTally {
 }
 
 /**
- * Where no majority agrees, the steady clocks decide, so that a clock which has jumped or started wrong expires nothing.
+ * Where no majority agrees, the steady clocks decide, so one that has jumped or started wrong expires nothing.
  * @returns also the time that a majority of current votes agrees on, if there is one
  */
 export function tallyVotes(votes: readonly ClockVote[]): ClockTally & { readonly agreed?: number } {
