@@ -26,6 +26,10 @@ export class Draft {
   /** The difference from the base, by path. */
   readonly #added = new Map<string, DataFile>();
   readonly #deleted = new Map<string, DataFile>();
+  /** What {@link addAgain} has removed and added: the manifests of the removals, and the files' totals and days. */
+  readonly #removals: Manifest[] = [];
+  #addedAgain: Totals | undefined;
+  readonly #daysAddedAgain = new Set<number>();
 
   private constructor(context: TableContext, folder: TableFolder, base: TableRow, manifests: readonly Manifest[]) {
     this.base = base;
@@ -85,6 +89,18 @@ export class Draft {
       if (file.version === this.#target.version || !this.#deleted.delete(file.path)) this.#added.set(file.path, file);
   }
 
+  /** Removes the files of one of the base's manifests and adds them again, without keeping them in memory. */
+  async addAgain(manifest: Manifest): Promise<void> {
+    const { snapshotId, version } = this.#target;
+    const files = decodeManifest(await this.folder.get(manifest.path), manifest.path);
+    const renewed = files.map((file) => ({ ...file, snapshotId, version }));
+    this.#manifests.delete(manifest);
+    for (const live of await this.#putManifests(renewed, 'live')) this.#manifests.add(live);
+    this.#removals.push(...(await this.#putManifests(files, 'deleted')));
+    this.#addedAgain = totalsOf(files, this.#addedAgain);
+    for (const { day } of files) this.#daysAddedAgain.add(day);
+  }
+
   /** Writes the manifest list, and returns the row to commit. */
   async finish(operation: Snapshot['operation']): Promise<TableRow> {
     const { base, columns, folder } = this;
@@ -96,9 +112,9 @@ export class Draft {
     const { clock } = this.#context;
     const [added, deleted] = [[...this.#added.values()], [...this.#deleted.values()]];
     const list = await this.#putMetadata(encodeManifestList(manifests, this.#target));
-    if (deleted.length > 0) {
+    if (deleted.length > 0 || this.#removals.length > 0) {
       // only readers get this list, because a633bc55 would take the deleted files for live ones
-      const all = [...manifests, ...(await this.#putManifests(deleted, 'deleted'))];
+      const all = [...manifests, ...this.#removals, ...(await this.#putManifests(deleted, 'deleted'))];
       await this.#put(pathWithRole(list, 'changes'), encodeManifestList(all, this.#target));
     }
     const bytes = base.totals.bytes + sumOf(added, 'bytes') - sumOf(deleted, 'bytes');
@@ -115,9 +131,9 @@ export class Draft {
       ...totals,
       parentId: earlier.at(-1)?.id,
       schemaId: columns.schema['schema-id'],
-      added: totalsOf(added),
-      deleted: totalsOf(deleted),
-      changedDays: new Set([...added, ...deleted].map(({ day }) => day)).size,
+      added: totalsOf(added, this.#addedAgain),
+      deleted: totalsOf(deleted, this.#addedAgain),
+      changedDays: new Set([...this.#daysAddedAgain, ...[...added, ...deleted].map(({ day }) => day)]).size,
     };
     // streams stay at the last append, so upkeep alone must not expire it
     const kept = operation === 'append' ? snapshot : (earlier.at(-1) ?? snapshot);
@@ -217,7 +233,8 @@ export function sumOf<Key extends string>(items: readonly Readonly<Record<Key, n
   return items.reduce((sum, item) => sum + item[key], 0);
 }
 
-function totalsOf(files: readonly DataFile[]): Totals | undefined {
-  if (files.length === 0) return undefined;
-  return { rows: sumOf(files, 'rows'), files: files.length, bytes: sumOf(files, 'bytes') };
+function totalsOf(more: readonly DataFile[], before: Totals | undefined): Totals | undefined {
+  if (more.length === 0) return before;
+  const { rows = 0, files = 0, bytes = 0 } = before ?? {};
+  return { rows: rows + sumOf(more, 'rows'), files: files + more.length, bytes: bytes + sumOf(more, 'bytes') };
 }

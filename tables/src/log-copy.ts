@@ -21,7 +21,7 @@ import type { DataFile } from './iceberg/manifest.ts';
 import type { SkipCounts, TableRow } from './table-row.ts';
 import { hasManyManifests } from './upkeep/compact.ts';
 import { byDay, extendBackfill } from './upkeep/merge-backfill.ts';
-import { canChangeColumnsAtOnce, changeColumns } from './upkeep/refresh-entries.ts';
+import { changeColumns, outdatesFiles } from './upkeep/refresh-entries.ts';
 import { settle, type VersionInForce } from './values/version-in-force.ts';
 
 /** A table that is far behind commits after this long, and lets other tables have their turn. */
@@ -127,7 +127,7 @@ export class LogCopy {
     };
     // transaction markers and aborted records advance the positions without a new version
     if (files.length === 0) return { ...base, ...progress };
-    this.mustRepeat = !this.#plan.isRepeated && canChangeColumnsAtOnce(draft);
+    this.mustRepeat = !this.#plan.isRepeated && outdatesFiles(draft);
     if (this.mustRepeat) return await changeColumns(draft);
     await draft.add(files.sort(byDay));
     const backfill = extendBackfill(base.backfill, files, clock.wall());

@@ -1,7 +1,7 @@
 import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
-import { sumOf } from '../src/draft.ts';
+import { Draft, sumOf } from '../src/draft.ts';
 import { TableFolder } from '../src/folder.ts';
 import { AvroFile } from '../src/iceberg/avro-file.ts';
 import { encodeCounts } from '../src/iceberg/counts.ts';
@@ -139,6 +139,29 @@ test.each(['this release', 'a633bc55'])(
     expect((await rowOf(world)).row.totals.bytes).toBe(sumOf(store.plan('t').files, 'bytes'));
   },
 );
+
+test('the columns of a table with 20,500 files change in one commit', async () => {
+  const world = await openWorld();
+  const { store, clock, meta } = world;
+  await world.create('t');
+  const first = await world.start();
+  await commitOne(world);
+  await Promise.all([first.close(), clock.advance(1000)]);
+  const { key, row } = await rowOf(world);
+  const draft = await Draft.open(world, new TableFolder(store, row, new AbortController().signal), row);
+  const [file] = store.plan('t').files;
+  await draft.add(Array.from({ length: 20_499 }, (_, at) => ({ ...file, path: `data/${at}`, bytes: 2 ** 30 })));
+  await meta.commit({ id: 'large', puts: [{ key, value: tableCodec.encode(await draft.finish('append')) }] });
+  const columns = { ...row.columns, schema: TYPED };
+  await world.start({
+    encoder: { ...jsonEncoder(), encode: (request) => jsonEncoder().encode({ ...request, columns }) },
+  });
+  await commitOne(world);
+  const snapshot = store.metadata('t').snapshots.find((one) => one['schema-id'] === 1);
+  expect(snapshot.summary).toMatchObject({ 'added-data-files': '20500', 'deleted-data-files': '20500' });
+  const { files } = store.plan('t', snapshot);
+  expect(files.filter(({ snapshotId }) => snapshotId === snapshot['snapshot-id']).length).toBe(20_500);
+}, 60_000);
 
 test.each([
   ['a table without `data`', BASE_COLUMNS.schema, { id: 1, nulls: 0 }, 3],

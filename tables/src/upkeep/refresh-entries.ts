@@ -13,17 +13,14 @@ import type { TableHead, TableRow } from '../table-row.ts';
 /** New records wait during a step, so it ends at either limit. */
 const MAX_STEP_MS = 2000;
 const MAX_FILES_PER_STEP = 100;
-/** A draft keeps the entries that it changes in memory. A larger table is refreshed in steps. */
-const MAX_FILES_AT_ONCE = 20_000;
 
 export function mayNeedRefresh({ version, countedVersion = 0 }: TableHead): boolean {
   return countedVersion !== version;
 }
 
-/** True if the draft has new columns, and one commit can add all older files again. */
-export function canChangeColumnsAtOnce({ base, columns }: Draft): boolean {
-  const { files } = base.totals;
-  return columns.schema['schema-id'] !== base.columns.schema['schema-id'] && files > 0 && files <= MAX_FILES_AT_ONCE;
+/** True if the draft has new columns, and the table has files with the earlier ones. */
+export function outdatesFiles({ base, columns }: Draft): boolean {
+  return columns.schema['schema-id'] !== base.columns.schema['schema-id'] && base.totals.files > 0;
 }
 
 /**
@@ -32,8 +29,7 @@ export function canChangeColumnsAtOnce({ base, columns }: Draft): boolean {
  */
 export async function changeColumns(draft: Draft): Promise<TableRow> {
   await draft.discard();
-  for (const manifest of draft.manifests)
-    await draft.add((await draft.take(manifest)).map((file) => draft.withCurrentSchema(file)));
+  for (const manifest of draft.manifests) await draft.addAgain(manifest);
   return await draft.finish('replace');
 }
 
