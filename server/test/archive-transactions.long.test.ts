@@ -17,9 +17,12 @@ test('a Kafka consumer does not see a transaction that was archived in only one 
   await old.storage.createTopic('local');
   for (const [name, after] of Object.entries({ slow: 3_600_000, fast: 1, also: 1 }))
     await old.storage.createTopic(name, { overrides: { shards: 1, archive: { to: 'lake', after, keepLocal: 0 } } });
+  await old.storage.createTopic('late', { overrides: { shards: 1 } });
   const producer = clientOf(old).producer({ transactionalId: 'tx', maxInFlightRequests: 1 });
   await producer.connect();
   for (const [value, topics] of Object.entries({
+    unlinked: ['late'],
+    alone: ['fast', 'local'],
     whole: ['fast', 'also', 'local'],
     partial: ['fast', 'slow'],
     later: ['fast', 'also'],
@@ -29,6 +32,8 @@ test('a Kafka consumer does not see a transaction that was archived in only one 
     await transaction.commit();
   }
   await producer.disconnect();
+  await old.storage.alterTopic('late', { archive: { to: 'lake', after: 1, keepLocal: 0 } });
+  await expect.poll(async () => (await archive('cat late')).out, POLL_OPTIONS).toContain('unlinked');
   for (const topic of ['fast', 'also']) {
     await append(old, topic, ['plain']);
     await expect.poll(async () => (await archive(`cat ${topic}`)).out, POLL_OPTIONS).toContain('later\nplain');
@@ -45,6 +50,7 @@ test('a Kafka consumer does not see a transaction that was archived in only one 
   } finally {
     await consumer.disconnect();
   }
-  expect(seen).toEqual({ fast: ['whole', 'plain'], also: ['whole', 'plain'] });
-  expect(out).toContain('Topic fast has Kafka transactions that are hidden');
+  expect(seen).toEqual({ fast: ['alone', 'whole', 'plain'], also: ['whole', 'plain'] });
+  expect(out).toMatch(/HIDDEN FROM\nalso +0 +2\nfast +0 +4\n/);
+  expect(out).toMatch(/may be incomplete.*\n.*END\nlate +0 +0 +2\n/);
 });

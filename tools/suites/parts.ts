@@ -45,7 +45,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   upgrade: {
     what: 'a rolling upgrade under load loses nothing, nor does a rollback',
     needs: ['commands kcat', 'release 015ad3f6', 'release a633bc55', 'kafka-python'],
-    run: 'node test/upgrade/fence.ts && node test/upgrade/internal-shards.ts && node test/upgrade/disposable.ts && node test/upgrade/direct-writes.ts && node test/upgrade/members.ts && node test/upgrade/run.ts && node test/upgrade/with-features.ts',
+    run: 'node test/upgrade/fence.ts && node test/upgrade/internal-shards.ts && node test/upgrade/disposable.ts && node test/upgrade/direct-writes.ts && node test/upgrade/markers.ts && node test/upgrade/members.ts && node test/upgrade/run.ts && node test/upgrade/with-features.ts',
   },
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',

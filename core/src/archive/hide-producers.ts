@@ -1,13 +1,8 @@
-import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
+import { isControl, isTransactional } from '../batch/header.ts';
 import type { BegunTransaction } from '../transactions/aborted.ts';
 import { endingOf } from '../transactions/control-batch.ts';
 import type { ArchivedSegment } from './manifest.ts';
-
-/** Visits each batch of a segment. @returns false if damage ended the scan early */
-export type ScanSegment = (
-  segment: ArchivedSegment,
-  visit: (header: BatchHeader, bytes: Uint8Array, at: number) => void,
-) => Promise<boolean>;
+import type { SegmentScanner } from './segment-scanner.ts';
 
 /**
  * Lists all transactions of some producers as aborted, each from its offset in `starts` on. A Kafka client ignores
@@ -17,7 +12,7 @@ export type ScanSegment = (
 export async function hideProducers(
   all: readonly ArchivedSegment[],
   starts: ReadonlyMap<number, number>,
-  scan: ScanSegment,
+  scanner: SegmentScanner,
 ): Promise<{ segments: ArchivedSegment[]; from: number } | undefined> {
   const from = [...starts.values()].reduce((a, b) => Math.min(a, b));
   const isKept = ({ producerId, first }: BegunTransaction): boolean =>
@@ -27,7 +22,7 @@ export async function hideProducers(
   for (const segment of all.slice(segments.length)) {
     if (segment.base !== segments.at(-1)?.end) open.clear();
     const aborted = segment.aborted?.filter(isKept) ?? [];
-    const isIntact = await scan(segment, (header, bytes, at) => {
+    const isIntact = await scanner.scan(segment, (header, bytes, at) => {
       const { producerId, baseOffset } = header;
       if (!isTransactional(header) || isKept({ producerId, first: baseOffset })) return;
       const first = open.get(producerId);

@@ -6,7 +6,6 @@
  */
 
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
-import { forEachBatch } from '../batch/check.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -22,14 +21,12 @@ import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
-import type { ScanSegment } from './hide-producers.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
 import { hidePartialTransactions } from './partial-transactions.ts';
-import { archivedBatches } from './read-segments.ts';
 import {
   RESTORE_MARKER_KEY,
   type RestoreMarker,
@@ -37,6 +34,7 @@ import {
   restoreUnfinishedError,
 } from './restore-marker.ts';
 import { type RestoredChain, restoredChain } from './restored-chain.ts';
+import { SegmentScanner } from './segment-scanner.ts';
 import { compareObjects, type OrphanObject } from './verify.ts';
 
 export interface RestoreOptions {
@@ -81,7 +79,7 @@ export interface RestoreReport {
   readonly topics: readonly RestoredTopic[];
   /** With `erasesUnlisted`: how many objects will be deleted. An engine may not support this. */
   readonly discarded?: number;
-  /** The ids of the segments that are too damaged to be checked for partial transactions, if any. */
+  /** The ids of the segments that could not be read to check for partial transactions, if any. */
   readonly unchecked?: readonly string[];
 }
 
@@ -108,6 +106,8 @@ export interface RestoredShard {
   readonly holes: readonly { readonly base: number; readonly end: number }[];
   /** The offset from which the transactions of some producers are hidden, because one was archived only in part. */
   readonly hiddenFrom?: number;
+  /** Covers the visible Kafka transactions that the archive does not show to be whole. */
+  readonly unverified?: { readonly base: number; readonly end: number };
 }
 
 type Tier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
@@ -149,9 +149,9 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
   options.missing?.(missingRanges(tiers, lost));
   const tierOf = tierLookup(tiers);
   const joined = joinTiers(tiers, ({ id }) => !lost.has(id));
-  const unchecked = new Set<string>();
+  const scanner = new SegmentScanner((segment) => tierOf(segment).reader);
   const archived = joined.map(({ topic }) => topic);
-  const hidden = await hidePartialTransactions(archived, scanner(tierOf, unchecked), options.clock);
+  const hidden = await hidePartialTransactions(archived, scanner, options.clock);
   // a later restore must not take the transactions of a new producer for those of an old one
   if (hidden.maxProducerId >= 0) await skipProducerIds(meta, random, hidden.maxProducerId + 1);
   const topics: RestoredTopic[] = [];
@@ -161,10 +161,10 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     const settings = settingsFor(topic, newest.instance, options);
     const chains = Array.from({ length: topic.shardCount }, (_, shard) => {
       const found = topic.shards.find((candidate) => candidate.shard === shard);
-      const change = found && hidden.shards.get(found);
-      const whole = found && { ...found, segments: (change ?? found).segments };
+      const { segments, ...findings } = (found && hidden.shards.get(found)) ?? { segments: [] };
+      const whole = found && { ...found, segments };
       const chain = restoredChain(whole, { topicId: topic.id, shard, elapsedMs, engine: settings.engine, tierOf });
-      return { ...chain, ...(change && { hiddenFrom: change.from }) };
+      return { ...chain, ...findings };
     });
     const changed = changedSettings(topic.settings, settings);
     const followsDefault = followsDefaultEngine(topic, options);
@@ -190,7 +190,7 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
   return {
     topics,
     ...(options.erasesUnlisted === true && { discarded }),
-    ...(unchecked.size > 0 && { unchecked: [...unchecked] }),
+    ...(scanner.unchecked.size > 0 && { unchecked: [...scanner.unchecked] }),
   };
 }
 
@@ -291,20 +291,6 @@ async function adoptAll(
   return incarnation;
 }
 
-/** A damaged segment does not stop the restore, but is added to `unchecked`. */
-function scanner(tierOf: (segment: ArchivedSegment) => Tier, unchecked: Set<string>): ScanSegment {
-  return async (segment, visit) => {
-    try {
-      for await (const chunk of archivedBatches(tierOf(segment).reader, [segment], 0))
-        forEachBatch(chunk, (header, at) => visit(header, chunk, at));
-    } catch (error) {
-      if (!isStorageError(error, 'CORRUPT')) throw error;
-      unchecked.add(segment.id);
-    }
-    return !unchecked.has(segment.id);
-  };
-}
-
 /** Makes the next manifest's number higher than that of any document in the store, finished or not. */
 async function putManifestRow(
   { meta, random, reader, manifest, instance }: RestoreOptions,
@@ -397,7 +383,7 @@ function settingsFor({ id, settings }: ArchivedTopic, newest: string, options: R
 }
 
 function reportOf(
-  { head, rows, hiddenFrom }: RestoredChain & Pick<RestoredShard, 'hiddenFrom'>,
+  { head, rows, ...findings }: RestoredChain & Pick<RestoredShard, 'hiddenFrom' | 'unverified'>,
   shard: number,
 ): RestoredShard {
   const sealedRows = rows.filter(({ state }) => state === 'SEALED');
@@ -408,6 +394,6 @@ function reportOf(
     segments: sealedRows.length,
     bytes: sealedRows.reduce((sum, row) => sum + row.bytes, 0),
     holes: rows.filter(({ state }) => state === 'LOST').map(({ base, end }) => ({ base, end })),
-    ...(hiddenFrom !== undefined && { hiddenFrom }),
+    ...findings,
   };
 }

@@ -50,18 +50,17 @@ export interface EndedBy extends Partial<Pick<LinkedCommit, 'first' | 'links'>> 
 }
 
 export function encodeEnd(end: EndedBy, timestamp: number): Uint8Array {
-  const { producerId, producerEpoch, ending, transaction, first = 0, links = [] } = end;
+  const { producerId, producerEpoch, ending, transaction, first = 0, links } = end;
   const key = Buffer.alloc(4);
   key.writeInt16BE(ending === 'commit' ? COMMIT : ABORT, 2);
   const producer = { id: producerId, epoch: producerEpoch, sequence: -1 };
   const headers = transaction === undefined ? [] : [{ key: NUMBER_HEADER, value: Buffer.from(String(transaction)) }];
-  if (links.length > 0) {
+  if (links !== undefined)
+    headers.push({ key: FIRST_HEADER, value: Buffer.from(String(first).padStart(FIRST_DIGITS, '0')) });
+  if (links !== undefined && links.length > 0) {
     const stored: StoredLinks = {};
     for (const link of links) stored[link.topicId] = [...(stored[link.topicId] ?? []), [link.shard, link.end]];
-    headers.push(
-      { key: FIRST_HEADER, value: Buffer.from(String(first).padStart(FIRST_DIGITS, '0')) },
-      { key: LINKS_HEADER, value: Buffer.from(JSON.stringify(stored)) },
-    );
+    headers.push({ key: LINKS_HEADER, value: Buffer.from(JSON.stringify(stored)) });
   }
   return encodeBatch([{ timestamp, key, value: Buffer.alloc(6), headers }], {
     producer,
@@ -87,6 +86,12 @@ export function transactionOf(bytes: Uint8Array, at: number): number {
   return Number.isSafeInteger(number) ? number : 0;
 }
 
+/** Undefined if the marker at `at` does not say which archived shards its transaction had. */
+export function firstOffsetOf(bytes: Uint8Array, at: number): number | undefined {
+  const digits = textOf(bytes, at, FIRST_HEADER);
+  return digits === '' ? undefined : Number(digits);
+}
+
 export function hasLinks(header: BatchHeader, bytes: Uint8Array, at: number): boolean {
   return isControl(header) && isTransactional(header) && textOf(bytes, at, LINKS_HEADER) !== '';
 }
@@ -99,7 +104,7 @@ export function linkedCommitOf(header: BatchHeader, bytes: Uint8Array, at: numbe
     producerId: header.producerId,
     transaction: transactionOf(bytes, at),
     timestamp: header.maxTimestamp,
-    first: Number(textOf(bytes, at, FIRST_HEADER)),
+    first: firstOffsetOf(bytes, at) ?? 0,
     links: Object.entries(stored).flatMap(([topicId, ends]) => ends.map(([shard, end]) => ({ topicId, shard, end }))),
   };
 }

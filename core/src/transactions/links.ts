@@ -9,14 +9,15 @@ import type { Clock } from '../world.ts';
 import { type Link, UNKNOWN_END } from './control-batch.ts';
 
 /** One would do, but retention and compaction remove markers. */
-const NEXT_SHARDS = 16;
+export const NEXT_SHARDS = 16;
 /** A topic's last marker also names the next topics, so that the ring survives if some are not restored. */
 const NEXT_TOPICS = 100;
 /** How long an unavailable shard may delay the markers of the others. */
 const OFFSETS_TIMEOUT_MS = 1000;
 const OFFSETS_CONCURRENCY = 256;
 
-export type LinksOf = (topicId: string, shard: number) => readonly Link[];
+/** Undefined for a shard that is not archived, and empty for the only one that is. */
+export type LinksOf = (topicId: string, shard: number) => readonly Link[] | undefined;
 
 /** Call this once the commit is decided. It asks no shard unless at least two of them are archived. */
 export async function linkParticipants(
@@ -30,7 +31,7 @@ export async function linkParticipants(
     if (topic !== undefined && storage.isArchived?.(topic) !== true) return [];
     return shards.map((shard) => ({ topicId, topic, shard }));
   });
-  if (archived.length < 2) return () => [];
+  if (archived.length < 2) return linksIn(archived.map(({ topicId, shard }) => ({ topicId, shard, end: UNKNOWN_END })));
   const ring = await new Pace(clock).map(
     archived,
     async ({ topicId, topic, shard }): Promise<Link> => {
@@ -57,7 +58,7 @@ function linksIn(ring: readonly Link[]): LinksOf {
   const topicPositions = new Map(firsts.map(({ topicId }, at) => [topicId, at]));
   return (topicId, shard) => {
     const at = positions.get(`${topicId}/${shard}`);
-    if (at === undefined) return [];
+    if (at === undefined) return undefined;
     const isLast = topicId !== ring[at + 1]?.topicId;
     const topics = isLast ? following(firsts, topicPositions.get(topicId) ?? 0, NEXT_TOPICS) : [];
     return [...new Set([...following(ring, at, NEXT_SHARDS), ...topics])].filter((link) => link !== ring[at]);

@@ -1,4 +1,4 @@
-import { encodeBatch, restoreArchive, systemClock, systemRandom } from '@robustmq/core';
+import { encodeBatch, restoreArchive, StorageError, systemClock, systemRandom } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { encodeEnd } from '../../src/transactions/control-batch.ts';
@@ -71,21 +71,30 @@ async function archiveAll() {
   await expect.poll(listed, { timeout: 60_000 }).toBe(total);
 }
 
-/** @returns the keys that a Kafka consumer reads afterwards */
-async function restore(manifest, names) {
+/** @returns the keys that a Kafka consumer reads afterwards, and the reported offsets by shard */
+async function restore(manifest, names, damaged = []) {
   await world.loseAllButArchive();
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
-  await restoreArchive({ ...options, meta: world.meta, reader: await world.archive(), manifest, instance: 'cold' });
+  const archive = await world.archive();
+  const openReader = (place) =>
+    damaged.includes(place) ? Promise.reject(new StorageError('CORRUPT', 'damaged')) : archive.openReader(place);
+  const reader = new Proxy(archive, {
+    get: (target, name) => (name === 'openReader' ? openReader : (target[name]?.bind?.(target) ?? target[name])),
+  });
+  const { topics } = await restoreArchive({ ...options, meta: world.meta, reader, manifest, instance: 'cold' });
+  const unverified = {};
+  for (const { name, shards } of topics)
+    for (const one of shards) if (one.unverified) unverified[`${name}/${one.shard}`] = one.unverified;
   await world.start();
   const keys = new Set();
   for (const name of names)
     for (const key of (await consume(shardOf(name), (await shardOf(name).offsets()).logStart)).newest.keys())
       keys.add(key);
-  return keys;
+  return { keys, unverified };
 }
 
 it.each([1, 2])(
-  'restores each transaction whole or not at all, wherever the archives end (seed %i)',
+  'restores each transaction whole or not at all, wherever the archives end, and reports it at gaps and damage (seed %i)',
   async (seed) => {
     const random = new SeededRandom(seed);
     const below = (bound) => Number.parseInt(random.uuid().slice(0, 8), 16) % bound;
@@ -118,7 +127,7 @@ it.each([1, 2])(
       const topics = full.topics
         .filter(({ name }) => name !== skipped)
         .map((topic) => ({ ...topic, shards: topic.shards.map((shard) => cut(topic.name, shard)) }));
-      const keys = await restore({ ...full, topics }, kept.keys());
+      const { keys } = await restore({ ...full, topics }, kept.keys());
 
       const cutProducers = new Set();
       for (const { id, number, outcome, offsets, ends } of transactions) {
@@ -132,33 +141,91 @@ it.each([1, 2])(
       expect(await world.node.storage.allocateProducerId()).toBeGreaterThan(0);
     }
     expect(Math.min(seen.whole, seen.hidden)).toBeGreaterThan(20);
+
+    expect((await restore(full, [])).unverified).toEqual({});
+    let partial = 0;
+    for (let round = 0; round < 12; round++) {
+      const damaged = [];
+      const harm = (segment) => {
+        if (below(12) > 0) return segment;
+        if (round % 2 === 0) return [];
+        damaged.push(segment.place);
+        return segment;
+      };
+      const cut = (shard) => ({ ...shard, segments: shard.shard < 2 ? shard.segments.flatMap(harm) : shard.segments });
+      const topics = full.topics.map((topic) => ({ ...topic, shards: topic.shards.map(cut) }));
+      if (round % 2 === 1) topics[2].shards[0].segments.splice(-3);
+      const { keys, unverified } = await restore({ ...full, topics }, SHARDS, damaged);
+      for (const { number, offsets, outcome } of transactions) {
+        const visible = [...offsets].filter(([name]) => keys.has(`${number} ${name}`));
+        if (outcome === 'commit' && visible.length === offsets.size) continue;
+        partial += visible.length;
+        const silent = visible.filter(([name, at]) => !(unverified[name]?.base <= at && at < unverified[name].end));
+        expect(silent, `gaps or damage: round ${round}, transaction ${number}`).toEqual([]);
+      }
+    }
+    expect(partial).toBeGreaterThan(10);
   },
   120_000,
 );
 
-it.each([
-  ['hides', 'lost', 0, []],
-  ['keeps', 'archived', undefined, ['a/0', 'b/0']],
-])('%s a transaction whose shard did not answer and is %s', async (_, __, segmentsOfB, expected) => {
+/** Archives one transaction, between two segments of plain records. @returns the manifest */
+async function archiveOne(names, linksOf) {
   world = await ShelfWorld.open();
   for (const [name, shards] of Object.entries(TOPICS))
-    await world.node.storage.createTopic(name, { overrides: { shards } });
-  for (const [name, other] of [
-    ['a/0', 'b'],
-    ['b/0', 'a'],
-  ]) {
-    const key = Buffer.from(name);
-    const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
-    await shardOf(name).append([encodeBatch([{ timestamp: 1, key, value: key }], options)]);
-    const links = [{ topicId: topicOf(other).id, shard: 0, end: -1 }];
+    await world.node.storage.createTopic(name, { overrides: { shards, segment: { bytes: 1024 } } });
+  const append = async (name, key, options) => {
+    const record = { timestamp: 1, key: Buffer.from(key), value: Buffer.alloc(600) };
+    await shardOf(name).append([encodeBatch([record], options)]);
+  };
+  for (const name of names) {
+    await append(name, 'plain');
+    await shardOf(name).log.rollNow();
+    await append(name, name, { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true });
+    const links = linksOf(name);
     await shardOf(name).endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1, links });
+    await shardOf(name).log.rollNow();
+    await append(name, 'plain');
   }
   await archiveAll();
   await world.stop();
-  const manifest = await world.manifest();
+  return world.manifest();
+}
+
+const PAIR = ['a/0', 'b/0'];
+const REPORTED = { 'a/0': { base: 1, end: 3 } };
+const linkTo = (name, end) => ({ topicId: topicOf(name).id, shard: Number(name.slice(2)), end });
+
+it.each([
+  ['hides', 'is lost', () => ({ segments: [] }), [], {}],
+  ['keeps', 'is archived', () => ({}), PAIR, {}],
+  ['hides', 'has a fast clock', ([first]) => ({ segments: [{ ...first, appendMaxTs: Date.now() + 60_000 }] }), [], {}],
+  ['reports', 'was emptied by retention', () => ({ segments: [], logStart: 1 }), ['a/0'], REPORTED],
+])('%s a transaction whose shard did not answer and %s', async (_, __, change, visible, unverified) => {
+  const manifest = await archiveOne(PAIR, (name) => [linkTo(name === 'a/0' ? 'b/0' : 'a/0', -1)]);
   const [b] = manifest.topics[1].shards;
-  b.segments = b.segments.slice(0, segmentsOfB);
-  expect([...(await restore(manifest, ['a/0', 'b/0']))]).toEqual(expected);
+  Object.assign(b, change(b.segments));
+  expect(await restore(manifest, PAIR)).toEqual({ keys: new Set(['plain', ...visible]), unverified });
+});
+
+it.each([
+  ['reports a transaction that 0.1.0 committed', () => undefined, REPORTED],
+  ['reports a transaction that 0.1.0 archived', () => [linkTo('b/0', 1)], REPORTED],
+  ['does not report a transaction with one archived shard', () => [], {}],
+])('%s', async (_, linksOf, unverified) => {
+  const manifest = await archiveOne(['a/0'], linksOf);
+  for (const segment of manifest.topics[0].shards[0].segments) delete segment.linked;
+  expect((await restore(manifest, [])).unverified).toEqual(unverified);
+});
+
+it('reports a transaction if no remaining marker names its lost shard', async () => {
+  const ring = SHARDS.slice(0, 18);
+  const manifest = await archiveOne(ring, (name) =>
+    Array.from({ length: 16 }, (_, at) => linkTo(ring[(ring.indexOf(name) + at + 1) % 18], 2)),
+  );
+  for (const shard of manifest.topics[0].shards.slice(1, 18))
+    Object.assign(shard, { segments: [], logStart: shard.shard === 17 ? 0 : 4 });
+  expect(await restore(manifest, ring)).toEqual({ keys: new Set(['plain', 'a/0']), unverified: REPORTED });
 });
 
 function storageWith(offsets) {

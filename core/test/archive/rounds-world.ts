@@ -44,7 +44,11 @@ export class RoundsWorld {
     readManifest: async (number) => this.documents.get(number) ?? Promise.reject(new Error(`no document ${number}`)),
     objectOf: ({ id }) => id,
     objects: () => [...this.rows.keys()].map((name) => ({ name, bytes: 1, putAt: 0 })),
-    openReader: ({ id }) => Promise.reject(new Error(`${id} is listed, but was deleted`)),
+    openReader: async ({ id }) => {
+      if (!this.rows.has(id)) throw new Error(`${id} is listed, but was deleted`);
+      const [{ row }, bytes] = [this.rows.get(id), new Uint8Array(0)];
+      return { offsets: () => row, state: () => bytes, read: () => ({ bytes, next: row.end }), close() {} };
+    },
     adopt: async () => ({ incarnation: 'i' }),
   };
 

@@ -125,8 +125,8 @@ export class TransactionHost {
     const { producerId, producerEpoch, number } = transaction;
     const topic = storage.topicById(topicId);
     const links = linksOf(topicId, index);
-    const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number, links };
-    if (topic !== undefined) await storage.shard(topic, index).endTransaction(end);
+    const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number };
+    if (topic !== undefined) await storage.shard(topic, index).endTransaction({ ...end, ...(links && { links }) });
     else if ((await storage.isDeleted?.(topicId)) === false)
       throw new StorageError('TOPIC_UNKNOWN', `this node does not know topic ${topicId} yet`);
   }

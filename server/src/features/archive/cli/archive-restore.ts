@@ -27,7 +27,7 @@ import {
   withStores,
 } from './archive-store.ts';
 import { Orphans } from './orphans.ts';
-import { changedText, type LateAppends, missingText, unsealedAdvice } from './restore-text.ts';
+import { changedText, type LateAppends, missingText, transactionsText, unsealedAdvice } from './restore-text.ts';
 
 export const archiveRestore: Command = {
   name: 'archive restore',
@@ -120,22 +120,6 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
       `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
   );
-}
-
-function transactionsText(topics: RestoreReport['topics'], unchecked: readonly string[] = []): string {
-  const names = topics
-    .filter(({ shards }) => shards.some(({ hiddenFrom }) => hiddenFrom !== undefined))
-    .map(({ name }) => name);
-  return [
-    ...names.map(
-      (name) =>
-        `Topic ${name} has Kafka transactions that are hidden, because they or earlier ones of their producers were archived only in part. Read them with isolation.level=read_uncommitted.\n`,
-    ),
-    ...unchecked.map(
-      (id) => `Segment ${id} is damaged, so its shard's transactions may be incomplete. Run: archive verify\n`,
-    ),
-    'The last Kafka transactions may be incomplete if release 0.1.0 committed them, or if their topics had no archive at that time.\n',
-  ].join('');
 }
 
 async function restore(

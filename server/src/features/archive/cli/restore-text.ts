@@ -1,6 +1,6 @@
 /** Describes what an archive or a restore lacks, and how to get it. */
 
-import type { ArchiveManifest } from '@robustmq/core';
+import type { ArchiveManifest, RestoredTopic } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { ChangedSetting, MissingRange } from '@robustmq/core/internal';
 import { roughSize } from '../../../cli/progress.ts';
@@ -46,6 +46,28 @@ function sourceOf({ lostFrom, unsealedIn }: MissingRange): string {
   if (unsealedIn !== undefined) return `an open segment in ${unsealedIn}`;
   if (lostFrom === undefined) return 'a disk of the old cluster, a skipped store or a snapshot';
   return `an earlier version or a backup of ${lostFrom.object} in ${lostFrom.instance}`;
+}
+
+export function transactionsText(topics: readonly RestoredTopic[], unchecked: readonly string[] = []): string {
+  const shards = topics.flatMap(({ name, shards }) => shards.map((shard) => ({ name, ...shard })));
+  const hidden = shards.flatMap(({ name, shard, hiddenFrom: from }) =>
+    from === undefined ? [] : [[name, shard, from]],
+  );
+  const unverified = shards.flatMap(({ name, shard, unverified: one }) =>
+    one ? [[name, shard, one.base, one.end]] : [],
+  );
+  return [
+    hidden.length > 0
+      ? `Kafka transactions that were archived only in part are hidden, and so are the later ones of their producers. Read them with isolation.level=read_uncommitted:\n${table(['TOPIC', 'SHARD', 'HIDDEN FROM'], hidden)}`
+      : '',
+    unverified.length > 0
+      ? `Kafka transactions at these offsets are visible, but may be incomplete. Compare them with their source:\n${table(['TOPIC', 'SHARD', 'BASE', 'END'], unverified)}`
+      : '',
+    ...unchecked.map(
+      (id) => `Segment ${id} cannot be read, so its transactions were not checked. Run: archive verify\n`,
+    ),
+    'A Kafka transaction may also lack its records in a topic that had no archive when it was committed.\n',
+  ].join('');
 }
 
 /** Has one row for all topics with the same change. */

@@ -1,0 +1,57 @@
+import { forEachBatch } from '../batch/check.ts';
+import type { BatchHeader } from '../batch/header.ts';
+import type { ArchiveReader } from '../engine.ts';
+import { isStorageError } from '../errors.ts';
+import { ShardState } from '../producer-state/shard-state.ts';
+import type { ArchivedSegment } from './manifest.ts';
+import { archivedBatches } from './read-segments.ts';
+
+/** Reads segments for a restore, which a damaged segment must not stop. */
+export class SegmentScanner {
+  /** The ids of the segments that could not be read. */
+  readonly unchecked: Set<string> = new Set();
+  readonly #readerOf: (segment: ArchivedSegment) => ArchiveReader;
+
+  constructor(readerOf: (segment: ArchivedSegment) => ArchiveReader) {
+    this.#readerOf = readerOf;
+  }
+
+  /** Visits each batch. @returns false if the segment cannot be read to its end */
+  scan(
+    segment: ArchivedSegment,
+    visit: (header: BatchHeader, bytes: Uint8Array, at: number) => void,
+  ): Promise<boolean> {
+    return this.#unlessUnreadable(segment, async (reader) => {
+      for await (const chunk of archivedBatches(reader, [segment], 0))
+        forEachBatch(chunk, (header, at) => visit(header, chunk, at));
+      return true;
+    });
+  }
+
+  /** Whether the shard still remembered a Kafka transaction when the segment began. */
+  followsTransactions(segment: ArchivedSegment): Promise<boolean> {
+    return this.#unlessUnreadable(segment, async (reader) => {
+      const opened = await reader.openReader(segment.place);
+      try {
+        return ShardState.decode(await opened.state(), segment.id).producers.encodeEndedTransactions().length > 0;
+      } finally {
+        await opened.close();
+      }
+    });
+  }
+
+  async #unlessUnreadable(
+    segment: ArchivedSegment,
+    read: (reader: ArchiveReader) => Promise<boolean>,
+  ): Promise<boolean> {
+    try {
+      return await read(this.#readerOf(segment));
+    } catch (error) {
+      if (!isStorageError(error)) throw error;
+      // a restore can do without a segment that has no links, such as one in an offline storage class
+      if (error.code !== 'CORRUPT' && (segment.linked || error.retryable)) throw error;
+      this.unchecked.add(segment.id);
+      return false;
+    }
+  }
+}
