@@ -59,6 +59,7 @@ import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
+import { reservedNameRefusal } from './topics/reserved-names.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { TopicTable } from './topics/table.ts';
@@ -242,6 +243,8 @@ class NodeStorage implements InternalStorage {
   }
 
   async ensureTopic(name: string): Promise<Topic> {
+    const reserved = reservedNameRefusal(this, name);
+    if (reserved !== undefined) throw reserved;
     return this.#waitForOwners(await this.#changes.ensure(name));
   }
 

@@ -45,6 +45,7 @@ function sourceTable(sources: readonly SourceJson[]): View {
           error,
           groupsError,
           schemas?.error,
+          ...(schemas?.ambiguousIds ?? []).map((id) => `The ID ${id} belongs to another schema here`),
           ...skipped.map(({ topic, reason }) => `Topic ${topic} is not mirrored: ${reason}`),
           ...(schemas?.refused ?? []).map(({ subject, reason }) => `Subject ${subject} lacks ${reason}`),
         ]),

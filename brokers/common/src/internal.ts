@@ -66,8 +66,10 @@ export { capMessageBytes, requestedMessageBytes } from './requested-message-limi
 export { retryUntil } from './retry-until.ts';
 export { frameOf } from './schemas/framing.ts';
 export type { ImportedVersion } from './schemas/import.ts';
+export { type InternalCatalog, type InternalRegistry, internalRegistry } from './schemas/internals.ts';
 export type { DecodedPayload, EncodedPayload } from './schemas/record-decoder.ts';
-export { REGISTRY_MODES, type RegistryMode } from './schemas/schema.ts';
+export { REGISTRY_MODES, type RegistryMode, type SchemaRow } from './schemas/schema.ts';
+export type { WantedSchemas } from './schemas/source-ids.ts';
 export { subjectOf, tableSubjectOf } from './schemas/topic-subjects.ts';
 export { countLostSchemas } from './schemas/used-schemas.ts';
 export { CoordinatorHost } from './state/coordinator-host.ts';

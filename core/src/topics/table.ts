@@ -15,7 +15,7 @@ import { resolveMirror } from '../mirror/settings.ts';
 import type { MirrorRow, Promoted } from '../mirror/state.ts';
 import { isInternal } from './internal.ts';
 import type { PolicyWithHolds, TopicPolicy } from './policy.ts';
-import { mergeOverrides, resolveSettings } from './settings.ts';
+import { mergeOverrides, resolveSettings, valueAt } from './settings.ts';
 import { instancesOf } from './tiers.ts';
 
 export interface TopicRow {
@@ -60,13 +60,16 @@ export function topicOf(row: TopicRow, policy: PolicyWithHolds): Topic {
   const overrides = mirror === undefined ? row.overrides : mergeOverrides(mirror.taken, row.overrides);
   const { settings, origins } = resolveSettings(name, overrides, policy);
   const { annotations } = overrides;
+  const taken = mirror && Object.keys(origins).filter((path) => valueAt(mirror.taken, path) !== undefined);
   return {
     id,
     name,
     shards,
     internal: isInternal(name),
     settings: { ...settings, shards },
-    origins,
+    origins: taken
+      ? { ...origins, ...Object.fromEntries(taken.map((path) => [path, `source ${mirror.source}`])) }
+      : origins,
     // merged annotations contain no null
     ...(annotations !== undefined && { annotations: annotations as Record<string, string> }),
     ...(mirror && { mirror }),

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { urlOf } from '../node-fixture.ts';
-import { following, startSite } from './site.ts';
+import { following, PASSWORD, startSite } from './site.ts';
 
 const poll = (read) => expect.poll(read, { timeout: 60_000 });
 
@@ -80,4 +80,33 @@ test('a standby of all topics leaves out the internal ones, and takes over when 
   await standby.run('schema mode --set readwrite');
   await standby.run('pub orders two');
   expect(await standby.http('POST', '/subjects/orders-value/versions', { schema: '"long"' })).toEqual({ id: 2 });
+});
+
+test('a description tells the settings of the source from those of the topic', async () => {
+  const { copy } = await startMirrored();
+  const taken = await copy.run('topic describe orders');
+  expect(taken).toMatch(/^retention\.ms .* source old$/m);
+  expect(taken).toContain('no retention of its own');
+  await copy.run('topic alter orders --retention 30d');
+  const own = await copy.run('topic describe orders');
+  expect(own).toMatch(/^retention\.ms .* topic$/m);
+  expect(own).not.toContain('no retention of its own');
+});
+
+test('status and promote say that a source may hide groups, unless all are named and visible', async () => {
+  const source = await startSite();
+  await source.run('pub orders one');
+  await source.addUser('mirror', 'all topic orders', 'describe group shown');
+  const login = `sasl=${JSON.stringify({ mechanism: 'PLAIN', user: 'mirror', password: PASSWORD })}`;
+  const copy = await startSite(following(source, login));
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 /);
+  await expect(copy.run('mirror promote orders')).rejects.toThrow('may hide groups');
+  await poll(() => copy.run('mirror status')).toContain('may hide groups');
+  expect(await copy.run('mirror promote orders --force')).toContain('may hide groups');
+
+  const named = await startSite(following(source, login, 'groups=[shown, hidden]'));
+  await poll(() => named.run('mirror status')).toContain('group hidden: GROUP_AUTHORIZATION_FAILED');
+  await named.restart(following(source, login, 'groups=[shown]'));
+  expect(await named.run('mirror promote orders')).toBe('Promoted orders. It accepts writes.\n');
+  expect(source.node.storage.topic('__groups')).toBeUndefined();
 });

@@ -52,7 +52,7 @@ test('a registry is copied with its ids, versions, references, deletions and rul
 
   await copy.run('schema mode --set readwrite');
   await copy.restart();
-  expect(await register(copy, 'new', { schema: '"null"' })).toEqual({ id: 42 });
+  expect(await register(copy, 'new', { schema: '"null"' })).toEqual({ id: 1_000_000_001 });
 });
 
 test('readers and tables get a schema that no round has copied, and a failing registry blocks the promotion', async () => {
@@ -96,4 +96,77 @@ test('a registry that is in use is left alone, and a clash of ids is reported un
   for (const query of ['', '?permanent=true']) await copy.http('DELETE', `/subjects/orders-value${query}`);
   await copy.run('mirror promote orders');
   expect(await copy.http('GET', '/schemas/ids/1')).toEqual({ schema: '"int"' });
+});
+
+/** The id 1 is a different schema on each side, 2 is the same, 3 differs only in what it refers to, and 4 is ours. */
+async function startClashing() {
+  const [source, copy] = [await startSite(), await startSite()];
+  const references = [{ name: 'Order', subject: 'orders-value', version: 1 }];
+  for (const site of [source, copy]) {
+    await register(site, 'orders-value', { schema: record('Order', site === source ? 'int' : 'long') });
+    await register(site, 'same', { schema: '"int"' });
+    await register(site, 'outer', { schema: record('Outer', 'Order'), references });
+  }
+  await register(copy, 'only-here', { schema: '"null"' });
+  await source.run('topic create orders --shards 1');
+  await source.run('pub orders \0\0\0\0\x01\x04');
+  await copy.run('topic create own');
+  const proxy = await startProxy(source);
+  proxy.intercept = (_, response) => response.writeHead(500).end();
+  await copy.restart([...proxy.sets, 'tables.dir=./tables']);
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 /);
+  const statuses = (...ids) =>
+    Promise.all(ids.map(async (id) => (await copy.http('GET', `/schemas/ids/${id}`)).error_code ?? 200));
+  return { source, copy, proxy, statuses };
+}
+
+test('no reader of a mirror gets a local schema for an id of the source, even after the source is gone', async () => {
+  const { source, copy, proxy, statuses } = await startClashing();
+  const decode = async (topic) =>
+    (await copy.http('POST', '/api/v1/decode', { topic, value: '\0\0\0\0\x01\x04' })).decodedValue;
+  expect(await statuses(1, '1?subject=own-value')).toEqual([503, 200]);
+  proxy.intercept = undefined;
+  expect(await statuses(1, '1?subject=orders-value', 2, 3, 4)).toEqual([409, 409, 200, 409, 200]);
+  expect(await copy.run('mirror status')).toContain('other schemas here: 1, 3');
+  await register(source, 'later', { schema: '"bytes"' });
+
+  await copy.run('mirror promote orders');
+  await copy.restart([]);
+  expect(await statuses(1, '1?subject=own-value', 2, 4)).toEqual([409, 200, 200, 409]);
+  expect(await decode('orders')).toEqual({ error: expect.stringContaining('another schema at the source old') });
+  expect(await decode('own')).toMatchObject({ json: '{"f":2}' });
+  await copy.run('topic delete orders');
+  expect(await statuses(1)).toEqual([200]);
+});
+
+test('the table of a mirror waits until a local schema has given up the id of the source', async () => {
+  const { copy, proxy } = await startClashing();
+  proxy.intercept = undefined;
+  await copy.run('schema mode --set import --force');
+  await copy.run('topic alter orders --table-every 1s --table-schema orders-value');
+  const table = () => copy.http('GET', '/api/v1/tables/orders');
+  await poll(async () => JSON.stringify(await table())).toMatch(/another schema at the source old|"rows":1/);
+  expect((await table()).rows).toBe(0);
+  proxy.intercept = (_, response) => response.writeHead(500).end();
+  for (const subject of ['outer', 'orders-value'])
+    for (const query of ['', '?permanent=true']) await copy.http('DELETE', `/subjects/${subject}${query}`);
+  proxy.intercept = undefined;
+  await poll(table).toMatchObject({ rows: 1, undecoded: 0 });
+});
+
+test('a subject that cannot be read delays no other, and an id that the source reuses is noticed', async () => {
+  const source = await startSite();
+  await source.run('topic create orders --shards 1');
+  for (const subject of ['forbidden', 'orders-value']) await register(source, subject, { schema: '"int"' });
+  const proxy = await startProxy(source);
+  proxy.intercept = ({ url }, response) => url.includes('forbidden') && response.writeHead(403).end();
+  const copy = await startSite(proxy.sets);
+  await poll(() => copy.run('mirror status')).toContain('status 403');
+  expect(await copy.http('GET', '/subjects')).toEqual(['orders-value']);
+
+  for (const subject of ['forbidden', 'orders-value'])
+    for (const query of ['', '?permanent=true']) await source.http('DELETE', `/subjects/${subject}${query}`);
+  await source.run('schema mode --set import');
+  await register(source, 'orders-value', { schema: '"string"', id: 1, version: 1 });
+  await poll(() => copy.http('GET', '/schemas/ids/1')).toMatchObject({ error_code: 409 });
 });

@@ -41,7 +41,7 @@ export async function startSite(sets = []) {
   return site;
 }
 
-const PASSWORD = 'a-long-test-password';
+export const PASSWORD = 'a-long-test-password';
 
 /** The settings for a source named `old`. */
 export function following({ node }, ...more) {

@@ -1,6 +1,12 @@
 /** What the main thread looks up in the registry for the encoder's thread. */
 import type { Schemas } from '@robustmq/broker-common';
-import { countLostSchemas, subjectOf, tableSubjectOf } from '@robustmq/broker-common/internal';
+import {
+  countLostSchemas,
+  internalRegistry,
+  type SchemaRow,
+  subjectOf,
+  tableSubjectOf,
+} from '@robustmq/broker-common/internal';
 import type { Source, SubjectVersion } from '@robustmq/broker-common/internal/schemas';
 import type { Topic } from '@robustmq/core';
 
@@ -33,7 +39,7 @@ export interface FoundSubject {
 /**
  * Waits until the registry has caught up, so it knows the schema of every record that was read before the call.
  * @returns undefined if the table has no schema
- * @throws META_UNAVAILABLE, CLOSED
+ * @throws META_UNAVAILABLE, CLOSED; for mirrored records also SCHEMA_ID_AMBIGUOUS, SOURCE_UNAVAILABLE
  */
 export async function lookUpSubject(
   schemas: Pick<Schemas, 'registry'>,
@@ -41,12 +47,13 @@ export async function lookUpSubject(
 ): Promise<FoundSubject | undefined> {
   const name = tableSubjectOf(topic);
   if (name === undefined) return undefined;
-  const registry = await schemas.registry();
-  if (topic.mirror !== undefined) await registry.copyFromSources?.({ subject: name, source: topic.mirror.source });
+  const registry = internalRegistry(await schemas.registry());
+  if (topic.mirror !== undefined) await registry.ids.sources?.copy({ subject: name, source: topic.mirror.source });
   const catalog = await registry.catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
+  if (topic.mirror ?? topic.promoted) for (const { id } of all) await registry.ids.check(id, () => [topic]);
   const versions = all.map((version) => {
-    const { guid, importedGuid, key, type } = catalog.schema(version.id);
+    const { guid, importedGuid, key, type }: SchemaRow = catalog.schema(version.id);
     return { ...version, guid, importedGuid, key, type };
   });
   return {

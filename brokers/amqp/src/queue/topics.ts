@@ -11,7 +11,7 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { isShardLimitError, mirrorRefusal } from '@robustmq/core/internal';
+import { isShardLimitError, mirrorRefusal, reservedNameRefusal } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -61,6 +61,9 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { storage } = shared;
   const { identity, rules } = spec;
   const name = topicNameOf(identity.vhost, identity.name);
+  // no source has a name that this broker has generated
+  const reserved = identity.name.startsWith('amq.gen-') ? undefined : reservedNameRefusal(storage, name);
+  if (reserved !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(reserved));
   const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);

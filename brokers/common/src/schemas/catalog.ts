@@ -135,13 +135,13 @@ export class SchemaCatalog {
     return mode === 'IMPORT' ? 'READONLY' : mode;
   }
 
-  /** The effective mode, which may be `IMPORT`. */
+  /** @internal The effective mode, which may be `IMPORT`. */
   registryMode(subject?: string): RegistryMode {
     const mode = this.ownMode() ?? 'READWRITE';
     return mode === 'READONLY_OVERRIDE' ? mode : (this.ownMode(subject) ?? mode);
   }
 
-  /** The subject's own mode, or the default if one is set. */
+  /** @internal The subject's own mode, or the default if one is set. */
   ownMode(subject?: string): RegistryMode | undefined {
     const { mode, isImporting } = this.ownSettings(subject);
     return mode === 'READONLY' && isImporting ? 'IMPORT' : mode;

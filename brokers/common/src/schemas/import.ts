@@ -1,7 +1,7 @@
 /** The rules for versions that keep the id and the number that another registry gave them. */
 import { RobustError } from '@robustmq/core';
 import { limitExceeded, schemaInvalid } from './errors.ts';
-import { SCHEMA_LIMITS, type StoredSchema, type Subject, type SubjectVersion } from './schema.ts';
+import { SCHEMA_LIMITS, type SchemaRow, type StoredSchema, type Subject, type SubjectVersion } from './schema.ts';
 import type { Change, SchemaStore } from './store.ts';
 
 export interface ImportedVersion {
@@ -11,6 +11,8 @@ export interface ImportedVersion {
   /** The other registry's guid, which records may carry instead of the id. */
   readonly guid?: string | undefined;
   readonly deleted?: boolean;
+  /** The mirror's source that it is copied from. */
+  readonly source?: string;
 }
 
 /** Clients read ids and versions as signed 32-bit integers. */
@@ -25,7 +27,7 @@ export function planImport(
   store: SchemaStore,
   subject: Subject,
   content: Omit<StoredSchema, 'id'>,
-  { id, guid, deleted, version = versionFor(subject, id) }: ImportedVersion,
+  { id, guid, deleted, source, version = versionFor(subject, id) }: ImportedVersion,
 ): { readonly result: SubjectVersion; readonly change?: Change } {
   if (![id, version].every((number) => Number.isInteger(number) && number > 0 && number <= MAX_NUMBER))
     throw schemaInvalid(`its id and version must be between 1 and ${MAX_NUMBER}`);
@@ -43,7 +45,13 @@ export function planImport(
   const change = { subject: { ...subject, versions: [...others, result].sort((a, b) => a.version - b.version) } };
   if (known !== undefined) return { result, change };
   checkTotalBytes(store, content.schema);
-  const add = { ...content, id, key: MAX_NUMBER + 1 + store.revision, ...(guid && { importedGuid: guid }) };
+  const add: SchemaRow = {
+    ...content,
+    id,
+    key: MAX_NUMBER + 1 + store.revision,
+    ...(guid && { importedGuid: guid }),
+    ...(source !== undefined && { sameAt: [[source, true]] }),
+  };
   return { result, change: { ...change, add, head: { ...store.head, lastId: Math.max(store.head.lastId, id) } } };
 }
 

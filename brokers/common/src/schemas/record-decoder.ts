@@ -6,6 +6,7 @@ import type { ComparedPayload, PrintedPayload } from './jobs.ts';
 import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
 import { plainVersionsOf } from './plain-versions.ts';
 import { SCHEMA_LIMITS, type SchemaType, type StoredSchema, workerKeyOf } from './schema.ts';
+import { SourceIds } from './source-ids.ts';
 import type { SchemaStore } from './store.ts';
 import { SchemaThread } from './thread.ts';
 import { subjectOf } from './topic-subjects.ts';
@@ -44,16 +45,23 @@ interface Outcome {
 
 type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
 
+type Find = (id: Frame['id'], preferred: string | undefined, isFramed?: boolean) => Promise<Found | string>;
+
 const CATCH_UP_MS = 1000;
+/** How long one request waits for the registries of sources. */
+const SOURCES_MS = 3000;
 
 /** Decodes keys and values with the schemas that the reader may see, in a thread that producers do not share. */
 export class RecordDecoder {
+  /** @internal Shared with the registry. It is created here because the constructor is public API. */
+  readonly ids: SourceIds;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
   readonly #thread: SchemaThread;
   readonly #clock: Clock;
 
   constructor(store: SchemaStore, catalog: SchemaCatalog, clock: Clock) {
+    this.ids = new SourceIds(store);
     this.#store = store;
     this.#catalog = catalog;
     this.#thread = new SchemaThread(clock, 100);
@@ -91,9 +99,13 @@ export class RecordDecoder {
   async #plan(payloads: readonly EncodedPayload[], options: DecodeOptions): Promise<Attempt[]> {
     const pace = new Pace(this.#clock);
     const known = new Map<string, Found | string>();
-    const find = async (id: Frame['id'], preferred: string | undefined): Promise<Found | string> => {
-      const found = known.get(`${id} ${preferred}`) ?? (await this.#find(id, preferred, options, pace));
-      known.set(`${id} ${preferred}`, found);
+    const until = this.#clock.monotonic() + SOURCES_MS;
+    const find: Find = async (id, preferred, isFramed = false) => {
+      const key = `${id} ${isFramed} ${preferred}`;
+      let found = known.get(key) ?? (await this.#find(id, preferred, options, pace));
+      if (!known.has(key) && isFramed && typeof id === 'number' && typeof found !== 'string')
+        found = (await this.#doubtAbout(id, options.topic, until)) ?? found;
+      known.set(key, found);
       return found;
     };
     const attempts: Attempt[] = [];
@@ -104,11 +116,7 @@ export class RecordDecoder {
     return attempts;
   }
 
-  async #attemptFor(
-    { side, bytes, headers }: EncodedPayload,
-    topic: Topic | undefined,
-    find: (id: Frame['id'], preferred: string | undefined) => Promise<Found | string>,
-  ): Promise<Attempt> {
+  async #attemptFor({ side, bytes, headers }: EncodedPayload, topic: Topic | undefined, find: Find): Promise<Attempt> {
     const subject = topic && subjectOf(topic, side);
     const framing = topic?.settings.schemaFraming;
     const frame = frameOf(bytes, side, headers);
@@ -120,7 +128,7 @@ export class RecordDecoder {
       return [];
     };
     const owner = subject ?? (topic && `${topic.name}-${side}`);
-    const framed = frame === undefined ? [] : interpret(await find(frame.id, owner), frame.body, true);
+    const framed = frame === undefined ? [] : interpret(await find(frame.id, owner, true), frame.body, true);
     const plain: Interpretation[] = [];
     // a schema id in a header is never a coincidence
     if (subject !== undefined && frame?.isInHeader !== true) {
@@ -164,6 +172,13 @@ export class RecordDecoder {
       if (use !== undefined) return { schema, ...use };
     }
     return `you may not describe any subject of schema ${id}`;
+  }
+
+  /** Why the id in a record of this topic may stand for another schema than ours. */
+  async #doubtAbout(id: number, topic: Topic | undefined, until: number): Promise<string | undefined> {
+    const checked = this.ids.check(id, topic && (() => [topic])).then(() => undefined, errorMessage);
+    const isInTime = await settlesWithin(this.#clock, Math.max(1, until - this.#clock.monotonic()), checked);
+    return isInTime ? checked : `the source's registry has not confirmed schema ${id} yet`;
   }
 
   /** Directly or indirectly. A decoded value shows their field names. */

@@ -20,12 +20,14 @@ import {
   type RegistryMode,
   SCHEMA_LIMITS,
   type Schema,
+  type SchemaRow,
   type StoredSchema,
   type Subject,
   type SubjectSettings,
   type SubjectVersion,
   workerKeyOf,
 } from './schema.ts';
+import type { SourceIds } from './source-ids.ts';
 import { type Change, MAX_REMOVED_PER_COMMIT, SchemaStore, type StoreOptions } from './store.ts';
 import { clientKey, SchemaThread } from './thread.ts';
 
@@ -56,10 +58,8 @@ const MAX_BACKOFF_MS = 50;
 export class SchemaRegistry {
   readonly records: RecordCheck;
   readonly decoder: RecordDecoder;
-  /** Set while other registries are copied. Fetches what they have of a subject, or of a schema id, now. */
-  copyFromSources:
-    | ((wanted: { readonly subject: string; readonly source: string } | { readonly id: number }) => Promise<void>)
-    | undefined;
+  /** @internal */
+  readonly ids: SourceIds;
   readonly #options: StoreOptions;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
@@ -78,6 +78,7 @@ export class SchemaRegistry {
     this.#thread = new SchemaThread(options.clock, 4);
     this.records = new RecordCheck(store, this.#catalog, options.clock);
     this.decoder = new RecordDecoder(store, this.#catalog, options.clock);
+    this.ids = this.decoder.ids;
   }
 
   static async open(options: StoreOptions): Promise<SchemaRegistry> {
@@ -93,7 +94,7 @@ export class SchemaRegistry {
     return this.#catalog;
   }
 
-  /** Without waiting for other nodes' latest changes. */
+  /** @internal Without waiting for other nodes' latest changes. */
   get knownCatalog(): SchemaCatalog {
     return this.#catalog;
   }
@@ -115,7 +116,7 @@ export class SchemaRegistry {
   }
 
   /**
-   * Adds a version with a given id, without checking its compatibility. Repeating it changes nothing.
+   * @internal Adds a version with a given id, without checking its compatibility. Repeating it changes nothing.
    * @throws SCHEMA_IMPORT_REFUSED, SCHEMA_INVALID, SCHEMA_LIMIT, SUBJECT_INVALID, TIMEOUT
    */
   async import(name: string, schema: Schema, as: ImportedVersion, client?: SchemaClient): Promise<SubjectVersion> {
@@ -129,8 +130,25 @@ export class SchemaRegistry {
     });
   }
 
+  /** @internal The digest of the schema's normal form. @throws SCHEMA_INVALID, TIMEOUT */
+  async normalOf(schema: Schema): Promise<string> {
+    const context = { catalog: this.#catalog, thread: this.#thread, client: undefined, scope: { deleted: true } };
+    return (await Candidate.of(schema, context)).content.normal;
+  }
+
+  /** @internal Stores the result of a comparison with a source, unless the schema has been replaced since. */
+  async setSameAt({ id, guid }: StoredSchema, source: string, isSame: boolean): Promise<void> {
+    if (this.ids.isSameAt(id, source) === isSame) return;
+    await this.#change(() => {
+      const row: SchemaRow | undefined = this.#catalog.find(id);
+      if (row?.guid !== guid) return { result: undefined };
+      const add: SchemaRow = { ...row, sameAt: [...new Map(row.sameAt).set(source, isSame)] };
+      return { result: undefined, change: { add } };
+    });
+  }
+
   /**
-   * Sets the mode of a subject, or the default mode.
+   * @internal Sets the mode of a subject, or the default mode.
    * @throws SCHEMA_IMPORT_REFUSED if `IMPORT` would begin where versions exist, unless forced
    */
   setMode(name: string | undefined, mode: RegistryMode, isForced = false): Promise<void> {
@@ -261,7 +279,7 @@ export class SchemaRegistry {
     const { head } = this.#store;
     const known = this.#store.withGuid(content.guid);
     if (known === undefined) checkTotalBytes(this.#store, content.schema);
-    const id = known?.id ?? head.lastId + 1;
+    const id = known?.id ?? this.ids.next();
     const result = { version: (subject.versions.at(-1)?.version ?? 0) + 1, id };
     if (Math.max(id, result.version) > MAX_NUMBER) throw limitExceeded(`ids and versions end at ${MAX_NUMBER}`);
     const added = known === undefined && { head: { ...head, lastId: id }, add: { id, ...content } };

@@ -55,10 +55,16 @@ export interface StoredSchema extends Schema {
   readonly guid: string;
   /** Digest of its normal form. */
   readonly normal: string;
+}
+
+/** A stored schema with the fields that are not public API. */
+export interface SchemaRow extends StoredSchema {
   /** Its guid in the registry that it was imported from. */
   readonly importedGuid?: string;
   /** Replaces an imported id in workers, which may still cache an erased schema under that id. */
   readonly key?: number;
+  /** For each source that was found to have this id: whether it is the same schema there. */
+  readonly sameAt?: readonly (readonly [source: string, isSame: boolean])[];
 }
 
 export interface SubjectVersion {
@@ -76,7 +82,7 @@ export interface Subject extends SubjectSettings {
   readonly erased?: number;
 }
 
-export function workerKeyOf({ id, key }: StoredSchema): number {
+export function workerKeyOf({ id, key }: SchemaRow): number {
   return key ?? id;
 }
 

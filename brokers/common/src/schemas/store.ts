@@ -15,7 +15,7 @@ import {
 } from '@robustmq/core';
 import { HeadRow } from '@robustmq/core/internal';
 import { digestOf } from '../access/rows.ts';
-import type { StoredSchema, Subject, SubjectSettings } from './schema.ts';
+import type { SchemaRow, StoredSchema, Subject, SubjectSettings } from './schema.ts';
 
 export interface StoreOptions {
   readonly meta: Meta;
@@ -221,7 +221,7 @@ export class SchemaStore {
   }
 }
 
-function guidsOf({ guid, importedGuid = guid }: StoredSchema): string[] {
+function guidsOf({ guid, importedGuid = guid }: SchemaRow): string[] {
   return [guid, importedGuid];
 }
 

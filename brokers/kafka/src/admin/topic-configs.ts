@@ -156,5 +156,7 @@ function sourceOf({ name, behavior: means }: TopicConfig, topic: Topic): number 
   if (!isSetting(means))
     return topic.annotations?.[ANNOTATION_PREFIX + name] === undefined ? SOURCES.default : SOURCES.topic;
   const origin = topic.origins[means.path] ?? 'default';
-  return origin === 'topic' ? SOURCES.topic : origin === 'default' ? SOURCES.default : SOURCES.file;
+  // Kafka has no name for a mirror's source, and tools copy only the configs of the topic
+  if (origin === 'topic' || origin.startsWith('source ')) return SOURCES.topic;
+  return origin === 'default' ? SOURCES.default : SOURCES.file;
 }

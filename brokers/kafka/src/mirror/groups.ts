@@ -39,6 +39,7 @@ class PositionsRound {
   readonly #options: PositionsOptions;
   readonly #topics = new Map<string, Topic>();
   readonly #ends = new Map<string, Promise<number | undefined>>();
+  readonly #listed = new Set<string>();
   #failure: unknown;
 
   constructor(options: PositionsOptions) {
@@ -62,6 +63,23 @@ class PositionsRound {
       this.#fail(sourceUnavailable('some groups have no coordinator at the source'));
     await Promise.all(metadata.brokers.map(({ nodeId }) => this.#copyGroupsOf(nodeId).catch(this.#fail)));
     if (this.#failure !== undefined) throw this.#failure;
+    await this.#checkNoneHidden(metadata.brokers[0]?.nodeId ?? -1);
+  }
+
+  /** Without Describe on the cluster, ListGroups silently omits the groups that the user may not describe. */
+  async #checkNoneHidden(broker: number): Promise<void> {
+    const { client, config } = this.#options;
+    if ((await client.mayDescribeCluster(broker)) !== false) return;
+    if (config.groups.some((pattern) => /[*?]/.test(pattern)))
+      throw new RobustError('SOURCE_DENIED', "the source may hide groups from the mirror's user", {
+        hint: "Give that user Describe on the cluster, or name each group in the source's setting groups",
+      });
+    for (const groupId of config.groups.filter((name) => !this.#listed.has(name))) {
+      // any broker checks the permission, whether or not it coordinates the group
+      const { errorCode } = await client.request(broker, 'OffsetFetch', { groupId, topics: [], groups: [] });
+      if (errorCode === ERRORS.GROUP_AUTHORIZATION_FAILED)
+        checkErrorCode(errorCode, `read the positions of the group ${groupId}`);
+    }
   }
 
   readonly #fail = (error: unknown): undefined => {
@@ -72,6 +90,7 @@ class PositionsRound {
     const { client, config, requireStable } = this.#options;
     const { errorCode, groups } = await client.request(broker, 'ListGroups', { statesFilter: [], typesFilter: [] });
     checkErrorCode(errorCode, 'list its groups');
+    for (const { groupId } of groups) this.#listed.add(groupId);
     const queue = groups
       .filter(
         ({ protocolType, groupId }) =>

@@ -44,10 +44,11 @@ export class Promotion {
     const begun = this.#begun();
     const related = [...new Set(named.map(promotionOf))].flatMap((id) => begun.get(id) ?? []);
     const topics = stillMirrored(this.#context, [...new Set([...named, ...related])]);
+    let groupsError: string | undefined;
     this.#commands++;
     try {
       // topics are marked one by one, so the id says how many belong together
-      await this.#run(topics, `${topics.length}/${this.#context.random.uuid()}`, force);
+      groupsError = await this.#run(topics, `${topics.length}/${this.#context.random.uuid()}`, force);
     } catch (error) {
       const hint = force ? 'Repeat the command' : 'Repeat the command, or add --force to promote what has been copied';
       // another node may have finished meanwhile
@@ -58,7 +59,7 @@ export class Promotion {
     return named.map(({ name }) => {
       const { promoted } = mirroredTopic(this.#context, name);
       if (promoted === undefined) throw notReady(`${name} was deleted and mirrored again`, 'Repeat the command');
-      return { topic: name, ends: promoted.ends };
+      return { topic: name, ends: promoted.ends, groupsError };
     });
   }
 
@@ -67,7 +68,8 @@ export class Promotion {
     void this.#loop.stop();
   }
 
-  async #run(wanted: readonly Topic[], id: string, force: boolean): Promise<void> {
+  /** @returns why a forced promotion lacks some positions */
+  async #run(wanted: readonly Topic[], id: string, force: boolean): Promise<string | undefined> {
     const { mirrors, clock, logger, signal } = this.#context;
     const topics = (): Topic[] => {
       signal.throwIfAborted();
@@ -82,12 +84,17 @@ export class Promotion {
       source.copyPositions(own, { requireStable: !isForced }),
     );
     if (!isForced) await positions;
-    else if (!(await settlesWithin(clock, FORCED_WAIT_MS, positions).catch(() => false)))
-      logger.warn({}, 'a forced promotion keeps the group positions that were copied earlier');
+    const why = await settlesWithin(clock, FORCED_WAIT_MS, positions).then(
+      (isDone) => (isDone ? undefined : `they were not copied within ${FORCED_WAIT_MS} ms`),
+      reasonOf,
+    );
+    if (why !== undefined)
+      logger.warn({ why }, 'a forced promotion keeps the group positions that were copied earlier');
     for (const topic of topics()) {
       if (!(await mirrors.finishPromotion(topic))) throw new Error(`${topic.name} has new partitions`);
       logger.info({ topic: topic.name, isForced }, 'promoted a mirror');
     }
+    return why;
   }
 
   async #bySource(topics: readonly Topic[], step: (source: Source, own: Topic[]) => Promise<void>): Promise<void> {

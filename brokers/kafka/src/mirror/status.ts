@@ -76,6 +76,8 @@ export interface PromotedTopic {
   readonly topic: string;
   /** By shard: where the copied records end. */
   readonly ends: readonly number[];
+  /** Why this forced promotion could not copy all positions of groups a last time. */
+  readonly groupsError?: string | undefined;
 }
 
 export interface ResumeOptions {

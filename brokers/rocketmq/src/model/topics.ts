@@ -1,5 +1,13 @@
 import { reportAutoCreated } from '@robustmq/broker-common/internal';
-import { type BrokerContext, isStorageError, type Operation, type Shard, type Topic } from '@robustmq/core';
+import {
+  type BrokerContext,
+  isStorageError,
+  messageWithHint,
+  type Operation,
+  type Shard,
+  type Topic,
+} from '@robustmq/core';
+import { reservedNameRefusal } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
@@ -95,6 +103,8 @@ export class Topics {
     const isRetry = groupOfRetryTopic(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
     if (!isOn || !this.#callers.mayAccessTopic(caller, 'create', name)) throwTopicNotFound(name);
+    const reserved = isRetry ? undefined : reservedNameRefusal(storage, topicNameOf(name));
+    if (reserved !== undefined) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(reserved));
     const planned = isRetry ? undefined : await this.make(name, undefined, true);
     const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
     return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards));

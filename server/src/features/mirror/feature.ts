@@ -1,19 +1,23 @@
 /** Loads the mirror once it is needed. A node without sources may still own a mirrored shard, and must promote it. */
+
 import { Schemas } from '@robustmq/broker-common';
 import { followTopics } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
+import { reserveNames } from '@robustmq/core/internal';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
 import type { NodeMirror } from './node-mirror.ts';
+import type { SchemaMirrors } from './schema-mirrors.ts';
 
 const RETRY_MS = 500;
 
 export const feature: NodeFeature = (app, context, parts) => {
   const { sources = [] } = parts.config;
   const watching = new AbortController();
+  let schemas: SchemaMirrors = new Map();
   let started: OpenNode | undefined;
   let loading: Promise<NodeMirror> | undefined;
 
@@ -24,7 +28,10 @@ export const feature: NodeFeature = (app, context, parts) => {
       import('./monitoring.ts'),
     ]);
     const waitingBytes = parts.memoryPlan.mirrorBytes;
-    const mirror = new NodeMirror({ ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes });
+    const mirror = new NodeMirror(
+      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes },
+      schemas,
+    );
     addMirrorMetrics(context.metrics, () => mirror.localStatus());
     context.readiness.warningSources.push(() => mirrorWarnings(mirror.localStatus()));
     return mirror;
@@ -41,6 +48,15 @@ export const feature: NodeFeature = (app, context, parts) => {
   });
   context.topicExtensions.push({ describe });
   parts.featureSteps.push({
+    // before any client or table can take a name or read a schema
+    async prepare({ common, storage }) {
+      if (sources.length > 0) reserveNames(storage, sources);
+      if (!sources.some(({ schemaRegistry }) => schemaRegistry)) return;
+      const { attachSchemaMirrors } = await import('./schema-mirrors.ts');
+      schemas = await parts.steps.run('the schema registry', () =>
+        attachSchemaMirrors(parts.services.get(Schemas), sources, { ...common, storage }),
+      );
+    },
     async start(node) {
       started = node;
       parts.shutdown.addStorageClient('the mirror', async () => {
@@ -48,8 +64,7 @@ export const feature: NodeFeature = (app, context, parts) => {
         watching.abort();
         await (await loading)?.close();
       });
-      if (sources.length > 0)
-        return parts.steps.run('the mirror', async () => (await open()).followSchemas(parts.services.get(Schemas)));
+      if (sources.length > 0) return parts.steps.run('the mirror', async () => (await open()).followSchemas());
       const { signal } = watching;
       void followTopics({ ...node.common, storage: node.storage }, { signal, retryMs: RETRY_MS }, ({ topic }) => {
         if (topic.mirror !== undefined && !signal.aborted) void open();
@@ -59,6 +74,7 @@ export const feature: NodeFeature = (app, context, parts) => {
 };
 
 function describe({ mirror, promoted }: Topic): TopicMirrorJson | undefined {
-  if (mirror !== undefined) return { mirror: { source: mirror.source, state: mirror.state, stop: mirror.stop } };
-  return promoted && { mirror: { source: promoted.source, state: 'promoted' } };
+  if (mirror === undefined) return promoted && { mirror: { source: promoted.source, state: 'promoted' } };
+  const { source, state, stop, hasOwnRetention } = mirror;
+  return { mirror: { source, state, stop, hasOwnRetention } };
 }

@@ -14,6 +14,8 @@ export interface SchemasJson {
   readonly state: 'copying' | 'following' | 'failing' | 'off';
   readonly error?: string;
   readonly refused: readonly { readonly subject: string; readonly reason: string }[];
+  /** The ids that are one schema at the source and another here. */
+  readonly ambiguousIds: readonly number[];
 }
 
 export interface SourceJson extends SourceStatus {
@@ -34,7 +36,7 @@ export interface PromotedJson {
 
 /** What the description of a topic gains. */
 export interface TopicMirrorJson {
-  readonly mirror?: Pick<MirroredTopicStatus, 'source' | 'state' | 'stop'>;
+  readonly mirror?: Pick<MirroredTopicStatus, 'source' | 'state' | 'stop'> & { readonly hasOwnRetention?: boolean };
 }
 
 export interface VerifiedJson {

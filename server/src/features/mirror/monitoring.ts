@@ -82,6 +82,7 @@ function problemsOf({ error, groupsError, skipped, schemas }: SourceJson, isFoll
     error ?? (groupsError && "the groups' positions cannot be copied"),
     skipped.length > 0 && `matching topics that are not mirrored: ${skipped.length}`,
     schemas?.error,
+    schemas?.ambiguousIds.length && `ids that belong to other schemas here: ${schemas.ambiguousIds.length}`,
     schemas?.refused.length && `subjects that are not completely copied: ${schemas.refused.length}`,
     schemas?.state === 'off' && isFollowed && 'schemas are not copied, because the registry is not in import mode',
   ].flatMap((problem) => problem || []);

@@ -1,8 +1,7 @@
-import type { Schemas } from '@robustmq/broker-common';
 import { type MirrorControl, type MirrorStatus, openMirror } from '@robustmq/broker-kafka/internal/mirror';
 import { RobustError } from '@robustmq/core';
 import type { MirrorJson, PromotedJson } from './mirror-json.ts';
-import { SchemaMirror } from './schema-mirror.ts';
+import type { SchemaMirrors } from './schema-mirrors.ts';
 
 type Options = Parameters<typeof openMirror>[0];
 
@@ -10,26 +9,17 @@ type Options = Parameters<typeof openMirror>[0];
 export class NodeMirror {
   readonly topics: MirrorControl;
   readonly #options: Options;
-  /** By source. */
-  readonly #schemas = new Map<string, SchemaMirror>();
+  readonly #schemas: SchemaMirrors;
 
-  constructor(options: Options) {
+  constructor(options: Options, schemas: SchemaMirrors) {
     this.#options = options;
+    this.#schemas = schemas;
     this.topics = openMirror(options);
   }
 
   /** Waits for Meta, but not for a source. */
-  async followSchemas(schemas: Schemas): Promise<void> {
-    for (const source of this.#options.sources) {
-      if (source.schemaRegistry === undefined) continue;
-      const registry = await schemas.registry();
-      const mirror = new SchemaMirror({ ...this.#options, source, from: source.schemaRegistry, registry });
-      this.#schemas.set(source.name, mirror);
-      registry.copyFromSources ??= async (wanted) => {
-        await Promise.all([...this.#schemas.values()].map((one) => one.copy(wanted)));
-      };
-      await mirror.start();
-    }
+  async followSchemas(): Promise<void> {
+    for (const mirror of this.#schemas.values()) await mirror.start();
   }
 
   async status(): Promise<MirrorJson> {

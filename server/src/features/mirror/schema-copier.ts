@@ -1,4 +1,6 @@
-import { COMPATIBILITIES, SCHEMA_LIMITS, type SchemaRegistry } from '@robustmq/broker-common';
+import { isDeepStrictEqual } from 'node:util';
+import { COMPATIBILITIES, SCHEMA_LIMITS, type StoredSchema } from '@robustmq/broker-common';
+import type { InternalRegistry } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { importIn, schemaIn } from '../schemas/schema-json.ts';
 import type { SourceRegistry } from './source-registry.ts';
@@ -11,11 +13,11 @@ export class SchemaCopier {
   /** By subject: why one of its versions was not copied. */
   readonly refused: Map<string, string> = new Map();
   readonly #source: SourceRegistry;
-  readonly #registry: SchemaRegistry;
-  /** The stored schemas that were found equal to the source's with the same id. */
-  readonly #compared = new WeakSet<object>();
+  readonly #registry: InternalRegistry;
+  readonly #name: string;
 
-  constructor(source: SourceRegistry, registry: SchemaRegistry) {
+  constructor(name: string, source: SourceRegistry, registry: InternalRegistry) {
+    this.#name = name;
     this.#source = source;
     this.#registry = registry;
   }
@@ -24,10 +26,22 @@ export class SchemaCopier {
     const subjects = new Set(await this.#source.list('/subjects?deleted=true', isString));
     for (const subject of this.refused.keys()) if (!subjects.has(subject)) this.refused.delete(subject);
     await this.#copyRule(undefined);
-    for (const subject of subjects) {
-      await this.copySubject(subject);
-      await this.#copyRule(subject);
-    }
+    let failure: unknown;
+    for (const subject of subjects)
+      try {
+        await this.copySubject(subject);
+        await this.#copyRule(subject);
+      } catch (error) {
+        failure ??= error;
+        // ends the round if the whole registry is down, which would cost a timeout for each subject
+        await this.#source.get('/config');
+      }
+    if (failure !== undefined) throw failure;
+  }
+
+  /** Records whether the source has our schema under this id, if it has the id. Works in any mode. */
+  async compare(id: number): Promise<void> {
+    await this.#compareWith(id, await this.#source.get(`/schemas/ids/${id}`));
   }
 
   async copyId(id: number): Promise<void> {
@@ -45,7 +59,7 @@ export class SchemaCopier {
         // the last version is always read, to notice a subject that was erased and registered again
         await this.#copyVersion(subject, version, !live.has(version), { mustRead: version === all.at(-1) });
       } catch (error) {
-        if (!(error instanceof RobustError && REFUSALS.includes(error.code))) throw error;
+        if (!isRefusal(error)) throw error;
         reason ??= `version ${version}: ${error.message}`;
       }
     if (reason === undefined) this.refused.delete(subject);
@@ -62,21 +76,46 @@ export class SchemaCopier {
     if (depth > SCHEMA_LIMITS.references) throw invalid('its references are circular or too deep');
     const catalog = this.#registry.knownCatalog;
     const here = catalog.findVersion(subject, version);
-    const isCopied = here && this.#compared.has(catalog.schema(here.id)) && (here.deleted ?? false) === deleted;
+    const isCopied = here && this.#registry.ids.isSameAt(here.id, this.#name) && (here.deleted ?? false) === deleted;
     if (isCopied && !mustRead) return;
     const found = await this.#source.get(`${versionsPath(subject)}/${version}?deleted=true`);
-    // metadata does not change how records are read, unlike a rule set, which `schemaIn` refuses
-    const body = Object.assign({}, found, { metadata: null });
+    const body = withoutMetadata(found);
     const imported = found === undefined ? undefined : importIn({ body });
     if (imported === undefined) throw invalid(`the source has no id for version ${version} of ${subject}`);
-    if (isCopied && imported.id === here.id) return;
+    await this.#compareWith(imported.id, found);
+    if (isCopied && imported.id === here.id && this.#registry.ids.isSameAt(here.id, this.#name)) return;
     const schema = schemaIn({ body });
     for (const one of schema.references) {
       const isDeleted = catalog.findVersion(one.subject, one.version)?.deleted ?? false;
       await this.#copyVersion(one.subject, one.version, isDeleted, { depth: depth + 1 });
     }
-    await this.#registry.import(subject, schema, { ...imported, version, deleted });
-    this.#compared.add(catalog.schema(imported.id));
+    await this.#registry.import(subject, schema, { ...imported, version, deleted, source: this.#name });
+  }
+
+  async #compareWith(id: number, found: unknown): Promise<void> {
+    const stored = this.#registry.knownCatalog.find(id);
+    if (stored === undefined || found === undefined) return;
+    const { schema, references } = Object(found);
+    const isUnchanged = schema === stored.schema && isDeepStrictEqual(references ?? [], stored.references);
+    if (isUnchanged && this.#registry.ids.isSameAt(id, this.#name)) return;
+    const isSame = await this.#equals(stored, found, new Set()).catch((error: unknown) => {
+      if (isRefusal(error)) return false;
+      throw error;
+    });
+    await this.#registry.setSameAt(stored, this.#name, isSame);
+  }
+
+  /** Follows the references too, because a subject's version may be another schema on each side. */
+  async #equals(stored: StoredSchema, found: unknown, visited: Set<string>): Promise<boolean> {
+    if ((await this.#registry.normalOf(schemaIn({ body: withoutMetadata(found) }))) !== stored.normal) return false;
+    const catalog = this.#registry.knownCatalog;
+    for (const { subject, version } of stored.references) {
+      const path = `${versionsPath(subject)}/${version}?deleted=true`;
+      if (visited.has(path)) continue;
+      const ours = catalog.schema(catalog.version(subject, version, { deleted: true }).id);
+      if (!(await this.#equals(ours, await this.#source.get(path), visited.add(path)))) return false;
+    }
+    return true;
   }
 
   /** A default rule that is already set stays, because several sources could disagree about it. */
@@ -93,6 +132,15 @@ export class SchemaCopier {
 
 function versionsPath(subject: string): string {
   return `/subjects/${encodeURIComponent(subject)}/versions`;
+}
+
+/** Metadata does not change how records are read, unlike a rule set, which `schemaIn` refuses. */
+function withoutMetadata(found: unknown): object {
+  return Object.assign({}, found, { metadata: null });
+}
+
+function isRefusal(error: unknown): error is RobustError {
+  return error instanceof RobustError && REFUSALS.includes(error.code);
 }
 
 function invalid(why: string): RobustError {

@@ -1,14 +1,15 @@
-import type { SchemaRegistry } from '@robustmq/broker-common';
-import { type Clock, type Logger, StorageError } from '@robustmq/core';
-import { errorMessage, Loop, type SourceConfig } from '@robustmq/core/internal';
+import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal';
+import { type Clock, type Logger, type StorageAdapter, StorageError } from '@robustmq/core';
+import { errorMessage, isFullyPromoted, Loop, type SourceConfig } from '@robustmq/core/internal';
 import type { SchemasJson } from './mirror-json.ts';
 import { SchemaCopier } from './schema-copier.ts';
 import { SourceRegistry } from './source-registry.ts';
 
-interface Options {
+export interface SchemaMirrorOptions {
   readonly source: SourceConfig;
   readonly from: NonNullable<SourceConfig['schemaRegistry']>;
-  readonly registry: SchemaRegistry;
+  readonly registry: InternalRegistry;
+  readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -18,22 +19,22 @@ const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 600_000;
 const MAX_ID_LOOKUPS = 32;
 
-/** Follows a source's registry for as long as our default mode is `IMPORT`, in which we give out no ids ourselves. */
+/** Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have. */
 export class SchemaMirror {
-  readonly #options: Options;
+  readonly #options: SchemaMirrorOptions;
   readonly #copier: SchemaCopier;
   readonly #loop: Loop;
   readonly #closing = new AbortController();
-  readonly #lookups = new Map<number, Promise<void>>();
+  readonly #lookups = new Map<string, Promise<void>>();
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #last: Pick<SchemasJson, 'state' | 'error'> = { state: 'copying' };
 
-  constructor(options: Options) {
+  constructor(options: SchemaMirrorOptions) {
     const { source, from, registry, clock, logger } = options;
     const { timeoutMs, refreshIntervalMs: intervalMs } = source;
     this.#options = options;
     const remote = new SourceRegistry({ ...from, timeoutMs, clock, signal: this.#closing.signal });
-    this.#copier = new SchemaCopier(remote, registry);
+    this.#copier = new SchemaCopier(source.name, remote, registry);
     const round = async (): Promise<void> => {
       if (clock.monotonic() >= this.#pausedUntil) await this.copyAll();
     };
@@ -51,18 +52,29 @@ export class SchemaMirror {
     this.#loop.run();
   }
 
+  get isFollowed(): boolean {
+    return !isFullyPromoted(this.#options.storage, this.#options.source.name);
+  }
+
   status(): SchemasJson {
-    if (!this.#isOn) return { state: 'off', refused: [] };
-    return { ...this.#last, refused: [...this.#copier.refused].map(([subject, reason]) => ({ subject, reason })) };
+    const { registry, source } = this.#options;
+    const ambiguousIds = registry.ids.all().filter((id) => registry.ids.isSameAt(id, source.name) === false);
+    if (!this.#isOn) return { ...(this.isFollowed && this.#last), state: 'off', refused: [], ambiguousIds };
+    return {
+      ...this.#last,
+      ambiguousIds,
+      refused: [...this.#copier.refused].map(([subject, reason]) => ({ subject, reason })),
+    };
   }
 
   /** Never rejects: {@link status} has the result. */
   async copyAll(): Promise<void> {
-    if (!this.#isOn) return;
-    const { clock } = this.#options;
+    const { clock, registry, source } = this.#options;
     const began = clock.monotonic();
     try {
-      await this.#copier.copyAll();
+      if (this.#isOn) await this.#copier.copyAll();
+      for (const id of this.isFollowed ? registry.ids.all() : [])
+        if (!registry.ids.isSameAt(id, source.name)) await this.#copier.compare(id);
       this.#last = { state: 'following' };
       this.#pausedUntil = clock.monotonic() + Math.min(PAUSE_FACTOR * (clock.monotonic() - began), MAX_PAUSE_MS);
     } catch (error) {
@@ -71,10 +83,15 @@ export class SchemaMirror {
   }
 
   /** For readers of a record that has arrived before its schema. @throws SOURCE_UNAVAILABLE, BACKPRESSURE */
-  async copy(wanted: Parameters<NonNullable<SchemaRegistry['copyFromSources']>>[0]): Promise<void> {
+  async copy(wanted: WantedSchemas): Promise<void> {
     if (!this.#isOn) return;
-    if ('id' in wanted) await (this.#lookups.get(wanted.id) ?? this.#lookUp(wanted.id));
+    if ('id' in wanted) await this.#lookUp('copyId', wanted.id);
     else if (wanted.source === this.#options.source.name) await this.#copier.copySubject(wanted.subject);
+  }
+
+  /** @throws SOURCE_UNAVAILABLE, BACKPRESSURE */
+  async compare(id: number): Promise<void> {
+    if (this.isFollowed) await this.#lookUp('compare', id);
   }
 
   async close(): Promise<void> {
@@ -86,11 +103,14 @@ export class SchemaMirror {
     return this.#options.registry.knownCatalog.registryMode() === 'IMPORT';
   }
 
-  #lookUp(id: number): Promise<void> {
+  #lookUp(job: 'copyId' | 'compare', id: number): Promise<void> {
+    const key = `${job} ${id}`;
+    const running = this.#lookups.get(key);
+    if (running !== undefined) return running;
     if (this.#lookups.size >= MAX_ID_LOOKUPS)
       throw new StorageError('BACKPRESSURE', "too many schemas are being looked up in the source's registry");
-    const lookup = this.#copier.copyId(id).finally(() => this.#lookups.delete(id));
-    this.#lookups.set(id, lookup);
+    const lookup = this.#copier[job](id).finally(() => this.#lookups.delete(key));
+    this.#lookups.set(key, lookup);
     return lookup;
   }
 }

@@ -54,6 +54,10 @@ export const ERRORS: Explanations = {
     means: 'The schema registry has no mode with this name.',
     todo: 'Use one that the message lists.',
   },
+  SCHEMA_ID_AMBIGUOUS: {
+    means: "The id belongs to one schema here and to another at a mirror's source, so a record could be misread.",
+    todo: "Read mirrored records with the source's registry, or permanently delete the schema here.",
+  },
   SCHEMA_IMPORT_REFUSED: {
     means:
       'An imported id or version belongs to another schema, or the request does not fit the mode: `IMPORT` requires an id, and other modes refuse one.',

@@ -1,7 +1,10 @@
 /** Schema registry routes that find a schema by its id or guid. */
-import type { SchemaRegistry, StoredSchema } from '@robustmq/broker-common';
-import { Pace } from '@robustmq/core';
+
+import type { StoredSchema } from '@robustmq/broker-common';
+import type { InternalRegistry } from '@robustmq/broker-common/internal';
+import { Pace, type StorageAdapter, type Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
+import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { allowAnySubject, maySeeAny, visibleAmong } from './schema-access.ts';
 import type { SchemaJson } from './schema-json.ts';
@@ -9,12 +12,15 @@ import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
 import { type OpenRegistry, page, type Request, type Route, scopeOf } from './schema-request.ts';
 import { schemaJson, sendList } from './schema-response.ts';
 
-export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: AdminContext): void {
-  const find = async (request: Request): Promise<{ registry: SchemaRegistry; stored: StoredSchema }> => {
-    const id = /^\d{1,10}$/.test(request.params.id) ? Number(request.params.id) : request.params.id;
+const NUMERIC_ID = /^\d{1,10}$/;
+
+export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
+  const { clock } = context;
+  const find = async (request: Request): Promise<{ registry: InternalRegistry; stored: StoredSchema }> => {
+    const id = NUMERIC_ID.test(request.params.id) ? Number(request.params.id) : request.params.id;
     const registry = await open();
     const catalog = await registry.catalog(id);
-    if (typeof id === 'number' && catalog.find(id) === undefined) await registry.copyFromSources?.({ id });
+    if (typeof id === 'number' && catalog.find(id) === undefined) await registry.ids.sources?.copy({ id });
     const stored = catalog.schema(id);
     const pace = new Pace(clock);
     // another node may have just added the schema to the client's subject
@@ -24,6 +30,8 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: Ad
   };
   const show = async (request: Request): Promise<SchemaJson> => {
     const { registry, stored } = await find(request);
+    if (NUMERIC_ID.test(request.params.id))
+      await registry.ids.check(stored.id, () => topicsOf(request, context.storage()));
     return await schemaJson(request, registry, stored);
   };
   const uses = async (request: Request, pace: Pace): Promise<{ subject: string; version: number }[][]> => {
@@ -35,11 +43,15 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: Ad
     return await pace.map(subjects, (subject) => catalog.usesIn(subject, stored.id, scope));
   };
 
-  app.get<Route>('/schemas/ids/:id', registryRoute({ summary: 'A schema by its id', query: ['format'] }), show);
+  app.get<Route>(
+    '/schemas/ids/:id',
+    registryRoute({ summary: 'A schema by its id', query: ['format', 'subject'] }),
+    show,
+  );
   app.get<Route>('/schemas/guids/:id', registryRoute({ summary: 'A schema by its guid', query: ['format'] }), show);
   app.get<Route>(
     '/schemas/ids/:id/schema',
-    registryRoute({ summary: 'The text of a schema', query: ['format'] }),
+    registryRoute({ summary: 'The text of a schema', query: ['format', 'subject'] }),
     async (request) => (await show(request)).schema,
   );
   app.get<Route>(
@@ -59,4 +71,11 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: Ad
       return sendList(reply, page(request, subjects), pace);
     },
   );
+}
+
+/** The topics that the client may be reading. Some deserializers send the subject, which names the topic. */
+function topicsOf(request: Request, storage: StorageAdapter): Iterable<Topic> {
+  const name = /^(.+)-(key|value)$/.exec(request.query.subject ?? '')?.[1];
+  const topic = name !== undefined && mayDo(request, 'describe', { type: 'topic', name }) && storage.topic(name);
+  return topic ? [topic] : storage.topics();
 }

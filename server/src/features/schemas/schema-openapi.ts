@@ -10,6 +10,7 @@ const PARAMETERS = {
   verbose: 'true: include the reasons',
   latestOnly: 'true: only the latest version of each subject',
   defaultToGlobal: 'true: return the global setting if the subject has none',
+  subject: "TOPIC-key or TOPIC-value: the topic that is read, in case a mirror's source also uses the id",
   subjectPrefix: 'Prefix of the subject names',
   offset: 'Number of items to skip',
   limit: 'Maximum number of items',

@@ -1,5 +1,7 @@
 /** What the routes of the schema registry read from a request, and the permissions that it needs. */
+
 import type { Schema, SchemaRegistry } from '@robustmq/broker-common';
+import type { InternalRegistry } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import type { AdminContext } from '../../admin/context.ts';
@@ -12,7 +14,7 @@ export type Route = {
   Querystring: Readonly<Record<string, string | undefined>>;
 };
 export type Request = FastifyRequest<Route>;
-export type OpenRegistry = () => Promise<SchemaRegistry>;
+export type OpenRegistry = () => Promise<InternalRegistry>;
 
 /**
  * Requires permission to alter each topic that uses the subject, directly or through a schema reference.

@@ -1,6 +1,8 @@
 /** Response bodies of the schema registry. */
+
 import { Readable } from 'node:stream';
-import type { SchemaRegistry, StoredSchema, SubjectVersion } from '@robustmq/broker-common';
+import type { SchemaRegistry, SubjectVersion } from '@robustmq/broker-common';
+import type { SchemaRow } from '@robustmq/broker-common/internal';
 import type { Pace } from '@robustmq/core';
 import type { FastifyReply } from 'fastify';
 import type { SchemaJson, VersionJson } from './schema-json.ts';
@@ -18,11 +20,7 @@ export async function versionJson(
   return { subject, version, id, ...(await schemaJson(request, registry, (await registry.catalog(id)).schema(id))) };
 }
 
-export async function schemaJson(
-  request: Request,
-  registry: SchemaRegistry,
-  stored: StoredSchema,
-): Promise<SchemaJson> {
+export async function schemaJson(request: Request, registry: SchemaRegistry, stored: SchemaRow): Promise<SchemaJson> {
   const { type, references, importedGuid: guid = stored.guid } = stored;
   return {
     ...(acceptsUnknownFields(request) && { guid }),

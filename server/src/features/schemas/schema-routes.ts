@@ -1,4 +1,5 @@
 import { SCHEMA_TYPES, Schemas } from '@robustmq/broker-common';
+import { internalRegistry } from '@robustmq/broker-common/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { tooManyValues } from '../../admin/bodies.ts';
@@ -13,14 +14,17 @@ import { configRoutes, modeRoutes } from './schema-setting-routes.ts';
 import { changeRoutes, lookupRoutes, subjectRoutes } from './schema-subject-routes.ts';
 import { subjectOverviewRoutes } from './subject-overview-routes.ts';
 
-export const feature: NodeFeature = (app, context) => {
-  schemaRoutes(app, context);
+export const feature: NodeFeature = (app, context, { config }) => {
+  schemaRoutes(app, context, async () => {
+    // throws until the storage is served, by which time the mirror guards the ids
+    if (config.sources?.some(({ schemaRegistry }) => schemaRegistry)) context.storage();
+    return internalRegistry(await context.services.get(Schemas).registry());
+  });
   subjectOverviewRoutes(app, context);
 };
 
 /** The API of Confluent's Schema Registry, at the paths that its clients expect. */
-function schemaRoutes(server: FastifyInstance, context: AdminContext): void {
-  const open: OpenRegistry = async () => context.services.get(Schemas).registry();
+function schemaRoutes(server: FastifyInstance, context: AdminContext, open: OpenRegistry): void {
   server.register((app, _options, done) => {
     // clients send JSON under four different content types
     app.removeAllContentTypeParsers();

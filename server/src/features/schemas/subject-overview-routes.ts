@@ -9,7 +9,7 @@ import {
   type SubjectVersion,
   subjectOf,
 } from '@robustmq/broker-common';
-import type { RegistryMode } from '@robustmq/broker-common/internal';
+import { internalRegistry, type RegistryMode } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
@@ -116,7 +116,7 @@ export function subjectOverviewRoutes(app: FastifyInstance, context: AdminContex
       return {
         ...summaryOf(catalog, name, topics),
         isCompatibilityInherited: catalog.ownCompatibility(name) === undefined,
-        mode: catalog.registryMode(name),
+        mode: internalRegistry(registry).knownCatalog.registryMode(name),
         versions: page(versions.toReversed()),
         versionTotal: versions.length,
         shown: { ...version, type, schema, references, referencedBy: referrers.slice(0, MAX_LISTED) },

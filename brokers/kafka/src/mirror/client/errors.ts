@@ -10,7 +10,7 @@ export function sourceUnavailable(message: string): RobustError {
 
 export function sourceDenied(message: string): RobustError {
   return new RobustError('SOURCE_DENIED', message, {
-    hint: "Check the source's sasl settings. Its user needs Read and DescribeConfigs on the topics, and Describe on the groups",
+    hint: "Check the source's sasl settings. Its user needs Read and DescribeConfigs on the topics, and Describe on the groups and the cluster",
   });
 }
 

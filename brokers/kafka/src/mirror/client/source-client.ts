@@ -7,6 +7,9 @@ import { type ClientOptions, ConnectionPool, type SourceAccess } from './pool.ts
 type QueryName = 'ListOffsets' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
 
 const LAST_FETCH_BY_NAME = 12;
+const LAST_METADATA_WITH_CLUSTER_OPERATIONS = 10;
+const OPERATIONS_OMITTED = -(2 ** 31);
+const DESCRIBE_BIT = 1 << 8;
 
 /**
  * A Kafka client that can only read. Calls may overlap, and do not wait for each other. The caller retries, and checks
@@ -81,6 +84,20 @@ export class SourceClient {
     signal?: AbortSignal,
   ): Promise<SourceResponse<A>> {
     return this.#pool.use(this.#addressOf(broker), (to) => to.call(api, request), signal);
+  }
+
+  /** Whether the user has Describe on the cluster. Undefined if the broker does not say, as before Kafka 2.3. */
+  async mayDescribeCluster(broker: number): Promise<boolean | undefined> {
+    const request = {
+      topics: [],
+      allowAutoTopicCreation: false,
+      includeClusterAuthorizedOperations: true,
+      includeTopicAuthorizedOperations: false,
+    };
+    const { clusterAuthorizedOperations: bits } = await this.#pool.use(this.#addressOf(broker), (to) =>
+      to.call('Metadata', request, { maxVersion: LAST_METADATA_WITH_CLUSTER_OPERATIONS }),
+    );
+    return bits === OPERATIONS_OMITTED ? undefined : (bits & DESCRIBE_BIT) !== 0;
   }
 
   /** Fails the calls in flight, and all later ones. */

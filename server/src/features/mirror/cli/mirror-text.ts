@@ -35,6 +35,8 @@ export function verifiedText({ topic, shards }: VerifiedJson): string {
 
 export function promotedText({ topics, isImportingSchemas }: PromotedJson): string {
   const lines = topics.map(({ topic }) => `Promoted ${topic}. It accepts writes.\n`);
+  const groupsError = topics[0]?.groupsError;
+  if (groupsError) lines.push(`Group positions may be missing or outdated: ${printable(groupsError)}\n`);
   if (isImportingSchemas)
     lines.push(
       'Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n',
@@ -59,11 +61,13 @@ function shardsText({ shards }: MirroredTopicStatus): string {
 }
 
 function sourceNotes({ name, error, groupsError, skipped, schemas }: SourceJson): string {
+  const ids = schemas?.ambiguousIds.join(', ');
   return notes(name, [
     error,
     groupsError && `some positions are not copied: ${groupsError}`,
     ...skipped.map(({ topic, reason }) => `topic ${topic} is not mirrored: ${reason}`),
     schemas?.error,
+    ids && `readers are refused the ids that belong to other schemas here: ${ids}`,
     schemas?.state === 'off' && 'schemas are copied only in import mode: robust-server schema mode --set import',
     ...(schemas?.refused ?? []).map(({ subject, reason }) => `subject ${subject} lacks ${reason}`),
   ]);

@@ -10,9 +10,14 @@ export const mirrorView: TopicView = {
   changed: () => [],
   described({ mirror }: TopicMirrorJson) {
     if (mirror === undefined) return [];
-    const { source, state, stop } = mirror;
+    const { source, state, stop, hasOwnRetention } = mirror;
     if (state === 'promoted') return [`Promoted from a mirror of the source ${source}.\n`];
-    return [`Read-only mirror of the source ${source}, ${state}${stop ? `: ${printable(stop.message)}` : '.'}\n`];
+    const retention = hasOwnRetention
+      ? ''
+      : 'It has no retention of its own, and deletes what the source has deleted.\n';
+    return [
+      `Read-only mirror of the source ${source}, ${state}${stop ? `: ${printable(stop.message)}` : '.'}\n${retention}`,
+    ];
   },
   deleted: () => [],
 };

@@ -1,0 +1,30 @@
+import type { Schemas } from '@robustmq/broker-common';
+import { internalRegistry } from '@robustmq/broker-common/internal';
+import type { SourceConfig } from '@robustmq/core/internal';
+import { SchemaMirror, type SchemaMirrorOptions } from './schema-mirror.ts';
+
+/** By source. */
+export type SchemaMirrors = ReadonlyMap<string, SchemaMirror>;
+
+/** Lets our registry consult those of the sources. Waits for Meta, and does not start the mirrors. */
+export async function attachSchemaMirrors(
+  schemas: Schemas,
+  sources: readonly SourceConfig[],
+  options: Pick<SchemaMirrorOptions, 'storage' | 'clock' | 'logger'>,
+): Promise<SchemaMirrors> {
+  const registry = internalRegistry(await schemas.registry());
+  const mirrors = new Map<string, SchemaMirror>();
+  for (const source of sources)
+    if (source.schemaRegistry !== undefined)
+      mirrors.set(source.name, new SchemaMirror({ ...options, source, from: source.schemaRegistry, registry }));
+  const all = [...mirrors.values()];
+  registry.ids.sources = {
+    names: [...mirrors.keys()],
+    isAnyFollowed: () => all.some(({ isFollowed }) => isFollowed),
+    compare: async (id, source) => mirrors.get(source)?.compare(id),
+    async copy(wanted) {
+      await Promise.all(all.map((one) => one.copy(wanted)));
+    },
+  };
+  return mirrors;
+}
