@@ -27,6 +27,8 @@ export interface ApacheKafkaOptions {
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
   /** If false, the JVM is tuned for peak performance and starts more slowly. */
   readonly isQuick?: boolean;
+  /** Adds a listener named `SASL_SSL` to a single node. `settings` must give its key and its mechanisms. */
+  readonly saslTlsPort?: number;
 }
 
 const run = promisify(execFile);
@@ -74,7 +76,7 @@ function clusterId(): string {
 
 async function startMember(
   member: Member,
-  { settings = {}, isQuick = true }: ApacheKafkaOptions,
+  { settings = {}, isQuick = true, saslTlsPort }: ApacheKafkaOptions,
 ): Promise<ApacheKafka> {
   const jars = join(kafkaJars(), '*');
   const dir = await mkdtemp(join(tmpdir(), 'robust-apache-kafka-'));
@@ -96,7 +98,7 @@ async function startMember(
   };
   try {
     await writeFile(log4j, LOG4J);
-    const all = Object.entries({ ...propertiesOf(member, dir, port), ...settings });
+    const all = Object.entries({ ...propertiesOf(member, dir, port, saslTlsPort), ...settings });
     await writeFile(file, all.map(([name, value]) => `${name}=${value}\n`).join(''));
     const alone = member.controllerPorts.length === 1 ? ['--standalone'] : [];
     await run('java', [...java, 'kafka.tools.StorageTool', 'format', ...alone, '-t', member.cluster, '-c', file]);
@@ -129,10 +131,16 @@ export function kafkaJars(profile = ''): string {
   return jars;
 }
 
-function propertiesOf({ id, controllerPorts }: Member, dir: string, port: number): Record<string, string | number> {
+function propertiesOf(
+  { id, controllerPorts }: Member,
+  dir: string,
+  port: number,
+  saslTlsPort?: number,
+): Record<string, string | number> {
   const controllerPort = controllerPorts[id - 1];
   const voters = controllerPorts.map((each, at) => `${at + 1}@127.0.0.1:${each}`);
-  const listeners = `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`;
+  const secure = saslTlsPort === undefined ? '' : `,SASL_SSL://127.0.0.1:${saslTlsPort}`;
+  const listeners = `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}${secure}`;
   return {
     'process.roles': 'broker,controller',
     'node.id': id,
@@ -143,7 +151,7 @@ function propertiesOf({ id, controllerPorts }: Member, dir: string, port: number
     'advertised.listeners': listeners,
     'controller.listener.names': 'CONTROLLER',
     'inter.broker.listener.name': 'PLAINTEXT',
-    'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT',
+    'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL',
     'log.dirs': join(dir, 'logs'),
     'offsets.topic.num.partitions': 1,
     'offsets.topic.replication.factor': 1,
