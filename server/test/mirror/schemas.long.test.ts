@@ -89,6 +89,7 @@ test('a registry that is in use is left alone, and a clash of ids is reported un
   await register(copy, 'orders-value', { schema: '"string"' });
   await copy.restart((await startProxy(source)).sets);
   await poll(() => copy.run('status')).toContain('not in import mode');
+  expect(await copy.run('mirror status')).toContain('schema mode --set import');
   await expect(copy.run('schema mode --set import')).rejects.toThrow('--force');
   await copy.run('schema mode --set import --force');
   await poll(() => copy.run('mirror status')).toContain('orders-value lacks version 1: the id 1 belongs to another');
@@ -96,6 +97,9 @@ test('a registry that is in use is left alone, and a clash of ids is reported un
   for (const query of ['', '?permanent=true']) await copy.http('DELETE', `/subjects/orders-value${query}`);
   await copy.run('mirror promote orders');
   expect(await copy.http('GET', '/schemas/ids/1')).toEqual({ schema: '"int"' });
+  await copy.run('schema mode --set readwrite');
+  await poll(() => copy.run('mirror status')).toMatch(/ off$/m);
+  expect(await copy.run('mirror status')).not.toContain('--set import');
 });
 
 /** The id 1 is a different schema on each side, 2 is the same, 3 differs only in what it refers to, and 4 is ours. */

@@ -87,7 +87,9 @@ export class Discovery {
     const topic = storage.topic(name);
     if (topic !== undefined) {
       if ((topic.mirror ?? topic.promoted)?.source !== source)
-        throw new Error('another topic has this name here. Delete it to mirror the topic of the source');
+        throw new Error(
+          "another topic has this name here. Leave it out of the source's topics, or delete it with its records to start the mirror",
+        );
       if (topic.mirror === undefined || topic.mirror.stop !== undefined) return;
       const shards = view.originOf(topic).partitions.length;
       await mirrors.update(topic, { shards, ...(configs && { settings: settingsOf(configs, limitOf(topic)) }) });
