@@ -18,7 +18,7 @@ export function reservedNameRefusal(storage: StorageAdapter, name: string): Stor
   const sources = servicesOf(storage).get(ReservedNames)?.sources;
   if (sources === undefined || storage.topic(name) !== undefined) return undefined;
   const source = sources.find(
-    (one) => one.topics.some((pattern) => globMatches(pattern, name)) && !isFullyPromoted(storage, one.name),
+    (one) => one.topics.some((pattern) => globMatches(pattern, name)) && !hasPromoted(storage, one.name),
   );
   if (source === undefined) return undefined;
   return new StorageError('TOPIC_UNKNOWN', `the name ${name} is reserved for a mirror of the source ${source.name}`, {
@@ -26,14 +26,9 @@ export function reservedNameRefusal(storage: StorageAdapter, name: string): Stor
   });
 }
 
-/** Whether this cluster has taken over from the source: it has promoted topics, and no mirror is left. */
-export function isFullyPromoted(storage: StorageAdapter, source: string): boolean {
-  let hasPromoted = false;
-  for (const { mirror, promoted } of storage.topics()) {
-    if (mirror?.source === source) return false;
-    hasPromoted ||= promoted?.source === source;
-  }
-  return hasPromoted;
+/** After a promotion, the source's applications run here, and must be able to create topics. */
+function hasPromoted(storage: StorageAdapter, source: string): boolean {
+  return [...storage.topics()].some(({ promoted }) => promoted?.source === source);
 }
 
 class ReservedNames {

@@ -36,7 +36,7 @@ const CLIENTS = {
   },
 };
 
-test("no protocol creates a topic on first use that a source's pattern covers, until all mirrors are promoted", async () => {
+test("no protocol creates a topic on first use that a source's pattern covers, until a mirror is promoted", async () => {
   const source = await startSite();
   const copy = await startSite([...following(source), ...BROKERS]);
   for (const [protocol, use] of Object.entries(CLIENTS))
@@ -45,10 +45,12 @@ test("no protocol creates a topic on first use that a source's pattern covers, u
   await copy.run('topic create orders-own');
   await copy.run('pub orders-own one');
 
+  await source.run('pub orders-staying one');
+  await expect.poll(() => copy.run('mirror status'), { timeout: 60_000 }).toMatch(/orders-staying +old +following/);
   await source.run('pub orders-early one');
   await expect.poll(() => copy.run('mirror status'), { timeout: 60_000 }).toMatch(/orders-early +old +following +0 /);
   await expect(copy.run('pub orders-late one')).rejects.toThrow('reserved');
   await source.node.stop();
-  await copy.run('mirror promote --source old --force');
+  await copy.run('mirror promote orders-early --force');
   for (const [protocol, use] of Object.entries(CLIENTS)) await use(copy, `orders-late-${protocol}`);
 });

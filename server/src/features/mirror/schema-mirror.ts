@@ -1,6 +1,6 @@
 import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal';
 import { type Clock, type Logger, type StorageAdapter, StorageError } from '@robustmq/core';
-import { errorMessage, isFullyPromoted, Loop, type SourceConfig } from '@robustmq/core/internal';
+import { errorMessage, Loop, type SourceConfig } from '@robustmq/core/internal';
 import type { SchemasJson } from './mirror-json.ts';
 import { SchemaCopier } from './schema-copier.ts';
 import { SourceRegistry } from './source-registry.ts';
@@ -53,7 +53,9 @@ export class SchemaMirror {
   }
 
   get isFollowed(): boolean {
-    return !isFullyPromoted(this.#options.storage, this.#options.source.name);
+    const { storage, source } = this.#options;
+    const topics = [...storage.topics()].filter(({ mirror, promoted }) => (mirror ?? promoted)?.source === source.name);
+    return topics.length === 0 || topics.some(({ mirror }) => mirror !== undefined);
   }
 
   status(): SchemasJson {
