@@ -1,4 +1,5 @@
 import { RobustError } from '@robustmq/core';
+import { OPERATIONS_OMITTED } from '../../admin/topic-metadata.ts';
 import { ZERO_UUID } from '../../wire/uuid.ts';
 import type { SourceRequest, SourceResponse } from './apis.ts';
 import { sourceUnavailable } from './errors.ts';
@@ -8,7 +9,6 @@ type QueryName = 'ListOffsets' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch
 
 const LAST_FETCH_BY_NAME = 12;
 const LAST_METADATA_WITH_CLUSTER_OPERATIONS = 10;
-const OPERATIONS_OMITTED = -(2 ** 31);
 const DESCRIBE_BIT = 1 << 8;
 
 /**
