@@ -12,6 +12,7 @@ export { renewing } from './async/renewing.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
+export { DecodeYielder } from './batch/codec/decode-yielder.ts';
 export { setInt64 } from './batch/header.ts';
 export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';

@@ -1,6 +1,6 @@
 import { encodeBatch, Pace, silentLogger, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { RecordReader } from '../src/log/records-in.ts';
+import { openBatch, RecordReader } from '../src/log/records-in.ts';
 
 const records = (count, fields = {}) => Array(count).fill({ timestamp: 1, key: null, value: null, ...fields });
 
@@ -27,4 +27,16 @@ test('an undecodable batch is skipped if a logger is given, and throws otherwise
   chunks[1][chunks[1].length - 1] = 0x7e;
   expect(await pieces(chunks, 0, { logger: silentLogger })).toEqual([[0, 1, 4, 5]]);
   await expect(pieces(chunks, 0)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
+});
+
+test.each(['gzip', 'zstd', 'lz4', 'snappy'])('opening many %s batches lets the event loop run', async (codec) => {
+  const batch = encodeBatch(records(1, { value: Buffer.alloc(600_000) }), { codec });
+  const opened = { inThisTick: 0, most: 0 };
+  for (let count = 0; count < 20; count++) {
+    if (opened.inThisTick++ === 0) setImmediate(() => (opened.inThisTick = 0));
+    opened.most = Math.max(opened.most, opened.inThisTick);
+    const cursor = await openBatch(batch, 0, { bytes: batch.length });
+    expect(cursor.next() && cursor.value.length).toBe(600_000);
+  }
+  expect(opened.most).toBeLessThanOrEqual(2);
 });

@@ -10,6 +10,7 @@ import {
   type ShardRead,
   type StoredRecord,
 } from '@robustmq/core';
+import { DecodeYielder } from '@robustmq/core/internal';
 
 /** For a batch up to this size, synchronous decompression is tried first. */
 const MAX_SYNC_BATCH_BYTES = 16_384;
@@ -23,6 +24,9 @@ const PIECE_STEPS = 8192;
 const PIECE_BYTES = 8 * 1024 * 1024;
 /** When work is divided into slices, this many headers count as one extra record. */
 const HEADERS_PER_RECORD = 16;
+
+/** Shared by all readers. One read can hold thousands of batches that each decompress to a megabyte. */
+const yielder = new DecodeYielder();
 
 /** The batches with records at or above `from`, excluding transaction markers and aborted batches. */
 export function* batchesIn(
@@ -46,11 +50,16 @@ export function openBatch(
 ): RecordCursor | Promise<RecordCursor> {
   try {
     if (bytes <= MAX_SYNC_BATCH_BYTES)
-      return new RecordCursor(chunk, at, Math.min(MAX_SYNC_DECOMPRESSED_BYTES, maxDecompressedBytes));
+      return paced(new RecordCursor(chunk, at, Math.min(MAX_SYNC_DECOMPRESSED_BYTES, maxDecompressedBytes)));
   } catch {
     // corrupt or just large: the asynchronous path finds out which
   }
-  return RecordCursor.open(chunk, at, maxDecompressedBytes);
+  return RecordCursor.open(chunk, at, maxDecompressedBytes).then(paced);
+}
+
+function paced(cursor: RecordCursor): RecordCursor | Promise<RecordCursor> {
+  const growth = cursor.bytes.length - cursor.header.bytes;
+  return (growth > 0 ? yielder.after(growth)?.then(() => cursor) : undefined) ?? cursor;
 }
 
 export function recordOf(cursor: RecordCursor): StoredRecord {
