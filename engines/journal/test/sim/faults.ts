@@ -117,6 +117,19 @@ async function injectFaultCombination(world) {
     await world.start(wiped.node);
     await pauseUpTo(1500);
     await world.start(down.node);
+  } else if (kind < 0.6) {
+    world.say(`node ${owner.node} finds node ${two.node} dead while node ${one.node} is behind, then crashes`);
+    shard.keepsSegmentOpen = true;
+    // after one lost request, the replica is behind until that request times out
+    cuts.add(`${owner.node}>${one.node}`);
+    await world.pause(100 + world.random.next() * 300);
+    cuts.delete(`${owner.node}>${one.node}`);
+    if (!two.process.isDead) world.kill(two);
+    void world.maintain(owner);
+    await pauseUpTo(REPLICA_TIMEOUT_MS / 2);
+    if (!owner.process.isDead) world.kill(owner);
+    await pauseUpTo(1500);
+    if (two.process.isDead) await world.start(two.node);
   } else if (kind < 0.75) {
     world.say(`node ${owner.node} is cut off from node ${one.node}, then from node ${two.node}, then crashes`);
     cuts.add(`${owner.node}>${one.node}`);
