@@ -61,8 +61,13 @@ const FULL_RUN_ENV = { ROBUST_TEST_WHOLE: '1' };
 
 export const ALL: readonly Step[] = [
   { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
-  { suite: 'long', minutes: 80, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
-  { suite: 'conformance', flags: ['--short'], minutes: 60 },
+  {
+    suite: 'long',
+    alone: true,
+    minutes: 80,
+    env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE },
+  },
+  { suite: 'conformance', flags: ['--short'], alone: true, minutes: 60 },
   { suite: 'packed', minutes: 45 },
   { suite: 'year', minutes: 45 },
   { suite: 'installs', minutes: 40 },
