@@ -59,7 +59,6 @@ import { droppedBytes } from './topics/dropped-segments.ts';
 import { type DeleteOptions, Holds } from './topics/hold.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
-import { reservedNameRefusal } from './topics/reserved-names.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { TopicTable } from './topics/table.ts';
@@ -156,7 +155,7 @@ class NodeStorage implements InternalStorage {
       pause: () => sleep(this.#environment, 1000),
     });
     this.#changes = new TopicChanges(this.#environment, this.#table);
-    this.services.set(Mirrors, new Mirrors(this.#environment, this.#changes, this.#shards));
+    this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards));
     this.#background = new Background({
       environment: this.#environment,
       table: this.#table,
@@ -243,8 +242,6 @@ class NodeStorage implements InternalStorage {
   }
 
   async ensureTopic(name: string): Promise<Topic> {
-    const reserved = reservedNameRefusal(this, name);
-    if (reserved !== undefined) throw reserved;
     return this.#waitForOwners(await this.#changes.ensure(name));
   }
 

@@ -10,7 +10,7 @@ import type { Shards } from '../shard/shards.ts';
 import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { mergeOverrides } from '../topics/settings.ts';
-import { retiredKey, topicCodec } from '../topics/table.ts';
+import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { appliesRetention } from './settings.ts';
 import type {
   CopyOptions,
@@ -65,13 +65,29 @@ export function mirrorsOf(storage: StorageAdapter): Mirrors {
  */
 export class Mirrors {
   readonly #environment: ShardEnvironment;
+  readonly #table: TopicTable;
   readonly #changes: TopicChanges;
   readonly #shards: Shards;
 
-  constructor(environment: ShardEnvironment, changes: TopicChanges, shards: Shards) {
+  constructor(environment: ShardEnvironment, table: TopicTable, changes: TopicChanges, shards: Shards) {
     this.#environment = environment;
+    this.#table = table;
     this.#changes = changes;
     this.#shards = shards;
+  }
+
+  /** From now on, only {@link create} makes a topic for whose name `sourceOf` returns a source. */
+  reserveNames(sourceOf: (name: string) => string | undefined): void {
+    this.#changes.reservedFor = sourceOf;
+  }
+
+  /** Whether a topic of the source is still a mirror. */
+  hasMirrors(source: string): boolean {
+    return this.#table.mirrorsBySource.has(source);
+  }
+
+  hasPromoted(source: string): boolean {
+    return this.#table.promotedBySource.has(source);
   }
 
   /**

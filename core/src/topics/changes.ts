@@ -4,7 +4,7 @@ import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
 import { featuresOfSettings } from '../cluster/features.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { requireFeature } from '../cluster/used-features.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { isStorageError, messageWithHint, StorageError } from '../errors.ts';
 import { checkMirrorChanges, checkMirrorEngines } from '../mirror/refusal.ts';
 import type { MirrorRow, TopicMirror } from '../mirror/state.ts';
 import { liveKey } from '../shard/chain.ts';
@@ -27,6 +27,8 @@ const MAX_TRIES = 10;
 
 /** Creates, alters and deletes topics. Each change is one commit to Meta, which is then applied to the table. */
 export class TopicChanges {
+  /** The source for whose mirror a name is reserved. */
+  reservedFor: ((name: string) => string | undefined) | undefined;
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
 
@@ -38,6 +40,11 @@ export class TopicChanges {
   async create(name: string, options: CreateTopicOptions = {}, mirror?: MirrorRow): Promise<Topic> {
     checkTopicName(name);
     if (isInternal(name)) throw new StorageError('TOPIC_INVALID', `${name} is reserved for an internal topic`);
+    const source = mirror || this.#table.get(name) ? undefined : this.reservedFor?.(name);
+    if (source !== undefined)
+      throw new StorageError('TOPIC_MIRRORED', `the name ${name} is reserved for a mirror of the source ${source}`, {
+        hint: "Create the topic at the source, or leave it out of the source's topics",
+      });
     return this.#create(name, options, [name], mirror);
   }
 
@@ -151,7 +158,10 @@ export class TopicChanges {
     const known = this.#table.get(name);
     if (known !== undefined) return known.topic;
     if (!this.#table.policy.autoCreate) throw unknownTopic(name, 'Create it first: robust-server topic create');
-    return this.#orExisting(name, this.create(name));
+    return this.#orExisting(name, this.create(name)).catch((error: unknown) => {
+      // clients retry a missing topic, so they find the mirror once it exists
+      throw isStorageError(error, 'TOPIC_MIRRORED') ? new StorageError('TOPIC_UNKNOWN', messageWithHint(error)) : error;
+    });
   }
 
   /** Returns the topic being created, or the existing one if someone else created it first. */

@@ -92,6 +92,10 @@ export class TopicTable {
   readonly engineUses: Map<string, number> = new Map();
   /** The number of topics that name each instance as their engine or as an archive tier. */
   readonly instanceUses: Map<string, number> = new Map();
+  /** The number of mirrors of each source. */
+  readonly mirrorsBySource: Map<string, number> = new Map();
+  /** The number of promoted topics of each source. */
+  readonly promotedBySource: Map<string, number> = new Map();
 
   constructor(
     options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>,
@@ -199,7 +203,9 @@ export class TopicTable {
     this.#emit({ type: isSame ? 'altered' : 'created', topic });
   }
 
-  #countUses({ settings }: Topic, change: 1 | -1): void {
+  #countUses({ settings, mirror, promoted }: Topic, change: 1 | -1): void {
+    if (mirror !== undefined) addCount(this.mirrorsBySource, mirror.source, change);
+    if (promoted !== undefined) addCount(this.promotedBySource, promoted.source, change);
     addCount(this.engineUses, settings.engine, change);
     for (const instance of instancesOf(settings)) addCount(this.instanceUses, instance, change);
   }

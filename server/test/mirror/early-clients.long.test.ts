@@ -1,6 +1,6 @@
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { connectKafka } from '../../../test/access/kafka-client.ts';
 import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { portOf } from '../node-fixture.ts';
@@ -42,8 +42,6 @@ test("no protocol creates a topic on first use that a source's pattern covers, u
   for (const [protocol, use] of Object.entries(CLIENTS))
     await expect(use(copy, 'orders-early'), protocol).rejects.toThrow(/reserved|"errorCode":3,|Topic Name invalid/);
   await copy.run('pub unmatched one');
-  await copy.run('topic create orders-own');
-  await copy.run('pub orders-own one');
 
   await source.run('pub orders-staying one');
   await expect.poll(() => copy.run('mirror status'), { timeout: 60_000 }).toMatch(/orders-staying +old +following/);
@@ -53,4 +51,33 @@ test("no protocol creates a topic on first use that a source's pattern covers, u
   await source.node.stop();
   await copy.run('mirror promote orders-early --force');
   for (const [protocol, use] of Object.entries(CLIENTS)) await use(copy, `orders-late-${protocol}`);
+});
+
+test('a request to create a reserved topic is refused, so the mirror of that name still starts', async () => {
+  const source = await startSite();
+  const copy = await startSite([...following(source), ...BROKERS]);
+  const { call, close } = await connectKafka({ kafka: portOf(copy.node, 'kafka') });
+  onTestFinished(close);
+  const topics = [{ name: 'orders', numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }];
+  for (const validateOnly of [true, false])
+    await expect(call('CreateTopics', { topics, timeoutMs: 1000, validateOnly }, { version: 5 })).rejects.toThrow(
+      /"errorCode":44,.*reserved/,
+    );
+  await expect(copy.run('topic create orders')).rejects.toThrow(/TOPIC_MIRRORED.*reserved/);
+  const wire = new RemotingWire(portOf(copy.node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  const updated = await wire.ask(CODES.setTopic, { topic: 'orders', readQueueNums: 1, writeQueueNums: 1, perm: 6 });
+  expect(updated.remark).toContain('reserved');
+
+  await source.run('pub orders one');
+  await expect.poll(() => copy.run('mirror status'), { timeout: 60_000 }).toMatch(/orders +old +following +0 /);
+});
+
+test('a source of all topics does not reserve the names that the brokers choose', async () => {
+  const sets = [...following(await startSite(), 'topics="*"'), ...BROKERS, 'later.topic=later'];
+  const copy = await startSite(sets);
+  await CLIENTS.amqp(copy, '');
+  for (const name of ['amqp-other.amq.gen-x', '.RETRY.g', '.DLQ.g', '.bridge-dead.b']) await copy.node.storage.createTopic(name);
+  await expect.poll(() => copy.node.storage.topic('later'), { timeout: 60_000 }).toBeDefined();
+  await expect(copy.run('topic create other')).rejects.toThrow('reserved');
 });

@@ -11,7 +11,7 @@ import {
   type Topic,
   type TopicOverrides,
 } from '@robustmq/core';
-import { isShardLimitError, mirrorRefusal, reservedNameRefusal } from '@robustmq/core/internal';
+import { isShardLimitError, mirrorRefusal } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -61,9 +61,6 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { storage } = shared;
   const { identity, rules } = spec;
   const name = topicNameOf(identity.vhost, identity.name);
-  // no source has a name that this broker has generated
-  const reserved = identity.name.startsWith('amq.gen-') ? undefined : reservedNameRefusal(storage, name);
-  if (reserved !== undefined) throw new AmqpError('PRECONDITION_FAILED', messageWithHint(reserved));
   const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
@@ -122,7 +119,7 @@ async function makeTopic(storage: StorageAdapter, name: string, overrides: Topic
   try {
     return await storage.createTopic(name, { overrides });
   } catch (error) {
-    if (isStorageError(error) && isShardLimitError(error))
+    if (isStorageError(error) && (isShardLimitError(error) || error.code === 'TOPIC_MIRRORED'))
       throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
     if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
     return storage.topic(name) ?? (await storage.ensureTopic(name));

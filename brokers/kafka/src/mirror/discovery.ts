@@ -1,4 +1,4 @@
-import { globMatches, isStorageError, type Topic } from '@robustmq/core';
+import { globMatches, isStorageError } from '@robustmq/core';
 import type { SourceConfig } from '@robustmq/core/internal';
 import { ERRORS } from '../error-codes.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
@@ -83,7 +83,6 @@ export class Discovery {
   async #apply(view: SourceView, name: string, configs: TopicConfigs | undefined): Promise<void> {
     const { storage, mirrors } = this.#context;
     const source = this.#config.name;
-    const limitOf = (topic: Topic): number => storage.maxBatchBytes?.(topic) ?? Number.POSITIVE_INFINITY;
     const topic = storage.topic(name);
     if (topic !== undefined) {
       if ((topic.mirror ?? topic.promoted)?.source !== source)
@@ -92,7 +91,7 @@ export class Discovery {
         );
       if (topic.mirror === undefined || topic.mirror.stop !== undefined) return;
       const shards = view.originOf(topic).partitions.length;
-      await mirrors.update(topic, { shards, ...(configs && { settings: settingsOf(configs, limitOf(topic)) }) });
+      await mirrors.update(topic, { shards, ...(configs && { settings: settingsOf(configs) }) });
       return;
     }
     const listed = view.topics.get(name);
@@ -100,8 +99,6 @@ export class Discovery {
     if (listed === undefined || configs === undefined) return;
     checkErrorCode(listed.errorCode, `describe ${name}`);
     const origin = { source, clusterId: view.clusterId, topicId: listed.topicId === ZERO_UUID ? '' : listed.topicId };
-    const shards = listed.partitions.length;
-    const planned = await storage.createTopic(name, { overrides: { shards }, validateOnly: true });
-    await mirrors.create(name, origin, { shards, settings: settingsOf(configs, limitOf(planned)) });
+    await mirrors.create(name, origin, { shards: listed.partitions.length, settings: settingsOf(configs) });
   }
 }

@@ -30,11 +30,10 @@ export function relevantConfigs({ configs }: SourceResponse<'DescribeConfigs'>['
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-export function settingsOf(configs: TopicConfigs, maxBatchBytes: number): SourceSettings {
+export function settingsOf(configs: TopicConfigs): SourceSettings {
   const overrides = overridesOf(configs.filter((config) => refusalOf(config) === undefined));
   // only a reset gives null, apart from annotations that are not needed
-  const settings: SourceSettings = JSON.parse(JSON.stringify(overrides, (_, value: unknown) => value ?? undefined));
-  return (settings.maxMessageBytes ?? 0) > maxBatchBytes ? { ...settings, maxMessageBytes: maxBatchBytes } : settings;
+  return JSON.parse(JSON.stringify(overrides, (_, value: unknown) => value ?? undefined));
 }
 
 export function settingsNotTaken(configs: TopicConfigs, topic: Topic): SettingNotTaken[] {

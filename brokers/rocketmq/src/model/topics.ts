@@ -7,7 +7,6 @@ import {
   type Shard,
   type Topic,
 } from '@robustmq/core';
-import { reservedNameRefusal } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
@@ -103,8 +102,6 @@ export class Topics {
     const isRetry = groupOfRetryTopic(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
     if (!isOn || !this.#callers.mayAccessTopic(caller, 'create', name)) throwTopicNotFound(name);
-    const reserved = isRetry ? undefined : reservedNameRefusal(storage, topicNameOf(name));
-    if (reserved !== undefined) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(reserved));
     const planned = isRetry ? undefined : await this.make(name, undefined, true);
     const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
     return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards));
@@ -117,6 +114,7 @@ export class Topics {
     try {
       return await storage.createTopic(stored, { overrides: shards === undefined ? {} : { shards }, validateOnly });
     } catch (error) {
+      if (isStorageError(error, 'TOPIC_MIRRORED')) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(error));
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
       return await storage.ensureTopic(stored);
     }

@@ -3,13 +3,13 @@
 import { Schemas } from '@robustmq/broker-common';
 import { followTopics } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
-import { reserveNames } from '@robustmq/core/internal';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
 import type { NodeMirror } from './node-mirror.ts';
+import { reserveNames } from './reserved-names.ts';
 import type { SchemaMirrors } from './schema-mirrors.ts';
 
 const RETRY_MS = 500;
@@ -50,7 +50,7 @@ export const feature: NodeFeature = (app, context, parts) => {
   parts.featureSteps.push({
     // before any client or table can take a name or read a schema
     async prepare({ common, storage }) {
-      if (sources.length > 0) reserveNames(storage, sources);
+      if (sources.length > 0) reserveNames(storage, sources, parts.config.later?.topic);
       if (!sources.some(({ schemaRegistry }) => schemaRegistry)) return;
       const { attachSchemaMirrors } = await import('./schema-mirrors.ts');
       schemas = await parts.steps.run('the schema registry', () =>

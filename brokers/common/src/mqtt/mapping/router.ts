@@ -8,7 +8,6 @@ import {
   type StorageAdapter,
   type Topic,
 } from '@robustmq/core';
-import { reservedNameRefusal } from '@robustmq/core/internal';
 import { reportAutoCreated } from '../../access/created-topics.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { priorityShardOf } from '../../topics/priority-shard.ts';
@@ -71,8 +70,6 @@ export class TopicRouter {
 
   async #createTopic(name: string, shards: number | undefined): Promise<Topic> {
     if (shards === undefined) return this.#storage.ensureTopic(name);
-    const reserved = reservedNameRefusal(this.#storage, name);
-    if (reserved !== undefined) throw reserved;
     try {
       return await this.#storage.createTopic(name, { overrides: { shards } });
     } catch (error) {
