@@ -6,7 +6,7 @@ import { type BatchHeader, encodeBatch, isControl, patchOffsetAndEpoch } from '@
  */
 export const MARKERS_SINCE_VERSION = 11;
 /** An id that is never given to a producer, and that a JavaScript number represents exactly. */
-const NO_REAL_PRODUCER = { id: Number.MAX_SAFE_INTEGER, epoch: 0, sequence: -1 };
+const NO_REAL_PRODUCER = { id: Number.MAX_SAFE_INTEGER, epoch: 0 };
 /** Key: version 0, type 1 (commit). Value: version 0, coordinator epoch 0. */
 const COMMIT = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };
 
@@ -15,10 +15,15 @@ const COMMIT = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };
  * all clients advance on an empty batch.
  */
 export function skipMarker(next: number, leaderEpoch = -1): Uint8Array {
-  const options = { producer: NO_REAL_PRODUCER, transactional: true, control: true };
+  return madeUpCommit(NO_REAL_PRODUCER, next - 1, leaderEpoch);
+}
+
+/** A commit marker that no coordinator wrote. Its timestamp is 0. */
+export function madeUpCommit(producer: { id: number; epoch: number }, offset: number, leaderEpoch = -1): Uint8Array {
+  const options = { producer: { ...producer, sequence: -1 }, transactional: true, control: true };
   const marker = encodeBatch([{ timestamp: 0, ...COMMIT }], options);
   // a client checks its position against this epoch when the leader changes
-  patchOffsetAndEpoch(marker, next - 1, leaderEpoch);
+  patchOffsetAndEpoch(marker, offset, leaderEpoch);
   return marker;
 }
 

@@ -63,6 +63,8 @@ export async function compareLogs(
         if (kind !== 'marker') counts[copied === undefined ? 'compacted' : 'records']++;
       }
       for (const entry of own.values()) {
+        // stands for a commit marker that the source has lost
+        if (entry.kind === 'marker' && entry.timestamp === 0) continue;
         if (!logs.source.isCompacted) return differs(entry.offset, 'only the copy has this record');
         if (entry.kind !== 'marker') counts.compacted++;
       }

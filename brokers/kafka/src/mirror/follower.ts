@@ -1,6 +1,5 @@
 import { readHeader, type Shard, sleep } from '@robustmq/core';
 import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
-import { AbortFinder, type Aborts } from './abort-finder.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
 import { compareLastBatch, maySkipTo, outOfRange, truncated } from './divergence.ts';
@@ -10,6 +9,7 @@ import type { Fetched, PartitionReader } from './fetcher.ts';
 import { Lag } from './lag.ts';
 import type { Source } from './source.ts';
 import type { MirroredShardStatus } from './status.ts';
+import { type ToStore, TransactionEnds } from './transaction-ends.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
@@ -79,10 +79,10 @@ export class Follower {
     );
     const reader = this.#source.read(route, engine);
     const window = new CopyWindow(memory);
-    const finder = new AbortFinder(position, (from) => this.#source.readCommitted(route, from, signal));
+    const ends = new TransactionEnds(position, (from) => this.#source.readCommitted(route, from, signal));
     try {
       if (last !== undefined) await compareLastBatch(shard, last, reader);
-      await this.#copy(position, reader, finder, window, () => {
+      await this.#copy(position, reader, ends, window, () => {
         if (!this.#isActive || shard.topic.settings.engine !== engine) return false;
         // a leader that is cut off from its cluster may continue to answer
         return this.#source.view?.has(route) === true;
@@ -96,7 +96,7 @@ export class Follower {
   async #copy(
     position: MirrorPosition,
     reader: PartitionReader,
-    finder: AbortFinder,
+    ends: TransactionEnds,
     window: CopyWindow,
     isCurrent: () => boolean,
   ): Promise<void> {
@@ -120,10 +120,10 @@ export class Follower {
       if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
       hasStarted = true;
       this.#lag.sawSourceEnd(answer.highWatermark);
-      const aborts = finder.abortsIn(end, answer);
-      window.add(answer.bytes, this.#store(end, answer, aborts));
+      const toStore = ends.complete(end, answer);
+      window.add(answer.bytes, this.#store(end, answer, toStore));
       // no later copy may overtake an abort
-      if ((await aborts).size > 0) await window.drained();
+      if ((await toStore).aborts.size > 0) await window.drained();
       end = answer.end;
       if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
         trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
@@ -133,10 +133,10 @@ export class Follower {
     }
   }
 
-  async #store(start: number, fetched: Fetched, aborts: Promise<Aborts>): Promise<void> {
-    const { end, timestamp } = fetched;
-    let [from, batches] = [start, fetched.batches];
-    for (const [offset, aborted] of await aborts) {
+  async #store(start: number, { end, timestamp }: Fetched, toStore: Promise<ToStore>): Promise<void> {
+    const { batches: all, aborts } = await toStore;
+    let [from, batches] = [start, all];
+    for (const [offset, aborted] of aborts) {
       const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);
       await this.#shard.copy?.(before, { from, end: offset });
       await this.#context.mirrors.abort(this.#shard, new Set(aborted.map(({ producerId }) => producerId)));

@@ -81,6 +81,8 @@ test('copying waits at a hole until the source has decided, and a committed tran
   await mirror.close();
   await shard.copy([at(7, 'z', { txn: 2 }), marker(8, 2, 'abort'), marker(10, 1, 'commit')], { from: 6 });
   await expectCopy(source, target, /^3:a 5:b$/);
+  // the commit marker exists, so none is added
+  expect(await target.records('t')).toEqual(await source.records('t'));
 });
 
 test('a mirror of a mirror aborts the same transactions, and no others', async () => {
@@ -116,4 +118,36 @@ test('transactions that a restore has hidden stay hidden, despite their commit m
   const hidden = { aborted: [{ producerId: 1, first: 2, last: 5 }], uncommitted: [{ producerId: 1, first: 6 }] };
   await shard.log.change(() => ({ puts: [{ ...shard.log.rows[0], ...hidden }] }));
   await expectCopy(source, target, /^0:a 8:b$/);
+});
+
+/** Like a restored archive that ends before a commit marker: producer 1 has committed `a`, and a gap follows. */
+async function withLostCommit() {
+  const [source, target] = [await Side.open(), await Side.open()];
+  const { shard, mirrors } = await mirrorOn(source.storage);
+  await shard.copy([at(0, 'a', { txn: 1 }), at(1, 'x', { txn: 2 })], { from: 0 });
+  await mirrors.skipTo(shard, 100);
+  const row = { reset: undefined, aborted: undefined, uncommitted: [{ producerId: 2, first: 1 }] };
+  await shard.log.change(() => ({ puts: [{ ...shard.log.rows[0], ...row }] }));
+  return { source, target, shard, mirrors };
+}
+
+test.each([
+  ['nothing', [], /^0:a$/],
+  ['an abort', [at(100, 'y', { txn: 1 }), marker(101, 1, 'abort')], /^0:a$/],
+  ['an open transaction', [at(100, 'b'), at(101, 'y', { txn: 1 })], /^0:a 100:b$/],
+])('a committed transaction whose marker is lost stays visible if %s follows', async (_, later, visible) => {
+  const { source, target, shard } = await withLostCommit();
+  await shard.copy(later, { from: 100 });
+  await expectCopy(source, target, visible);
+  await expectCopy(target, await Side.open(), visible);
+});
+
+test('a transaction that a second gap has aborted does not pass for part of a committed one', async () => {
+  const { source, target, shard, mirrors } = await withLostCommit();
+  await shard.copy([at(100, 'y', { txn: 1 })], { from: 100 });
+  await mirrors.skipTo(shard, 200);
+  const row = { reset: undefined, aborted: undefined, uncommitted: [{ producerId: 1, first: 100 }] };
+  await shard.log.change(() => ({ puts: [{ ...shard.log.rows.find(({ base }) => base === 100), ...row }] }));
+  await shard.copy([at(200, 'b', { txn: 1 }), marker(201, 1, 'commit')], { from: 200 });
+  await expectCopy(source, target, /^0:a 200:b$/);
 });
