@@ -62,6 +62,11 @@ export interface ReceiveOptions {
    */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
   readonly signal?: AbortSignal;
+  /**
+   * @internal Awaited before messages are read and taken, with a name for the engine instances involved. The function
+   * that it returns is called if none are taken. Otherwise the caller releases what it has reserved.
+   */
+  readonly beforeRead?: ((instances: string) => Promise<() => void>) | undefined;
 }
 
 export interface Received {
@@ -115,6 +120,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
     const late = isMixed ? receiver.lateReads() : undefined;
     const skipped = new Set<Shard>();
     late?.keepOnly(positions);
+    const release = positions.length > 0 ? await options.beforeRead?.(instancesOf(positions)) : undefined;
     for (const position of positions) {
       const { shard, from, instance } = position;
       if (left.max <= 0 || left.maxBytes <= 0 || budget.bytes <= 0 || signal?.aborted) break;
@@ -135,6 +141,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
         failed.push({ shard, error });
       }
     }
+    if (received.length === 0) release?.();
     const passedMs = clock.monotonic() - began;
     // an empty result would claim that the skipped shards have no messages
     const leftMs =
@@ -157,6 +164,10 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
 
 export function sourceOf({ topic, index }: Shard): Source {
   return { topicId: topic.id, shard: index };
+}
+
+function instancesOf(positions: readonly { readonly instance: string }[]): string {
+  return [...new Set(positions.map(({ instance }) => instance))].sort().join();
 }
 
 async function takeFrom(

@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream';
 import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
-import { MIN_BACKLOG_BYTES } from '../response-pool.ts';
+import { PullTurns } from '../pull-turns.ts';
 import { Session } from './session.ts';
 import { GrpcRefusal } from './status.ts';
 
@@ -22,7 +22,8 @@ export class Connection {
   readonly peer: Peer;
   readonly log: ClientLog;
   /** Response bytes that the client has not read yet. */
-  readonly #unsent = { bytes: 0 };
+  #unsentBytes = 0;
+  readonly #turns: PullTurns;
   readonly #stream: Duplex;
   readonly #services: Services;
   readonly #sessions = new Map<string, Session>();
@@ -36,6 +37,7 @@ export class Connection {
     this.log = log;
     this.#stream = stream;
     this.#services = services;
+    this.#turns = new PullTurns(services.responses, services.ctx.clock, () => this.#unsentBytes);
     this.#loginDeadline = services.ctx.clock.monotonic() + LOGIN_TIMEOUT_MS;
   }
 
@@ -45,17 +47,24 @@ export class Connection {
 
   /** Whether the client must read its responses before it may poll again. */
   get isBehind(): boolean {
-    const { bytes } = this.#unsent;
-    const { limit, used } = this.#services.responses;
-    return bytes > MAX_UNSENT_FRACTION * limit || (bytes > MIN_BACKLOG_BYTES && used() >= limit);
+    return this.#unsentBytes > MAX_UNSENT_FRACTION * this.#services.responses.limit || this.#turns.isFull;
   }
 
   /** @param bytes negative once the client has read them */
   countUnsent(bytes: number): void {
-    const { holders } = this.#services.responses;
-    this.#unsent.bytes += bytes;
-    if (this.#unsent.bytes > 0) holders.add(this.#unsent);
-    else holders.delete(this.#unsent);
+    this.#unsentBytes += bytes;
+    if (bytes > 0) this.#services.responses.holders.add(this.#turns);
+    else this.#turns.update();
+  }
+
+  /** Resolves when a poll may take messages, with a function that ends its turn and may be called again. */
+  async takeTurn(instances: string): Promise<() => void> {
+    let leave: (() => void) | undefined = await this.#turns.enter(instances);
+    return () => {
+      leave?.();
+      leave = undefined;
+      this.#turns.update();
+    };
   }
 
   /** @throws GrpcRefusal */
@@ -121,11 +130,13 @@ export class Connection {
     const closed = new Promise<void>((resolve) => this.#stream.once('close', () => resolve()));
     if (Number.isFinite(this.#loginDeadline)) this.#stream.destroy();
     for (const session of this.#sessions.values()) session.end();
+    this.#turns.stop();
     return closed;
   }
 
   destroy(): void {
     this.#stream.destroy();
     for (const session of this.#sessions.values()) session.end();
+    this.#turns.stop();
   }
 }

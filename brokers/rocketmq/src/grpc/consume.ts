@@ -1,6 +1,6 @@
 import { machineTime } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
-import type { Filter } from '../model/port.ts';
+import type { Filter, ReceiveRequest } from '../model/port.ts';
 import type { CallContext } from './admission.ts';
 import { type Decoded, type Encodable, msOf, toProtoTime } from './codec.ts';
 import { LEASE_MS } from './leases.ts';
@@ -31,6 +31,7 @@ export interface Poll {
   readonly signal: AbortSignal;
   /** The call's deadline by the system clock. It may be infinite. */
   readonly deadline: number;
+  readonly beforeRead: ReceiveRequest['beforeRead'];
 }
 
 /**
@@ -40,7 +41,7 @@ export interface Poll {
 export async function receiveMessage(
   { ctx: { clock }, model, caller, session, connection }: CallContext,
   request: Decoded<'ReceiveMessageRequest'>,
-  { signal, deadline }: Poll,
+  { signal, deadline, beforeRead }: Poll,
 ): Promise<readonly Encodable<'ReceiveMessageResponse'>[]> {
   const { batchSize, autoRenew, invisibleDuration, longPollingTimeout } = request;
   if (batchSize < 1) throw new GrpcRefusal('BAD_REQUEST', 'the batch size must be at least 1');
@@ -54,6 +55,7 @@ export async function receiveMessage(
     group,
     topic,
     signal,
+    beforeRead,
     filter: filterOf(request.filterExpression),
     max: Math.min(batchSize, MAX_BATCH, autoRenew ? session.leases.nextBatch() : MAX_BATCH),
     invisibleMs: autoRenew ? LEASE_MS : invisibleDuration === null ? 0 : msOf(invisibleDuration),

@@ -84,13 +84,20 @@ const receive: handleServerStreamingCall<AdmittedRequest, Buffer> = async (call)
   const end = (): void => ended.abort();
   const forget = context.session.whenEnded(end);
   call.once('cancelled', end);
+  // a turn that finds messages lasts until they count as unread output
+  let endTurn: (() => void) | undefined;
+  const beforeRead = async (instances: string): Promise<() => void> => {
+    endTurn = await context.connection.takeTurn(instances);
+    return endTurn;
+  };
   try {
-    const poll = { signal: ended.signal, deadline: Number(call.getDeadline()) };
+    const poll = { signal: ended.signal, deadline: Number(call.getDeadline()), beforeRead };
     for (const part of await receiveMessage(context, decode('ReceiveMessageRequest', bytes), poll))
       call.write(encode('ReceiveMessageResponse', part));
   } catch (error) {
     call.write(encode('ReceiveMessageResponse', { status: statusOf(error, context.connection.log) }));
   }
+  endTurn?.();
   forget();
   call.off('cancelled', end).end();
 };

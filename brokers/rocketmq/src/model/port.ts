@@ -218,6 +218,8 @@ export interface ReceiveRequest {
   readonly invisibleMs: number;
   readonly maxWaitMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** Awaited before each attempt to take messages. The function that it returns is called if the attempt takes none. */
+  readonly beforeRead?: ((instances: string) => Promise<() => void>) | undefined;
 }
 
 export interface Delivery extends StoredMessage {

@@ -40,6 +40,7 @@ export class ReceiveService {
       maxBytes: MAX_BYTES,
       visibilityMs: Math.ceil(request.invisibleMs),
       matches: filters.of(request.filter),
+      beforeRead: request.beforeRead,
       ...(signal && { signal }),
       defaults: {
         from: 'earliest' as const,

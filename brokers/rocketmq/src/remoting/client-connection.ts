@@ -1,8 +1,8 @@
 import type { Peer } from '@robustmq/broker-common';
 import type { Services } from '../frontend.ts';
+import type { PullTurns } from '../pull-turns.ts';
 import type { Commits } from './commits.ts';
 import type { Fields } from './frame.ts';
-import type { PullTurns } from './pull-turns.ts';
 import type { StoreHost } from './stored.ts';
 
 /** The part of a connection that is needed to send requests to its client and to act on the client's behalf. */

@@ -9,6 +9,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { RocketError } from '../../src/errors.ts';
 import { openGrpc } from '../../src/grpc/front.ts';
 import { ResponsePool } from '../../src/response-pool.ts';
+import { closeTestNodes, openTestNode } from '../model/test-node.ts';
 import { MessagingService, rawClient } from './apache.ts';
 
 const QUEUE = { group: { name: 'g' }, messageQueue: { topic: { name: 't' } } };
@@ -42,6 +43,17 @@ async function openFrontend(model, config = {}) {
   onTestFinished(() => front.close().then(() => void server.close()));
   const { port } = server.address();
   return { front, clock, memory, responses, server, port, client: rawClient(port) };
+}
+
+function connectWithoutReading(port) {
+  return connectHttp2(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } });
+}
+
+function pollOn(session, fields) {
+  const { path, requestSerialize } = MessagingService.service.ReceiveMessage;
+  const request = requestSerialize({ ...fields, batchSize: 1 });
+  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'x-mq-client-id': 'slow' };
+  return session.request(headers).end(Buffer.of(0, 0, 0, 0, request.length, ...request));
 }
 
 test("a push consumer's messages stay invisible until it acknowledges them, fails on them, or leaves", async () => {
@@ -210,14 +222,8 @@ test('a large request that stalls halfway is cancelled, and its memory is releas
 test('unread responses of all connections share one limit, which stops only clients that do not read', async () => {
   const receive = vi.fn(async () => [{ ...delivery('large'), body: Buffer.alloc(200_000) }]);
   const { client, port, responses } = await openFrontend({ receive });
-  const { path, requestSerialize } = MessagingService.service.ReceiveMessage;
-  const request = requestSerialize({ ...QUEUE, batchSize: 1 });
-  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'x-mq-client-id': 'slow' };
-  const pollWithoutReading = (session) =>
-    once(session.request(headers).end(Buffer.of(0, 0, 0, 0, request.length, ...request)), 'response');
-  const sessions = Array.from({ length: 6 }, () =>
-    connectHttp2(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } }),
-  );
+  const pollWithoutReading = (session) => once(pollOn(session, QUEUE), 'response');
+  const sessions = Array.from({ length: 6 }, () => connectWithoutReading(port));
   await Promise.all(sessions.map(pollWithoutReading));
   await expect.poll(responses.used).toBeGreaterThan(responses.limit);
   await Promise.all(sessions.map(pollWithoutReading));
@@ -225,6 +231,32 @@ test('unread responses of all connections share one limit, which stops only clie
   expect((await client.receive(QUEUE)).messages).toHaveLength(1);
   for (const session of sessions) session.destroy();
   await expect.poll(() => responses.holders.size).toBe(0);
+});
+
+test('polls that are already open take no messages while their client leaves the pool full', async () => {
+  const node = await openTestNode();
+  onTestFinished(closeTestNodes);
+  await node.storage.createTopic('t');
+  const receive = vi.fn((_, request) => node.model.receive(node.caller, request));
+  const { client, port, responses } = await openFrontend({ receive });
+  const queueOf = (name) => ({ ...QUEUE, group: { name }, invisibleDuration: { seconds: 600 } });
+  const session = connectWithoutReading(port);
+  let peakBytes = 0;
+  const polls = Array.from({ length: 20 }, (_, index) =>
+    pollOn(session, queueOf(`slow${index}`)).once('response', () => {
+      peakBytes = Math.max(peakBytes, responses.used());
+    }),
+  );
+  await expect.poll(() => receive.mock.calls.length).toBe(polls.length);
+  await node.send('x'.repeat(400_000));
+  expect((await client.receive(queueOf('reading'))).messages).toHaveLength(1);
+
+  session.settings({ initialWindowSize: 65_535 });
+  for (const chunks of await Promise.all(polls.map((poll) => poll.toArray())))
+    expect(Buffer.concat(chunks).length).toBeGreaterThan(400_000);
+  session.destroy();
+  expect(peakBytes).toBeLessThan(2 * responses.limit);
+  await expect.poll(responses.used).toBe(0);
 });
 
 test('64 calls may wait for the first login of a connection', async () => {

@@ -1,7 +1,7 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { PullTurns } from '../../src/remoting/pull-turns.ts';
-import { ResponsePool } from '../../src/response-pool.ts';
+import { PullTurns } from '../src/pull-turns.ts';
+import { ResponsePool } from '../src/response-pool.ts';
 
 const MiB = 2 ** 20;
 

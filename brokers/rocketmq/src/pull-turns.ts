@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '@robustmq/core';
-import { MIN_BACKLOG_BYTES, type ResponsePool } from '../response-pool.ts';
+import { MIN_BACKLOG_BYTES, type ResponsePool } from './response-pool.ts';
 
 /** What a pull holds while it reads: the records, and the response made from them. */
 const READ_BYTES = 512 * 1024;
@@ -59,8 +59,8 @@ export class PullTurns {
       }
       isWaiting ||= lane.waiting.length > 0;
     }
-    if (this.#isStopped) return;
-    this.#pool.holders.add(this);
+    if (this.#isStopped || this.bytes === 0) this.#pool.holders.delete(this);
+    else this.#pool.holders.add(this);
     if (!isWaiting) return;
     this.#timer ??= this.#clock.timer(RECHECK_MS, () => {
       this.#timer = undefined;
@@ -72,7 +72,6 @@ export class PullTurns {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
-    this.#pool.holders.delete(this);
     this.update();
   }
 
