@@ -317,3 +317,16 @@ test('the permission of a name without a stored user is not reported as deleted 
     await run(node, `acl delete ${rule}`);
     expect((await http(node, 'DELETE permissions/%2F/by-token')).status).toBe(204);
   }));
+
+test.each([
+  ['a name without a stored user, if they allow more than its permission', 'by-token'],
+  ['guest, whose permission it does not import', 'guest'],
+])('an import names the old rules of %s', (_, user) =>
+  withNode({ sets }, async (node) => {
+    await run(node, `acl add allow ${user} read topic orders*`);
+    await run(node, `acl add allow ${user} read topic amqp-other.*`);
+    const permissions = [{ user, vhost: '/', configure: '', write: '', read: '^orders-eu$' }];
+    const { skipped } = (await http(node, 'POST definitions', { permissions })).json;
+    expect(skipped.map(({ reason }) => reason)).toContainEqual(expect.stringContaining(': allow read orders*. '));
+  }),
+);

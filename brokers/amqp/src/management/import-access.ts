@@ -67,13 +67,13 @@ export async function importTopicPermission(call: Call, item: Json, failed: Unre
     });
     call.changed(`import the topic permission ${JSON.stringify({ user, ...permission })}`);
   }
-  await permissions.translated.reportRemaining(rules, skip);
+  await permissions.translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
   if (problems.length > 0) throw badRequest(`${problems.join('; ')}. Such a pattern allows no routing key`);
 }
 
 /** Calls `skip` for each pattern that cannot be applied, which then allows nothing. */
 export async function importPermission(call: Call, item: Json, failed: Unrestricted, skip: Skip): Promise<void> {
-  const { permissions, user, vhost } = await targetOf(call, item);
+  const { permissions, user, vhost } = await targetOf(call, item, skip);
   if (failed.has(JSON.stringify([user, vhost])))
     throw badRequest('a topic permission that restricts this permission was not imported');
   const permission = {
@@ -98,11 +98,12 @@ export async function importPermission(call: Call, item: Json, failed: Unrestric
     skip(
       `imported as access rules ${UNTIL_UPGRADED}. They apply in all protocols, and publishing needs write on each queue. Import again after the upgrade`,
     );
-  else
-    await permissions.translated.reportRemaining(
-      RIGHTS.flatMap((right) => translate(right) ?? []),
-      skip,
-    );
+  else {
+    // an earlier import may have translated these patterns, or wider ones
+    const wider = await permissions.translated.overridingRules(user, vhost, permission);
+    const rules = [...RIGHTS.flatMap((right) => translate(right) ?? []), ...wider];
+    await permissions.translated.reportRemaining(rules, (reason) => skip(`imported, but ${reason}`));
+  }
 }
 
 function orReport<T>(parse: () => T, report: (reason: string) => void): T | undefined {
@@ -114,15 +115,23 @@ function orReport<T>(parse: () => T, report: (reason: string) => void): T | unde
   }
 }
 
-async function targetOf(call: Call, item: Json): Promise<{ permissions: Permissions; user: string; vhost: string }> {
+/** @param reportRules is told of the rules that an earlier release has imported for a refused `guest` */
+async function targetOf(
+  call: Call,
+  item: Json,
+  reportRules?: Skip,
+): Promise<{ permissions: Permissions; user: string; vhost: string }> {
   checkWholeFile(call);
   const [user, vhost] = [parseName(item['user'], 'user'), parseName(item['vhost'], 'vhost')];
   // in access rules, these two names match more than one user
   if (user === '*' || user === 'anonymous') throw badRequest('this user name is reserved');
   if (call.topology.catalog.host(vhost) === undefined) throw badRequest('its vhost is not imported');
-  if (user === 'guest' && (await new Accounts(call).find(user)) === undefined)
-    throw badRequest('guest is not imported, and a later user of that name would inherit this: add the user first');
-  return { permissions: new Permissions(call), user, vhost };
+  const permissions = new Permissions(call);
+  const { accounts, translated } = permissions;
+  if (user !== 'guest' || (await accounts.find(user)) !== undefined) return { permissions, user, vhost };
+  if (reportRules !== undefined)
+    await translated.reportRemaining(await translated.overridingRules(user, vhost, undefined), reportRules);
+  throw badRequest('guest is not imported, and a later user of that name would inherit this: add the user first');
 }
 
 function checkWholeFile({ request }: Call): void {

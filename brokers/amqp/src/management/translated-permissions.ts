@@ -135,19 +135,24 @@ export class TranslatedPermissions {
 
   /** Rules without patterns may have been written by hand, so they are named and not deleted. */
   async checkOtherRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<void> {
-    const stored = await filterInSlices(this.#call, this.#access.storedRules(), ({ user }) => user === name);
+    const overriding = await this.overridingRules(name, vhost, patterns);
     const account = await this.#accounts.find(name);
     const known = (account ? permissionsIn(account, vhost) : []).flatMap((each) => this.rulesOf(name, each));
     const keys = new Set(known.map(keyOf));
-    const { store } = this.#call.topology;
-    const others = await filterInSlices(
-      this.#call,
-      stored,
-      (rule) => !keys.has(keyOf(rule)) && !store.isForeignTopic(rule.name) && contradicts(rule, vhost, patterns, store),
-    );
+    const others = await filterInSlices(this.#call, overriding, (rule) => !keys.has(keyOf(rule)));
     if (others.length === 0) return;
     throw badRequest(
       `user '${name}' has access rules that would override this change: ${listRules(others)}. Delete them first with robust-server acl`,
+    );
+  }
+
+  /** The stored rules of a name that allow more in the vhost than the patterns, or deny all of it. */
+  overridingRules(name: string, vhost: string, patterns: Patterns | undefined): Promise<AccessRule[]> {
+    const { store } = this.#call.topology;
+    return filterInSlices(
+      this.#call,
+      this.#access.storedRules(),
+      (rule) => rule.user === name && !store.isForeignTopic(rule.name) && contradicts(rule, vhost, patterns, store),
     );
   }
 
@@ -163,7 +168,7 @@ export class TranslatedPermissions {
     );
     if (remaining.length > 0)
       report(
-        `imported, but these access rules still apply, in all protocols: ${listRules(remaining)}. If an earlier import added them, delete them with robust-server acl`,
+        `these access rules still apply, in all protocols: ${listRules(remaining)}. If an earlier import added them, delete them with robust-server acl`,
       );
   }
 
