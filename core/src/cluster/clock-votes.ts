@@ -34,16 +34,21 @@ export interface ClockTally {
 
 /**
  * Where no majority agrees, the steady clocks decide, so one that has jumped or started wrong expires nothing.
+ * @param lastAgreed the time that the members last agreed on, without any downtime since
  * @returns also the time that a majority of current votes agrees on, if there is one
  */
-export function tallyVotes(votes: readonly ClockVote[]): ClockTally & { readonly agreed?: number } {
+export function tallyVotes(
+  votes: readonly ClockVote[],
+  lastAgreed: number | undefined,
+): ClockTally & { readonly agreed?: number } {
   const all = countVotes(votes);
   const current = votes.filter(({ delayMs }) => delayMs !== undefined);
   if ([all.wall, all.trusted].every(({ from, to }) => isNear(from, to)))
     return current.length * 2 > votes.length ? { ...all, agreed: all.wall.from } : all;
   const steady = current.filter(({ isSteady }) => isSteady);
-  if (steady.length === 0) return all;
-  const { wall, trusted } = countVotes(steady);
+  const deciding = steady.length > 0 ? steady : earliestSince(current, lastAgreed);
+  if (deciding.length === 0) return all;
+  const { wall, trusted } = countVotes(deciding);
   return { ...all, wall: clampRange(wall, all.wall), trusted: clampRange(trusted, all.trusted) };
 }
 
@@ -73,6 +78,16 @@ function countVotes(votes: readonly ClockVote[]): ClockTally {
     deletion: reached(({ wall, trusted }) => Math.min(wall, trusted)),
     dated: notPassed(({ wall }) => wall),
   };
+}
+
+/**
+ * After a restart of all members, a clock that is before the last agreed time is wrong. The earliest of the others is
+ * either right, or behind by less than the downtime. A single vote proves nothing.
+ */
+function earliestSince(votes: readonly ClockVote[], lastAgreed = Number.POSITIVE_INFINITY): ClockVote[] {
+  if (votes.length < 2) return [];
+  const possible = votes.filter(({ wall, delayMs = 0 }) => wall + delayMs >= lastAgreed - MAX_SKEW_MS);
+  return possible.sort((a, b) => a.wall - b.wall).slice(0, 1);
 }
 
 function clampRange({ from, to }: TimeRange, bounds: TimeRange): TimeRange {

@@ -32,6 +32,8 @@ export class ClusterClock implements Clock {
   #hasChanged = false;
   /** The time that the members last agreed on while this process ran, relative to its monotonic time. */
   #agreed: number | undefined;
+  /** The latest time that a heartbeat has reported as agreed, which may be from before a downtime. */
+  #reportedAsAgreed: number | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -48,6 +50,11 @@ export class ClusterClock implements Clock {
   /** Call this for each heartbeat of any node, and with `undefined` when its row is deleted. */
   recordTime(node: number, report: TimeReport | undefined): void {
     this.#hasChanged = true;
+    if (report?.isSteady === true)
+      this.#reportedAsAgreed = Math.max(
+        report.at - this.#clock.monotonic(),
+        this.#reportedAsAgreed ?? Number.NEGATIVE_INFINITY,
+      );
     if (report === undefined || node === this.#self?.id) this.#reports.delete(node);
     else this.#reports.set(node, received(report, this.#clock.monotonic(), this.#reports.get(node)));
   }
@@ -141,7 +148,8 @@ export class ClusterClock implements Clock {
   #tally(): ClockTally | undefined {
     if (!this.#hasChanged) return this.#counted;
     this.#hasChanged = false;
-    const tally = this.#voters.some(({ id }) => this.#reports.has(id)) ? tallyVotes(this.#votes()) : undefined;
+    const hasVotes = this.#voters.some(({ id }) => this.#reports.has(id));
+    const tally = hasVotes ? tallyVotes(this.#votes(), this.#agreed ?? this.#reportedAsAgreed) : undefined;
     const isOnlyMember = this.#voters.length === 1 && this.#voters[0] === this.#self;
     this.#agreed = isOnlyMember ? this.#clock.wall() - this.#clock.monotonic() : (tally?.agreed ?? this.#agreed);
     this.#counted = tally;

@@ -32,6 +32,17 @@ function cluster(...given) {
       nodes.filter(({ isUp }) => isUp).forEach(hear);
     }
   };
+  /** Stops all nodes for ten minutes. Two return, with clocks that are this many days ahead. */
+  const restartFirstTwo = async (...daysAhead) => {
+    const stored = nodes.map((node) => node.clock.report());
+    await time.advance(600_000);
+    for (const node of nodes) Object.assign(node, { days: daysAhead[node.id] ?? 0, isUp: node.id < 2 });
+    for (const node of nodes) {
+      node.clock = new ClusterClock(node.own);
+      node.clock.setNodes(node, nodes);
+      for (const [id, report] of stored.entries()) node.clock.recordTime(id, report);
+    }
+  };
   const days = (at) => (at - time.wall()) / DAY;
   const errors = ({ clock } = nodes[0]) => ({
     wall: days(clock.wall()),
@@ -39,7 +50,7 @@ function cluster(...given) {
     dated: days(clock.dated()),
     deletion: days(clock.deletion()),
   });
-  return { time, nodes, clock, beat, errors };
+  return { time, nodes, clock, beat, restartFirstTwo, errors };
 }
 
 it("a node whose clock is years behind and that has no peers timestamps new records with its data's last-seen time", () => {
@@ -110,6 +121,14 @@ describe.each([30, 0.5, -0.5, -30])('without a majority, a clock that changes by
     expect(nodes.slice(0, 2).map(errors)).toMatchObject([STEADY, STEADY]);
   });
 
+  it.each([2, 3])('while all %i members are down is overruled by the one closest to their last time', async (count) => {
+    const { nodes, beat, restartFirstTwo, errors } = cluster(...Array(count).fill({}));
+    await beat();
+    await restartFirstTwo(days, 0);
+    await beat();
+    expect(nodes.slice(0, 2).map(errors)).toMatchObject([STEADY, STEADY]);
+  });
+
   it('is followed once the other has changed too', async () => {
     const { nodes, beat, errors } = cluster({}, {});
     await beat();
@@ -119,6 +138,14 @@ describe.each([30, 0.5, -0.5, -30])('without a majority, a clock that changes by
     }
     expect(nodes.map(errors)).toMatchObject([{ wall: days }, { wall: days }]);
   });
+});
+
+it('after a downtime, a new broker does not follow the first member that returns with a clock that is ahead', async () => {
+  const { beat, restartFirstTwo, errors } = cluster({ isDisposable: true }, {}, {}, {});
+  await beat();
+  await restartFirstTwo(0, 0.5);
+  await beat();
+  expect(errors()).toMatchObject({ wall: 0, trusted: 0 });
 });
 
 it('a new broker deletes nothing while most members have not accepted a jump of their clocks', async () => {

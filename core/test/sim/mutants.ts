@@ -67,7 +67,7 @@ export const MUTANTS = [
     changes: [
       {
         file: 'cluster/cluster-clock.ts',
-        from: 'tallyVotes(this.#votes())',
+        from: 'tallyVotes(this.#votes(), this.#agreed ?? this.#reportedAsAgreed)',
         to: 'undefined',
       },
     ],
