@@ -110,9 +110,10 @@ export async function openOn(
     await marker.trust();
   }
   const restored = marker?.isCopy === true ? await RestoredDisk.open(marker, store, logger) : undefined;
-  const gauge = new SpaceGauge({ freeBytes, reserveBytes: settings.reserveBytes });
+  const { reserveBytes } = settings;
+  const gauge = new SpaceGauge({ freeBytes, reserveBytes });
   await gauge.measure();
-  const replica = new Replica({ store, gauge, restored: restored?.copies, of: (other) => members.of(other) });
+  const replica = new Replica({ store, gauge, reserveBytes, restored: restored?.copies, of: (id) => members.of(id) });
   members.serve(replica);
   const incarnation = await getOrCreateEnsembleId(meta, ctx);
   await members.join({ isUnverified: restored !== undefined });

@@ -71,9 +71,7 @@ test.each(['was dropped from the segment', 'never had a replica'])(
 
 test('a segment that is too large for the reserve is sealed with one copy only if an operator accepts that', async () => {
   const nodes = await Nodes.start(1, 2);
-  const writer = await createSegment(nodes.engines.get(1), 'records');
-  const record = { key: null, value: Buffer.alloc(MIB), timestamp: 0 };
-  for (let base = 0; base < 16; base++) await writer.append([encodeBatch([record], { baseOffset: base })], { base });
+  await writeMiB(nodes, 16);
   await loseWriterAndFillDisks(nodes);
   const engine = nodes.engines.get(2);
   await expect(engine.recover('records', { epoch: 2 })).rejects.toMatchObject({
@@ -86,7 +84,24 @@ test('a segment that is too large for the reserve is sealed with one copy only i
   await nodes.settle('records', [1, 2]);
 });
 
-async function loseWriterAndFillDisks(nodes) {
+test('a larger reserve lets a takeover copy a larger segment', async () => {
+  const nodes = await Nodes.start(1, 2);
+  await writeMiB(nodes, 20);
+  await loseWriterAndFillDisks(nodes, {
+    config: { reserveBytes: 128 * MIB },
+    fs: { ...nodeFileSystem, freeBytes: async () => 124 * MIB },
+  });
+  expect(await nodes.engines.get(2).recover('records', { epoch: 2 })).toMatchObject({ end: 20 });
+  expect(nodesOf(await nodes.row('records'))).toEqual([2, 3]);
+});
+
+async function writeMiB(nodes, count) {
+  const writer = await createSegment(nodes.engines.get(1), 'records');
+  const record = { key: null, value: Buffer.alloc(MIB), timestamp: 0 };
+  for (let base = 0; base < count; base++) await writer.append([encodeBatch([record], { baseOffset: base })], { base });
+}
+
+async function loseWriterAndFillDisks(nodes, disk = FULL_DISK) {
   for (const node of [1, 2]) await nodes.stop(node);
-  for (const node of [2, 3]) await nodes.start(node, FULL_DISK);
+  for (const node of [2, 3]) await nodes.start(node, disk);
 }

@@ -52,7 +52,7 @@ export interface RaiseOptions {
   readonly bytes: number;
   /** The replica to copy from. */
   readonly from: Disk;
-  /** Lets a full disk store the batches, if it lacks at most `WINDOW_BYTES`. Earlier releases ignore this. */
+  /** Lets a full disk store the batches, if they fit in its reserve. Earlier releases ignore this. */
   readonly mayUseReserve?: boolean;
 }
 

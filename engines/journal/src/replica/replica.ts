@@ -34,6 +34,7 @@ export interface ReplicaOptions {
   /** See `RestoredDisk.copies`. */
   readonly restored?: ReadonlySet<string> | undefined;
   readonly gauge: Pick<SpaceGauge, 'space'>;
+  readonly reserveBytes: number;
   /** Returns the replica on a given node. */
   of(node: number): ReplicaPort;
 }
@@ -139,8 +140,10 @@ export class Replica implements ReplicaPort {
       }
       return writer.offsets().committed;
     };
-    // a larger gap would use up the space for consumer state without being closed
-    const reached = await this.#withWriter(copy, term, catchUp, mayUseReserve && lacking <= WINDOW_BYTES);
+    // Appends are written twice, and may use half of the reserve. A larger gap would use up the space for consumer
+    // state without being closed.
+    const fitsReserve = lacking <= Math.max(WINDOW_BYTES, this.#options.reserveBytes / 4);
+    const reached = await this.#withWriter(copy, term, catchUp, mayUseReserve && fitsReserve);
     if (reached !== end) throw damagedError(target, `it ends at ${reached}, but the segment ends at ${end}`);
   }
 
