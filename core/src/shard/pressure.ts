@@ -18,8 +18,9 @@ const MAX_HELD_SHARE = 0.5;
 export async function relievePressure(instance: EngineInstance, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
   if (instance.health.status === 'full') await dropCopies(logs, instance.name);
+  const nextLog = evictionOrder(logs, instance.name);
   for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
-    const log = logWithOldestSegment(logs, instance.name);
+    const log = nextLog();
     const largest = log === undefined ? logWithLargestOpenSegment(logs, instance.name) : undefined;
     if (log === undefined && largest === undefined) return;
     try {
@@ -42,22 +43,47 @@ async function dropCopies(logs: readonly ShardLog[], instance: string): Promise<
     }
 }
 
-function logWithOldestSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
-  let found: ShardLog | undefined;
-  let oldest = Number.POSITIVE_INFINITY;
-  const spared = sparedSegments(logs, instance);
+/**
+ * Returns a function that names the log to drop from next. The held share takes a scan of all segments, so a
+ * decision to spare lasts while there are other segments to drop. A held segment is dropped only after a new scan.
+ */
+function evictionOrder(logs: readonly ShardLog[], instance: string): () => ShardLog | undefined {
+  let isSparing = false;
+  const oldestUnheld = (): ShardLog | undefined => oldestSegment(logs, instance, isHeld)?.log;
+  return () => {
+    const unheld = isSparing ? oldestUnheld() : undefined;
+    if (unheld !== undefined) return unheld;
+    const oldest = oldestSegment(logs, instance);
+    isSparing = oldest !== undefined && isHeld(oldest) && heldShare(logs, instance) <= MAX_HELD_SHARE;
+    return isSparing ? oldestUnheld() : oldest?.log;
+  };
+}
+
+interface Candidate {
+  readonly log: ShardLog;
+  readonly row: SegmentRow;
+}
+
+function oldestSegment(
+  logs: readonly ShardLog[],
+  instance: string,
+  isSpared?: (candidate: Candidate) => boolean,
+): Candidate | undefined {
+  let found: Candidate | undefined;
+  const isOnInstance = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || isSpareCopy(row));
   for (const log of logs) {
-    const isOnInstance = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || isSpareCopy(row));
     const row = log.deleting.find(isOnInstance) ?? log.rows.find(isOnInstance);
-    if (row === undefined || spared.has(row) || row.appendMaxTs >= oldest) continue;
-    found = log;
-    oldest = row.appendMaxTs;
+    if (row === undefined || row.appendMaxTs >= (found?.row.appendMaxTs ?? Number.POSITIVE_INFINITY)) continue;
+    if (!isSpared?.({ log, row })) found = { log, row };
   }
   return found;
 }
 
-function sparedSegments(logs: readonly ShardLog[], instance: string): ReadonlySet<SegmentRow> {
-  const held = new Set<SegmentRow>();
+function isHeld({ log, row }: Candidate): boolean {
+  return row.state === 'SEALED' && row.end > heldFrom(log);
+}
+
+function heldShare(logs: readonly ShardLog[], instance: string): number {
   let [heldBytes, bytes] = [0, 0];
   for (const log of logs) {
     if (log.open?.row.instance === instance) bytes += log.open.stats.bytes;
@@ -66,12 +92,10 @@ function sparedSegments(logs: readonly ShardLog[], instance: string): ReadonlySe
     const from = heldFrom(log);
     for (const row of rows) {
       bytes += row.bytes;
-      if (row.end <= from) continue;
-      held.add(row);
-      heldBytes += row.bytes;
+      if (row.end > from) heldBytes += row.bytes;
     }
   }
-  return heldBytes <= MAX_HELD_SHARE * bytes ? held : new Set();
+  return heldBytes / Math.max(1, bytes);
 }
 
 function logWithLargestOpenSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {

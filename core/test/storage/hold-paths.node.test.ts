@@ -74,9 +74,10 @@ test("a reader's trim passes its own hold, and stops at the next one", async () 
 });
 
 test.each([
-  ['spares held segments, although they are the oldest', { held: 2, free: 5 }, [0, 2]],
-  ['takes held segments while they are more than half of the data', { held: 5, free: 2 }, [2, 0]],
-])('eviction %s', async (_, segments, logStarts) => {
+  ['spares held segments, although they are the oldest', { held: 2, free: 5 }, [0, 2], 1],
+  ['takes held segments while they are more than half of the data', { held: 5, free: 2 }, [2, 0], 2],
+  ['adds up no sizes while the oldest segments have no hold', { free: 5, held: 2 }, [2, 0], 0],
+])('eviction %s', async (_, segments, logStarts, scans) => {
   const world = await ArchiveWorld.open({});
   onTestFinished(() => world.close());
   const { storage } = world.node;
@@ -96,7 +97,10 @@ test.each([
       return logs.flatMap(({ rows }) => rows).length > 5 ? 'pressure' : 'ok';
     },
   };
-  await relievePressure({ name: 'hot', health }, logs);
+  const readOpen = vi.fn();
+  const emptyLog = Object.defineProperty({ rows: [], deleting: [] }, 'open', { get: readOpen });
+  await relievePressure({ name: 'hot', health }, [...logs, emptyLog]);
+  expect(readOpen).toHaveBeenCalledTimes(scans);
   expect(logs.map(({ logStart }) => logStart)).toEqual(logStarts);
 });
 
