@@ -35,12 +35,20 @@ interface FoundSession {
 }
 
 /** A session whose unfinished uploads are to be deleted. */
-export interface AbandonedUploads extends Pick<DeadRow, 'uid' | 'settled' | 'reserved'> {
+export type AbandonedUploads = SessionUploads &
+  (
+    | { readonly state: 'ended' }
+    | {
+        readonly state: 'suspended';
+        /** Rows that were read after it resumed may name uploads that it will commit. */
+        isStillSuspended(): Promise<boolean>;
+      }
+  );
+
+interface SessionUploads extends Pick<DeadRow, 'uid' | 'settled' | 'reserved'> {
   readonly name: string;
   /** Its requests may still arrive. */
   readonly mayReappear: boolean;
-  /** For a suspended session. Rows that were read after it resumed may name uploads that it will commit. */
-  isStillSuspended?(): Promise<boolean>;
   markDeleted(): Promise<unknown>;
 }
 
@@ -98,6 +106,7 @@ export class SessionWatch {
     const { settled, reserved } = reservationCodec.decode(entry.value, entry.key);
     const id = `${key} ${revision}`;
     this.abandoned.set(id, {
+      state: 'suspended',
       name: `${node}-${row.life}`,
       uid: row.uid,
       settled,

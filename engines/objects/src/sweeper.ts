@@ -278,7 +278,7 @@ export class Sweeper {
       const { name, uid, mayReappear } = uploads;
       try {
         const orphans = await this.#orphansOf(uploads);
-        if ((await uploads.isStillSuspended?.()) === false) continue;
+        if (uploads.state === 'suspended' && !(await uploads.isStillSuspended())) continue;
         const swept = this.#swept.get(sweep) ?? new Set();
         this.#swept.set(sweep, swept);
         for (const object of orphans) {
@@ -307,9 +307,9 @@ export class Sweeper {
    * Returns a session's possible orphans: its probe objects, its planned objects, and reserved log numbers that Meta
    * does not record as stored. A suspended session may still use its probes and state objects, which hold no records.
    */
-  async #orphansOf({ name, uid, settled, reserved, isStillSuspended }: AbandonedUploads): Promise<string[]> {
+  async #orphansOf({ state, name, uid, settled, reserved }: AbandonedUploads): Promise<string[]> {
     const { meta } = this.#environment;
-    const hasEnded = isStillSuspended === undefined;
+    const hasEnded = state === 'ended';
     const orphans = new Set(hasEnded ? probeObjects(name, uid) : []);
     for (let number = settled; number < reserved; number++) orphans.add(logObject(name, uid, number));
     for await (const entry of meta.rows(OBJECT_PREFIX)) {
@@ -334,7 +334,8 @@ export class Sweeper {
         mayReappear
           ? this.#replace(key, revision, deadCodec.encode({ ...row, isErased: true }))
           : meta.commit({ id: random.uuid(), deletes: [key] });
-      due.set(`${key} ${mayReappear}`, { ...row, name: key.slice(DEAD_PREFIX.length), mayReappear, markDeleted });
+      const name = key.slice(DEAD_PREFIX.length);
+      due.set(`${key} ${mayReappear}`, { ...row, state: 'ended', name, mayReappear, markDeleted });
     }
     return due;
   }
