@@ -77,7 +77,8 @@ test('a source of all topics does not reserve the names that the brokers choose'
   const sets = [...following(await startSite(), 'topics="*"'), ...BROKERS, 'later.topic=later'];
   const copy = await startSite(sets);
   await CLIENTS.amqp(copy, '');
-  for (const name of ['amqp-other.amq.gen-x', '.RETRY.g', '.DLQ.g', '.bridge-dead.b']) await copy.node.storage.createTopic(name);
+  for (const name of ['amqp-other.amq.gen-x', '.RETRY.g', '.DLQ.g', '.bridge-dead.b'])
+    await copy.node.storage.createTopic(name);
   await expect.poll(() => copy.node.storage.topic('later'), { timeout: 60_000 }).toBeDefined();
   await expect(copy.run('topic create other')).rejects.toThrow('reserved');
 });

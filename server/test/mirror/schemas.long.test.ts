@@ -25,6 +25,11 @@ async function startProxy(source) {
   return Object.assign(proxy, { sets: following(source, ...sets.map((set) => `schemaRegistry.${set}`)) });
 }
 
+async function startWithoutRegistry(source, copy) {
+  await copy.restart([...following(source), 'tables.dir=./tables']);
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 /);
+}
+
 test('a registry is copied with its ids, versions, references, deletions and rules, until it is made writable', async () => {
   const source = await startSite();
   await source.run('schema mode --set import');
@@ -87,6 +92,7 @@ test('a registry that is in use is left alone, and a clash of ids is reported un
   await source.run('topic create orders --shards 1');
   await register(source, 'orders-value', { schema: '"int"' });
   await register(copy, 'orders-value', { schema: '"string"' });
+  await startWithoutRegistry(source, copy);
   await copy.restart((await startProxy(source)).sets);
   await poll(() => copy.run('status')).toContain('not in import mode');
   expect(await copy.run('mirror status')).toContain('schema mode --set import');
@@ -115,6 +121,7 @@ async function startClashing() {
   await source.run('topic create orders --shards 1');
   await source.run('pub orders \0\0\0\0\x01\x04');
   await copy.run('topic create own');
+  await startWithoutRegistry(source, copy);
   const proxy = await startProxy(source);
   proxy.intercept = (_, response) => response.writeHead(500).end();
   await copy.restart([...proxy.sets, 'tables.dir=./tables']);
@@ -128,10 +135,10 @@ test('no reader of a mirror gets a local schema for an id of the source, even af
   const { source, copy, proxy, statuses } = await startClashing();
   const decode = async (topic) =>
     (await copy.http('POST', '/api/v1/decode', { topic, value: '\0\0\0\0\x01\x04' })).decodedValue;
-  expect(await statuses(1, '1?subject=own-value')).toEqual([503, 200]);
+  expect(await statuses(1, '1?subject=own-value', '1?subject=orders-value')).toEqual([200, 200, 503]);
   proxy.intercept = undefined;
+  await poll(() => copy.run('mirror status')).toContain('other schemas here: 1, 3');
   expect(await statuses(1, '1?subject=orders-value', 2, 3, 4)).toEqual([409, 409, 200, 409, 200]);
-  expect(await copy.run('mirror status')).toContain('other schemas here: 1, 3');
   await register(source, 'later', { schema: '"bytes"' });
 
   await copy.run('mirror promote orders');
@@ -173,4 +180,49 @@ test('a subject that cannot be read delays no other, and an id that the source r
   await source.run('schema mode --set import');
   await register(source, 'orders-value', { schema: '"string"', id: 1, version: 1 });
   await poll(() => copy.http('GET', '/schemas/ids/1')).toMatchObject({ error_code: 409 });
+});
+
+test('local consumers keep their schemas, because no mirror starts while an id could clash', async () => {
+  const [source, copy] = [await startSite(), await startSite()];
+  await source.run('topic create orders --shards 1');
+  for (const site of [source, copy]) await register(site, 'same', { schema: '"null"' });
+  await register(source, 'orders-value', { schema: '"int"' });
+  for (const schema of ['"string"', '"bytes"']) await register(copy, schema.slice(1, -1), { schema });
+  const proxy = await startProxy(source);
+  proxy.intercept = (_, response) => response.writeHead(500).end();
+  await copy.restart(proxy.sets);
+  const local = () => Promise.all([2, 3].map(async (id) => (await copy.http('GET', `/schemas/ids/${id}`)).schema));
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following|topic orders is not mirrored/);
+  expect(await local()).toEqual(['"string"', '"bytes"']);
+
+  proxy.intercept = undefined;
+  await poll(() => copy.run('mirror status')).toMatch(/topic orders is not mirrored: .* ids .*: 2, 3\./);
+  expect(await local()).toEqual(['"string"', '"bytes"']);
+  for (const subject of ['string', 'bytes'])
+    for (const query of ['', '?permanent=true']) await copy.http('DELETE', `/subjects/${subject}${query}`);
+  await poll(() => copy.run('mirror status')).toMatch(/orders +old +following +0 /);
+});
+
+test('without schemaRegistry, the id in a copied record stands only for an imported schema', async () => {
+  const [source, copy] = [await startSite(), await startSite()];
+  await source.run('topic create orders --shards 1');
+  const framed = (id) => `\0\0\0\0${String.fromCharCode(id)}\x04`;
+  for (const id of [1, 7]) await source.run(`pub orders ${framed(id)}`);
+  await register(copy, 'orders-value', { schema: record('Order', 'int') });
+  await copy.run('schema mode --set import --force');
+  await register(copy, 'orders-value', { schema: record('Order', 'long'), id: 7 });
+  await startWithoutRegistry(source, copy);
+  const [refused, decoded] = [{ error: expect.stringContaining('the source old') }, { json: '{"f":2}' }];
+  const read = async () =>
+    (await copy.http('GET', '/api/v1/topics/orders/search?decode=true')).records.map((one) => one.decodedValue);
+  expect(await read()).toMatchObject([refused, decoded]);
+  expect((await copy.http('GET', '/schemas/ids/1?subject=orders-value')).error_code).toBe(409);
+  expect(await copy.http('GET', '/schemas/ids/1')).toHaveProperty('schema');
+
+  await copy.run('mirror promote orders --force');
+  await copy.run(`pub orders ${framed(1)}`);
+  await copy.restart(['tables.dir=./tables']);
+  expect(await read()).toMatchObject([refused, decoded, decoded]);
+  await copy.run('topic alter orders --table-every 1s --table-schema orders-value');
+  await poll(() => copy.http('GET', '/api/v1/tables/orders')).toMatchObject({ rows: 3, undecoded: 1 });
 });

@@ -15,6 +15,8 @@ export type ValueVersion = SubjectVersion & {
   readonly importedGuid?: string | undefined;
   readonly key?: number | undefined;
   readonly type: Source['type'];
+  /** In a record that a mirror copied, the same id may stand for another schema. */
+  readonly isLocalId?: boolean;
 };
 
 export interface ValueSubject {
@@ -28,6 +30,8 @@ export interface ValueSubject {
   readonly erased: number;
   /** How many schemas have accepted plain values of the topic, but are not in this subject. */
   readonly lostSchemas: number;
+  /** Set once a mirror is promoted. By shard: where the copied records end. */
+  readonly copiedEnds?: readonly number[] | undefined;
 }
 
 export interface FoundSubject {
@@ -51,10 +55,12 @@ export async function lookUpSubject(
   if (topic.mirror !== undefined) await registry.ids.sources?.copy({ subject: name, source: topic.mirror.source });
   const catalog = await registry.catalog();
   const all = catalog.has(name, { deleted: true }) ? catalog.versions(name, { deleted: true }) : [];
-  if (topic.mirror ?? topic.promoted) for (const { id } of all) await registry.ids.check(id, () => [topic]);
+  const source = (topic.mirror ?? topic.promoted)?.source;
+  if (source !== undefined) for (const { id } of all) await registry.ids.check(id, topic, false);
   const versions = all.map((version) => {
     const { guid, importedGuid, key, type }: SchemaRow = catalog.schema(version.id);
-    return { ...version, guid, importedGuid, key, type };
+    const isLocalId = source !== undefined && !registry.ids.isConfirmed(version.id, source);
+    return { ...version, guid, importedGuid, key, type, isLocalId };
   });
   return {
     subject: {
@@ -62,6 +68,7 @@ export async function lookUpSubject(
       isChecked: subjectOf(topic, 'value') !== undefined,
       framing: topic.settings.schemaFraming,
       versions,
+      copiedEnds: topic.promoted?.ends,
       erased: catalog.erasedVersions(name),
       lostSchemas: countLostSchemas(
         topic,

@@ -78,13 +78,16 @@ export class ValueDecoder {
     const frame = frameOf(bytes, 'value', origin.headers);
     if (Math.max(bytes.length, frame?.body.length ?? 0) > SCHEMA_LIMITS.decodedBytes)
       return undecoded(`the value is larger than ${SCHEMA_LIMITS.decodedBytes} bytes`);
-    const framed = frame && this.#versions.get(frame.id);
+    const known = frame && this.#versions.get(frame.id);
+    const isForeign = known?.isLocalId && known.id === frame?.id && this.#isCopied(origin);
+    const framed = isForeign ? undefined : known;
     if (framed && !isCompiled(framed)) return this.#compile(framed).then(() => this.decode(bytes, origin));
     const withId = frame && framed && this.#read(framed, frame.body, true);
     let error: string | undefined;
     if (frame && framing !== 'plain') {
       if (typeof withId === 'object') return this.#accept(withId);
-      error = withId ?? `the value has the schema id ${frame.id}, which is not a version of ${name}`;
+      const why = isForeign ? "may be another schema at the mirror's source" : `is not a version of ${name}`;
+      error = withId ?? `the value has the schema id ${frame.id}, which ${why}`;
       // plain Avro can begin with bytes that look like a schema id, but an id in a header is never a coincidence
       if (framing === 'confluent' || frame.isInHeader) return undecoded(error);
     }
@@ -93,6 +96,11 @@ export class ValueDecoder {
     const plain = this.#readPlain(bytes, origin);
     if (typeof plain === 'object') return this.#acceptIfCertain(plain, bytes, origin);
     return typeof withId === 'object' ? this.#accept(withId) : undecoded(error ?? plain);
+  }
+
+  #isCopied({ shard, offset }: ValueOrigin): boolean {
+    const { copiedEnds } = this.#subject;
+    return copiedEnds === undefined || offset < (copiedEnds[shard] ?? 0);
   }
 
   async #compile({ id, key = id }: ValueVersion): Promise<void> {

@@ -16,6 +16,8 @@ export interface EncodedPayload {
   readonly side: Side;
   readonly bytes: Uint8Array;
   readonly headers?: CheckedRecord['headers'];
+  /** @internal Whether a mirror copied the record, if its offset is known. */
+  readonly isCopied?: boolean;
 }
 
 export interface DecodeOptions {
@@ -45,7 +47,7 @@ interface Outcome {
 
 type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
 
-type Find = (id: Frame['id'], preferred: string | undefined, isFramed?: boolean) => Promise<Found | string>;
+type Find = (id: Frame['id'], preferred: string | undefined, framed?: EncodedPayload) => Promise<Found | string>;
 
 const CATCH_UP_MS = 1000;
 /** How long one request waits for the registries of sources. */
@@ -100,11 +102,11 @@ export class RecordDecoder {
     const pace = new Pace(this.#clock);
     const known = new Map<string, Found | string>();
     const until = this.#clock.monotonic() + SOURCES_MS;
-    const find: Find = async (id, preferred, isFramed = false) => {
-      const key = `${id} ${isFramed} ${preferred}`;
+    const find: Find = async (id, preferred, framed) => {
+      const key = `${id} ${framed !== undefined} ${framed?.isCopied} ${preferred}`;
       let found = known.get(key) ?? (await this.#find(id, preferred, options, pace));
-      if (!known.has(key) && isFramed && typeof id === 'number' && typeof found !== 'string')
-        found = (await this.#doubtAbout(id, options.topic, until)) ?? found;
+      if (!known.has(key) && framed && framed.isCopied !== false && typeof id === 'number' && typeof found !== 'string')
+        found = (await this.#doubtAbout(id, options.topic, framed.isCopied, until)) ?? found;
       known.set(key, found);
       return found;
     };
@@ -116,7 +118,8 @@ export class RecordDecoder {
     return attempts;
   }
 
-  async #attemptFor({ side, bytes, headers }: EncodedPayload, topic: Topic | undefined, find: Find): Promise<Attempt> {
+  async #attemptFor(payload: EncodedPayload, topic: Topic | undefined, find: Find): Promise<Attempt> {
+    const { side, bytes, headers } = payload;
     const subject = topic && subjectOf(topic, side);
     const framing = topic?.settings.schemaFraming;
     const frame = frameOf(bytes, side, headers);
@@ -128,7 +131,7 @@ export class RecordDecoder {
       return [];
     };
     const owner = subject ?? (topic && `${topic.name}-${side}`);
-    const framed = frame === undefined ? [] : interpret(await find(frame.id, owner, true), frame.body, true);
+    const framed = frame === undefined ? [] : interpret(await find(frame.id, owner, payload), frame.body, true);
     const plain: Interpretation[] = [];
     // a schema id in a header is never a coincidence
     if (subject !== undefined && frame?.isInHeader !== true) {
@@ -175,8 +178,14 @@ export class RecordDecoder {
   }
 
   /** Why the id in a record of this topic may stand for another schema than ours. */
-  async #doubtAbout(id: number, topic: Topic | undefined, until: number): Promise<string | undefined> {
-    const checked = this.ids.check(id, topic && (() => [topic])).then(() => undefined, errorMessage);
+  async #doubtAbout(
+    id: number,
+    topic: Topic | undefined,
+    isCopied: boolean | undefined,
+    until: number,
+  ): Promise<string | undefined> {
+    const check = async () => (topic ? this.ids.check(id, topic, isCopied) : this.ids.checkKnown(id));
+    const checked = check().then(() => undefined, errorMessage);
     const isInTime = await settlesWithin(this.#clock, Math.max(1, until - this.#clock.monotonic()), checked);
     return isInTime ? checked : `the source's registry has not confirmed schema ${id} yet`;
   }

@@ -9,7 +9,6 @@ export type WantedSchemas = { readonly subject: string; readonly source: string 
 
 /** The registries of the configured sources. */
 export interface SchemaSources {
-  readonly names: readonly string[];
   /** Whether records with ids that are new to us may still arrive. */
   isAnyFollowed(): boolean;
   /** Fetches what they have of a subject, or of a schema id, now. */
@@ -38,29 +37,58 @@ export class SourceIds {
 
   /** Undefined unless both sides are known to have the id. */
   isSameAt(id: number, source: string): boolean | undefined {
-    return this.#sameAt(id).find(([name]) => name === source)?.[1];
+    return this.#row(id)?.sameAt?.find(([name]) => name === source)?.[1];
+  }
+
+  /** Whether our schema is known to be the one that the source's records mean by this id. */
+  isConfirmed(id: number, source: string): boolean {
+    const row = this.#row(id);
+    // only an import sets `key`, and one without a source is the operator's
+    return this.isSameAt(id, source) ?? (row?.key !== undefined && row.sameAt === undefined);
+  }
+
+  /** The ids that are another schema at the source, or that it may still give to one. */
+  clashingWith(source: string): number[] {
+    return this.all().filter((id) => !(this.isSameAt(id, source) ?? (id > OWN_IDS_ABOVE || this.#row(id)?.key)));
   }
 
   /**
-   * Call this before a reader gets our schema for an id that it found in a record.
-   * @param topics those that the record may be from, if they are known
+   * Call this before a reader gets our schema for an id that it found in a record of the topic.
+   * @param isCopied the record is known to be from the topic's source
    * @throws SCHEMA_ID_AMBIGUOUS, SOURCE_UNAVAILABLE, BACKPRESSURE
    */
-  async check(id: number, topics: (() => Iterable<Topic>) | undefined): Promise<void> {
-    for (const source of new Set([...this.#sameAt(id).map(([name]) => name), ...(this.sources?.names ?? [])])) {
-      const isSame = this.isSameAt(id, source);
-      if (isSame) continue;
-      if (topics && ![...topics()].some(({ mirror, promoted }) => (mirror ?? promoted)?.source === source)) continue;
-      if (isSame === undefined) await this.sources?.compare(id, source);
-      if (this.isSameAt(id, source) === false)
-        throw new RobustError('SCHEMA_ID_AMBIGUOUS', `the id ${id} belongs to another schema at the source ${source}`, {
-          hint: "Read mirrored records with the source's registry, or permanently delete the schema here",
-        });
-    }
+  async check(id: number, topic: Topic, isCopied: boolean = topic.mirror !== undefined): Promise<void> {
+    const source = (topic.mirror ?? topic.promoted)?.source;
+    if (source === undefined) return;
+    if (this.isSameAt(id, source) === undefined) await this.sources?.compare(id, source);
+    if (this.isSameAt(id, source) === false) throw clash(id, source);
+    if (isCopied && !this.isConfirmed(id, source))
+      throw new RobustError(
+        'SCHEMA_ID_AMBIGUOUS',
+        `the id ${id} may belong to another schema at the source ${source}`,
+        {
+          hint: "Read mirrored records with the source's registry, or set the source's schemaRegistry",
+        },
+      );
   }
 
-  #sameAt(id: number): NonNullable<SchemaRow['sameAt']> {
-    const row: SchemaRow | undefined = this.#store.schemas.get(id);
-    return row?.sameAt ?? [];
+  /**
+   * For a reader whose topic is unknown. It may be one of our own, so this never waits for a source.
+   * @param hasTopics whether records of the source are stored here
+   * @throws SCHEMA_ID_AMBIGUOUS
+   */
+  checkKnown(id: number, hasTopics: (source: string) => boolean = () => true): void {
+    for (const [source, isSame] of this.#row(id)?.sameAt ?? [])
+      if (!isSame && hasTopics(source)) throw clash(id, source);
   }
+
+  #row(id: number): SchemaRow | undefined {
+    return this.#store.schemas.get(id);
+  }
+}
+
+function clash(id: number, source: string): RobustError {
+  return new RobustError('SCHEMA_ID_AMBIGUOUS', `the id ${id} belongs to another schema at the source ${source}`, {
+    hint: "Read mirrored records with the source's registry, or permanently delete the schema here",
+  });
 }

@@ -21,6 +21,8 @@ export interface MirrorContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly signal: AbortSignal;
+  /** Throws to keep a topic of the source from being mirrored for now. */
+  beforeCreate?(source: string): void;
 }
 
 /** Whether this node does the work that one node does for all of these topics. During a failover, two may. */

@@ -98,6 +98,7 @@ export class Discovery {
     // without its settings, a compacted topic would lose records to retention after its promotion
     if (listed === undefined || configs === undefined) return;
     checkErrorCode(listed.errorCode, `describe ${name}`);
+    this.#context.beforeCreate?.(source);
     const origin = { source, clusterId: view.clusterId, topicId: listed.topicId === ZERO_UUID ? '' : listed.topicId };
     await mirrors.create(name, origin, { shards: listed.partitions.length, settings: settingsOf(configs) });
   }

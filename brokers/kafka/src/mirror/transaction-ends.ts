@@ -77,7 +77,12 @@ export class TransactionEnds {
     return { batches, aborts: Map.groupBy(aborts, ({ offset }) => offset) };
   }
 
-  async #crossHole(from: number, to: number, batches: Uint8Array[], aborts: Fetched['aborts'][number][]): Promise<void> {
+  async #crossHole(
+    from: number,
+    to: number,
+    batches: Uint8Array[],
+    aborts: Fetched['aborts'][number][],
+  ): Promise<void> {
     let free = from;
     for (const [producerId, one] of this.#open) {
       if (to <= (one.commitAt ?? -1)) continue;

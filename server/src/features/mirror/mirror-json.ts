@@ -13,6 +13,8 @@ export interface SchemasJson {
   /** `copying`: for the first time since the node started. `off`: the registry is not in import mode. */
   readonly state: 'copying' | 'following' | 'failing' | 'off';
   readonly error?: string;
+  /** False once all mirrors of the source are promoted. */
+  readonly isFollowed: boolean;
   readonly refused: readonly { readonly subject: string; readonly reason: string }[];
   /** The ids that are one schema at the source and another here. */
   readonly ambiguousIds: readonly number[];

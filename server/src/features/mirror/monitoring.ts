@@ -61,14 +61,9 @@ export function mirrorWarnings(status: MirrorJson): Problem[] {
     if (stop !== undefined) return { code: 'MIRROR_STOPPED', where, detail: stop.message };
     return error === undefined || unreachable.has(source) ? [] : { code: 'MIRROR_FAILING', where, detail: error };
   });
-  const ofSources = status.sources.flatMap((source) => {
-    const isFollowed = status.topics.some((one) => one.source === source.name && one.state !== 'promoted');
-    return problemsOf(source, isFollowed).map((detail) => ({
-      code: 'MIRROR_FAILING',
-      where: `sources.${source.name}`,
-      detail,
-    }));
-  });
+  const ofSources = status.sources.flatMap((source) =>
+    problemsOf(source).map((detail) => ({ code: 'MIRROR_FAILING', where: `sources.${source.name}`, detail })),
+  );
   return [...ofSources, ...ofTopics.slice(0, MAX_TOPIC_WARNINGS)];
 }
 
@@ -77,13 +72,15 @@ function ownTopics({ topics }: MirrorJson): MirroredTopicStatus[] {
 }
 
 /** Names no topic, group or subject, because the reader of a warning may not be allowed to see it. */
-function problemsOf({ error, groupsError, skipped, schemas }: SourceJson, isFollowed: boolean): string[] {
+function problemsOf({ error, groupsError, skipped, schemas }: SourceJson): string[] {
   return [
     error ?? (groupsError && "the groups' positions cannot be copied"),
     skipped.length > 0 && `matching topics that are not mirrored: ${skipped.length}`,
     schemas?.error,
     schemas?.ambiguousIds.length && `ids that belong to other schemas here: ${schemas.ambiguousIds.length}`,
     schemas?.refused.length && `subjects that are not completely copied: ${schemas.refused.length}`,
-    schemas?.state === 'off' && isFollowed && 'schemas are not copied, because the registry is not in import mode',
+    schemas?.state === 'off' &&
+      schemas.isFollowed &&
+      'schemas are not copied, because the registry is not in import mode',
   ].flatMap((problem) => problem || []);
 }

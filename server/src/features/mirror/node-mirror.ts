@@ -14,7 +14,7 @@ export class NodeMirror {
   constructor(options: Options, schemas: SchemaMirrors) {
     this.#options = options;
     this.#schemas = schemas;
-    this.topics = openMirror(options);
+    this.topics = openMirror({ ...options, beforeCreate: (source) => schemas.get(source)?.checkFirstMirror() });
   }
 
   /** Waits for Meta, but not for a source. */

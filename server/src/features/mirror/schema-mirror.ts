@@ -1,6 +1,6 @@
 import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal';
-import { type Clock, type Logger, type StorageAdapter, StorageError } from '@robustmq/core';
-import { errorMessage, Loop, type SourceConfig } from '@robustmq/core/internal';
+import { type Clock, type Logger, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
+import { errorMessage, Loop, mirrorsOf, type SourceConfig } from '@robustmq/core/internal';
 import type { SchemasJson } from './mirror-json.ts';
 import { SchemaCopier } from './schema-copier.ts';
 import { SourceRegistry } from './source-registry.ts';
@@ -18,6 +18,7 @@ export interface SchemaMirrorOptions {
 const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 600_000;
 const MAX_ID_LOOKUPS = 32;
+const MAX_LISTED_IDS = 20;
 
 /** Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have. */
 export class SchemaMirror {
@@ -54,16 +55,34 @@ export class SchemaMirror {
 
   get isFollowed(): boolean {
     const { storage, source } = this.#options;
-    const topics = [...storage.topics()].filter(({ mirror, promoted }) => (mirror ?? promoted)?.source === source.name);
-    return topics.length === 0 || topics.some(({ mirror }) => mirror !== undefined);
+    const mirrors = mirrorsOf(storage);
+    return mirrors.hasMirrors(source.name) || !mirrors.hasPromoted(source.name);
+  }
+
+  /**
+   * A request for an id need not name a topic. Once the source's records are here, an id that clashes is therefore
+   * refused to the consumers of our own topics too.
+   * @throws SCHEMA_ID_AMBIGUOUS if the source must not get its first mirror yet
+   */
+  checkFirstMirror(): void {
+    const { storage, registry, source } = this.#options;
+    if (!this.isFollowed || mirrorsOf(storage).hasMirrors(source.name)) return;
+    const ids = registry.ids.clashingWith(source.name);
+    if (ids.length === 0) return;
+    const listed = ids.slice(0, MAX_LISTED_IDS).join(', ') + (ids.length > MAX_LISTED_IDS ? ' and more' : '');
+    throw new RobustError('SCHEMA_ID_AMBIGUOUS', `the source has not confirmed these ids of schemas here: ${listed}`, {
+      hint: 'Permanently delete those schemas, or omit schemaRegistry to keep the registries apart',
+    });
   }
 
   status(): SchemasJson {
     const { registry, source } = this.#options;
+    const { isFollowed } = this;
     const ambiguousIds = registry.ids.all().filter((id) => registry.ids.isSameAt(id, source.name) === false);
-    if (!this.#isOn) return { ...(this.isFollowed && this.#last), state: 'off', refused: [], ambiguousIds };
+    if (!this.#isOn) return { ...(isFollowed && this.#last), state: 'off', isFollowed, refused: [], ambiguousIds };
     return {
       ...this.#last,
+      isFollowed,
       ambiguousIds,
       refused: [...this.#copier.refused].map(([subject, reason]) => ({ subject, reason })),
     };

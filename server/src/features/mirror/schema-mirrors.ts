@@ -19,7 +19,6 @@ export async function attachSchemaMirrors(
       mirrors.set(source.name, new SchemaMirror({ ...options, source, from: source.schemaRegistry, registry }));
   const all = [...mirrors.values()];
   registry.ids.sources = {
-    names: [...mirrors.keys()],
     isAnyFollowed: () => all.some(({ isFollowed }) => isFollowed),
     compare: async (id, source) => mirrors.get(source)?.compare(id),
     async copy(wanted) {

@@ -53,7 +53,7 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
 }
 
 /** `index`: of its record among those found. */
-type Encoded = EncodedPayload & { readonly index: number };
+type Encoded = EncodedPayload & { readonly index: number; readonly isCopied: boolean };
 
 /** Adds the keys and values that may have a schema to `encoded`. */
 async function scanShards(search: Search, clock: Clock, encoded: Encoded[]): Promise<SearchJson> {
@@ -77,8 +77,10 @@ async function scanShards(search: Search, clock: Clock, encoded: Encoded[]): Pro
             return record.offset;
           scanned++;
           if (matches(record, search)) {
+            const { mirror, promoted } = shard.topic;
+            const isCopied = mirror !== undefined || record.offset < (promoted?.ends[shard.index] ?? 0);
             for (const payload of encodedIn(record, search)) {
-              encoded.push({ ...payload, index: records.length });
+              encoded.push({ ...payload, index: records.length, isCopied });
               encodedBytes += payload.bytes.length;
             }
             records.push(toFoundRecord(record, shard.index));

@@ -55,8 +55,8 @@ export const ERRORS: Explanations = {
     todo: 'Use one that the message lists.',
   },
   SCHEMA_ID_AMBIGUOUS: {
-    means: "The id belongs to one schema here and to another at a mirror's source, so a record could be misread.",
-    todo: "Read mirrored records with the source's registry, or permanently delete the schema here.",
+    means: "The id belongs, or may belong, to another schema at a mirror's source, so a record could be misread.",
+    todo: "Read mirrored records with the source's registry. To use this one, set the source's `schemaRegistry`, and permanently delete the schemas here whose ids differ.",
   },
   SCHEMA_IMPORT_REFUSED: {
     means:

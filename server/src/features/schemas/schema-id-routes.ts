@@ -2,7 +2,8 @@
 
 import type { StoredSchema } from '@robustmq/broker-common';
 import type { InternalRegistry } from '@robustmq/broker-common/internal';
-import { Pace, type StorageAdapter, type Topic } from '@robustmq/core';
+import { Pace, type StorageAdapter } from '@robustmq/core';
+import { mirrorsOf } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -30,8 +31,7 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: Admi
   };
   const show = async (request: Request): Promise<SchemaJson> => {
     const { registry, stored } = await find(request);
-    if (NUMERIC_ID.test(request.params.id))
-      await registry.ids.check(stored.id, () => topicsOf(request, context.storage()));
+    if (NUMERIC_ID.test(request.params.id)) await checkId(request, registry, stored.id, context.storage());
     return await schemaJson(request, registry, stored);
   };
   const uses = async (request: Request, pace: Pace): Promise<{ subject: string; version: number }[][]> => {
@@ -73,9 +73,15 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, context: Admi
   );
 }
 
-/** The topics that the client may be reading. Some deserializers send the subject, which names the topic. */
-function topicsOf(request: Request, storage: StorageAdapter): Iterable<Topic> {
+/** Refuses an id that may be a source's. Some deserializers send the subject, which names the topic that they read. */
+async function checkId(
+  request: Request,
+  { ids }: InternalRegistry,
+  id: number,
+  storage: StorageAdapter,
+): Promise<void> {
   const name = /^(.+)-(key|value)$/.exec(request.query.subject ?? '')?.[1];
   const topic = name !== undefined && mayDo(request, 'describe', { type: 'topic', name }) && storage.topic(name);
-  return topic ? [topic] : storage.topics();
+  if (topic) await ids.check(id, topic);
+  else ids.checkKnown(id, (source) => mirrorsOf(storage).hasMirrors(source) || mirrorsOf(storage).hasPromoted(source));
 }

@@ -16,7 +16,8 @@ export const ERRORS: Explanations = {
     todo: 'A name has at most 249 letters, digits, dots, _ and -; docs/configuration.md lists the settings.',
   },
   TOPIC_MIRRORED: {
-    means: 'The topic mirrors a topic of another cluster, so it is read-only, or its name is reserved for such a mirror.',
+    means:
+      'The topic mirrors a topic of another cluster, so it is read-only, or its name is reserved for such a mirror.',
     todo: 'Write or create the topic at the source, or make the mirror writable with `robust-server mirror promote`.',
   },
   SHARD_UNKNOWN: {

@@ -17,7 +17,7 @@ export function statusText({ sources, topics }: MirrorJson, withShards: boolean)
     sources.length > 0 && table(['SOURCE', 'STATE', 'CLUSTER', 'SCHEMAS'], sourceRows),
     topics.length > 0 ? table(['TOPIC', 'SOURCE', 'STATE', ...LAG], topicRows) : 'No mirrored topics yet.\n',
     withShards && topics.map(shardsText).join(''),
-    [...sources.map((source) => sourceNotes(source, topics)), ...topics.map(topicNotes)].join(''),
+    [...sources.map(sourceNotes), ...topics.map(topicNotes)].join(''),
   ]
     .filter(Boolean)
     .join('\n');
@@ -60,18 +60,16 @@ function shardsText({ shards }: MirroredTopicStatus): string {
   return rows.length === 0 ? '' : table(['SHARD', 'NODE', 'END', 'SOURCE END', ...LAG, 'ERROR'], rows);
 }
 
-function sourceNotes({ name, error, groupsError, skipped, schemas }: SourceJson, topics: MirrorJson['topics']): string {
-  const own = topics.filter(({ source }) => source === name);
-  const isPromoted = own.length > 0 && own.every(({ state }) => state === 'promoted');
+function sourceNotes({ name, error, groupsError, skipped, schemas }: SourceJson): string {
   const ids = schemas?.ambiguousIds.join(', ');
   return notes(name, [
     error,
     groupsError && `some positions are not copied: ${groupsError}`,
     ...skipped.map(({ topic, reason }) => `topic ${topic} is not mirrored: ${reason}`),
     schemas?.error,
-    ids && `readers are refused the ids that belong to other schemas here: ${ids}`,
+    ids && `these ids belong to other schemas here: ${ids}`,
     schemas?.state === 'off' &&
-      !isPromoted &&
+      schemas.isFollowed &&
       'schemas are copied only in import mode: robust-server schema mode --set import',
     ...(schemas?.refused ?? []).map(({ subject, reason }) => `subject ${subject} lacks ${reason}`),
   ]);
