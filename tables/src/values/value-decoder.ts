@@ -43,6 +43,8 @@ type LoadSource = (id: number) => Promise<Source | undefined>;
 const MAX_DATA_BYTES = 4 * 1024 * 1024;
 /** Errors quote user input. */
 const MAX_ERROR_LENGTH = 600;
+/** Marks a dead letter or its retry, whose value was written long before it was appended. */
+const DEAD_LETTER_HEADER = /^(robust\.dead\.|x-first-death-)/;
 
 const readers = new ReaderCache();
 
@@ -145,7 +147,8 @@ export class ValueDecoder {
     return undefined;
   }
 
-  #wasInForce({ guid }: ValueVersion, { shard, offset }: ValueOrigin): boolean {
+  #wasInForce({ guid }: ValueVersion, { shard, offset, headers }: ValueOrigin): boolean {
+    if (headers.some(({ key }) => DEAD_LETTER_HEADER.test(key))) return false;
     return this.#inForce?.guid === guid && offset >= (this.#inForce.from[shard] ?? Infinity);
   }
 

@@ -72,6 +72,15 @@ test('the version in force decides from its first offset, until the subject chan
   expect((await events.write(OLD, NEW))[1]).toEqual(flagged(NEW, 'permanently deleted'));
 });
 
+test('the version in force does not decide for a dead letter or its retry', async () => {
+  const events = await withVersions('AVRO', FLOATS, DOUBLE);
+  await events.write(OLD);
+  events.inForce = { ...events.inForce, from: [0] };
+  const withHeader = (key) => ({ value: OLD, headers: [{ key, value: Buffer.from('1') }] });
+  const letters = ['robust.dead.topic', 'robust.dead.retries', 'x-first-death-queue'].map(withHeader);
+  expect(await events.write(...letters)).toEqual(letters.map(() => flagged(OLD, 'differently')));
+});
+
 test('a permanently deleted version may have written any value, unless that has an id or is JSON', async () => {
   const [avro, json] = [await withVersions('AVRO', FLOATS, DOUBLE), await withVersions('JSON', {}, { type: 'number' })];
   for (const events of [avro, json]) await erase(events, 1);
