@@ -2,7 +2,6 @@ import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
-import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetFetchSchema } from '../schema/offset-fetch.ts';
@@ -67,8 +66,8 @@ async function fetch(
   known: readonly (Topic | KafkaFailure)[] | undefined,
   context: RequestContext,
 ): Promise<readonly FetchedOffset[] | KafkaFailure> {
-  // a mirror checks its permission this way, and must not make us create the groups' topic
-  if (topics?.length === 0 && context.clientId === MIRROR_CLIENT_ID) return [];
+  // no coordinator is needed, and asking one would create the groups' topic
+  if (topics?.length === 0 && epoch < 0) return [];
   const positions = topics?.flatMap(({ partitionIndexes }, i): Position[] => {
     const topic = known?.[i];
     if (topic === undefined || isFailure(topic)) return [];

@@ -2,7 +2,7 @@ import { globMatches } from '@robustmq/core';
 import { isControl, readHeader } from '@robustmq/core/batch';
 import type { SourceConfig } from '@robustmq/core/internal';
 import type { SourceClient } from './client/source-client.ts';
-import type { MirrorContext } from './context.ts';
+import { isResponsible, type MirrorContext } from './context.ts';
 import { readSource } from './read-source.ts';
 import { listOffsets, type Route, type SourceView } from './source-view.ts';
 
@@ -25,8 +25,9 @@ export class LateWrites {
     this.#client = client;
   }
 
-  errorOf(topicId: string): string | undefined {
-    return this.#byTopicId.get(topicId)?.error;
+  /** By topic id. Only the node that watches the source has any. */
+  errors(): (readonly [id: string, error: string])[] {
+    return [...this.#byTopicId].flatMap(([id, { error }]) => (error === undefined ? [] : [[id, error] as const]));
   }
 
   async round(view: SourceView): Promise<void> {
@@ -34,9 +35,11 @@ export class LateWrites {
     const before = this.#byTopicId;
     this.#byTopicId = new Map();
     const routes: (Route & { readonly watched: Watched })[] = [];
-    for (const { id, name: topic, promoted } of storage.topics()) {
+    const topics = [...storage.topics()].filter(({ promoted }) => promoted?.source === this.#config.name);
+    if (!isResponsible(this.#context, topics)) return;
+    for (const { id, name: topic, promoted } of topics) {
       const listed = view.topics.get(topic);
-      if (promoted?.source !== this.#config.name || promoted.clusterId !== view.clusterId || !listed) continue;
+      if (promoted?.clusterId !== view.clusterId || !listed) continue;
       if (promoted.topicId !== '' && promoted.topicId !== listed.topicId) continue;
       if (!this.#config.topics.some((pattern) => globMatches(pattern, topic))) continue;
       const watched = before.get(id) ?? { checked: [...promoted.ends] };

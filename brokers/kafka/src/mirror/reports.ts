@@ -13,7 +13,8 @@ interface NodeReport {
   readonly shards: Readonly<Record<string, readonly MirroredShardStatus[]>>;
   /** By source. Only the node that copies the positions has one. */
   readonly groupsErrors: readonly { readonly name: string; readonly groupsError?: string | undefined }[];
-  readonly promotionErrors: readonly (readonly [id: string, error: string])[];
+  /** By the id of a promotion, or of a promoted topic. */
+  readonly errors: readonly (readonly [id: string, error: string])[];
 }
 
 /** Builds the status of this node and of the cluster. */
@@ -35,14 +36,14 @@ export class Reports {
   }
 
   ofNode(): MirrorStatus {
-    return this.#status(this.promotionErrors, (topic) => this.#followers.statusOf(topic));
+    return this.#status(new Map(this.#errors()), (topic) => this.#followers.statusOf(topic));
   }
 
   async ofCluster(): Promise<MirrorStatus> {
     const { responses } = await this.#service.callAll(otherNodes(this.#context), null, { timeoutMs: TIMEOUT_MS });
     const reports = [this.#report(), ...responses.map(({ response }) => response)];
-    const promotionErrors = new Map(reports.flatMap((report) => report.promotionErrors));
-    const { sources, topics } = this.#status(promotionErrors, (topic) => {
+    const errorsById = new Map(reports.flatMap((report) => report.errors));
+    const { sources, topics } = this.#status(errorsById, (topic) => {
       const reported = Map.groupBy(
         reports.flatMap(({ shards }) => shards[topic.id] ?? []),
         ({ shard }) => shard,
@@ -63,31 +64,29 @@ export class Reports {
     return {
       shards: Object.fromEntries(mirrored.map((topic) => [topic.id, this.#followers.statusOf(topic)])),
       groupsErrors: [...this.#sources].map(([name, source]) => ({ name, groupsError: source.status().groupsError })),
-      promotionErrors: [...this.promotionErrors],
+      errors: this.#errors(),
     };
   }
 
-  #status(
-    promotionErrors: ReadonlyMap<string, string>,
-    shardsOf: (topic: Topic) => MirroredShardStatus[],
-  ): MirrorStatus {
+  #errors(): NodeReport['errors'] {
+    return [...this.promotionErrors, ...[...this.#sources.values()].flatMap(({ lateWrites }) => lateWrites.errors())];
+  }
+
+  #status(errors: ReadonlyMap<string, string>, shardsOf: (topic: Topic) => MirroredShardStatus[]): MirrorStatus {
     const topics = [...this.#context.storage.topics()].filter(({ mirror, promoted }) => mirror ?? promoted);
     return {
       sources: [...this.#sources.values()].map((source) => source.status()),
       topics: topics.sort(byName).map((topic) => {
         const status = this.#topicStatus(topic, topic.mirror ? shardsOf(topic) : []);
-        return { ...status, error: promotionErrors.get(topic.mirror?.promotion?.id ?? '') ?? status.error };
+        return { ...status, error: errors.get(topic.mirror?.promotion?.id ?? topic.id) ?? status.error };
       }),
     };
   }
 
   #topicStatus(topic: Topic, shards: MirroredShardStatus[]): MirroredTopicStatus {
     const { name, mirror, promoted } = topic;
-    if (mirror === undefined) {
-      const source = promoted?.source ?? '';
-      const error = this.#sources.get(source)?.lateWrites.errorOf(topic.id);
-      return { topic: name, source, state: 'promoted', error, settingsNotTaken: [], shards };
-    }
+    if (mirror === undefined)
+      return { topic: name, source: promoted?.source ?? '', state: 'promoted', settingsNotTaken: [], shards };
     const { source, state, stop } = mirror;
     const discovered = this.#sources.get(source)?.discovery.topics.get(name);
     const records = shards.flatMap(({ lagRecords }) => lagRecords ?? []);

@@ -31,6 +31,11 @@ test('three nodes share the shards, take over those of a failed node, and promot
     const { storage } = nodes[nodes[0].storage.ownerOf(topic, index).node - 1];
     expect(await readAll(storage.shard(topic, index))).toEqual(['0:a', '1:b', '2:c']);
   }
+
+  // one node watches the source, and each reports what it finds
+  await source.write('t', ['late']);
+  for (const mirror of mirrors.slice(0, 2)) await mirror.reaches('t', { error: expect.stringContaining('offset 3') });
+  expect(mirrors.slice(0, 2).filter((mirror) => mirror.localStatus().topics[0].error)).toHaveLength(1);
 });
 
 test('1,000 partitions in 125 topics are copied, compared after a restart and promoted', async () => {

@@ -7,7 +7,7 @@ import { GroupScript, protocolsOf } from '../groups/group-script.ts';
 import { decodeResponse } from '../support/core-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { Producer } from '../transactions/producer.ts';
-import { following, sourceAt } from './sides.ts';
+import { following, Side, sourceAt } from './sides.ts';
 
 async function clientOf({ port }) {
   const raw = await RawClient.connect(port);
@@ -161,4 +161,11 @@ test('an unchanged position never expires in 90 days, and is written less than t
     expect(script.committed()).toEqual(['t/0 5']);
   }
   expect(written.size).toBeLessThan(180);
+});
+
+test('asking for no positions, as a mirror does to check its permission, creates no topic for any client', async () => {
+  const side = await Side.open();
+  const { call } = await clientOf(side);
+  expect(await call(9, 7, { groupId: 'g', topics: [] })).toMatchObject({ errorCode: 0, topics: [] });
+  expect(side.storage.topic('__groups')).toBeUndefined();
 });
