@@ -68,6 +68,7 @@ export {
   type UsedFeatures,
   usedFeaturesCodec,
 } from './cluster/used-features.ts';
+export { followWalEnd, type WalEndContext } from './cluster/wal-end.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from './config/insecure-schema.ts';
 export { redactUrl, SECRET_MASK } from './config/redact-url.ts';

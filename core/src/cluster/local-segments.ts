@@ -3,10 +3,9 @@ import { isStorageError } from '../errors.ts';
 import { HeadRow } from '../meta/head-row.ts';
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { pagesOf } from '../meta/rows-of.ts';
-import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { CHAINS, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { Clock, Logger } from '../world.ts';
 
-const CHAINS = 'chain/';
 /** How long to wait for the watch before listing all rows instead. Heartbeats advance it several times a second. */
 const CATCH_UP_TIMEOUT_MS = 2000;
 

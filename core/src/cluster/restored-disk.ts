@@ -3,9 +3,11 @@
  * it. The consumers' positions are on other nodes and may be further on, so they would skip new records that reuse the
  * lost offsets. Each such shard therefore continues after an offset gap.
  */
+import { Pace } from '../async/pace.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import {
+  CHAINS,
   chainPrefix,
   headCodec,
   headKey,
@@ -19,13 +21,26 @@ import {
 import { gapAfter } from '../shard/recovery.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
-import type { Random } from '../world.ts';
+import type { Clock, Random } from '../world.ts';
 import { founderOf } from './cluster.ts';
 import { HEARTBEATS, heartbeatCodec } from './rows.ts';
 
-interface RestoredDisk {
+const GAP_CONCURRENCY = 64;
+
+export interface MetaWriter {
   readonly meta: Meta;
   readonly random: Random;
+  readonly clock: Clock;
+}
+
+interface OpenShard {
+  readonly topicId: string;
+  readonly shard: number;
+  /** Its first unsealed segment on the disk. */
+  readonly open: SegmentRow;
+}
+
+interface RestoredDisk extends MetaWriter {
   readonly node: number;
   readonly engines: ReadonlyMap<string, EngineInstance>;
   /** The copy was made before this wall time, in ms. */
@@ -44,31 +59,36 @@ export async function skipLostTails(disk: RestoredDisk): Promise<number> {
   const founder = await founderOf(meta);
   const isOnDisk = (row: SegmentRow): boolean =>
     (row.node ?? (engines.get(row.instance)?.capabilities.placement === 'node' ? founder : undefined)) === node;
-  let count = 0;
-  for await (const { key, value } of rowsOf(meta, TOPICS)) {
-    const { id, shards, mirror } = topicCodec.decode(value, key);
-    if (mirror !== undefined) continue; // it fetches the same records again
-    for (let shard = 0; shard < shards; shard++) if (await addGap(disk, id, shard, isOnDisk)) count++;
-  }
-  return count;
+  return await addGaps(disk, isOnDisk);
 }
 
-async function addGap(
-  { meta, random }: RestoredDisk,
-  topicId: string,
-  shard: number,
-  isOnDisk: (row: SegmentRow) => boolean,
-): Promise<boolean> {
+/** Adds a gap to each shard with an unsealed segment that matches. @returns the number of these shards */
+export async function addGaps(disk: MetaWriter, isOnDisk: (row: SegmentRow) => boolean): Promise<number> {
+  const { meta, clock } = disk;
+  const openByShard = new Map<string, SegmentRow>();
+  for await (const { key, value } of rowsOf(meta, CHAINS)) {
+    const row = segmentCodec.decode(value, key);
+    const prefix = key.slice(0, key.lastIndexOf('/') + 1);
+    if (isUnsealed(row) && isOnDisk(row) && !openByShard.has(prefix)) openByShard.set(prefix, row);
+  }
+  const shards: OpenShard[] = [];
+  for await (const { key, value } of rowsOf(meta, TOPICS)) {
+    const topic = topicCodec.decode(value, key);
+    if (topic.mirror !== undefined) continue; // it fetches the same records again
+    for (let shard = 0; shard < topic.shards; shard++) {
+      const open = openByShard.get(chainPrefix(topic.id, shard));
+      if (open !== undefined) shards.push({ topicId: topic.id, shard, open });
+    }
+  }
+  const added = await new Pace(clock).map(shards, (shard) => addGap(disk, shard), GAP_CONCURRENCY);
+  return added.filter(Boolean).length;
+}
+
+async function addGap({ meta, random }: MetaWriter, { topicId, shard, open }: OpenShard): Promise<boolean> {
   // a guard fails only if another node has changed the shard meanwhile
   for (;;) {
     const [found, live] = await Promise.all([meta.get(headKey(topicId, shard)), meta.get(liveKey(topicId))]);
     if (found === undefined || live === undefined) return false;
-    let open: SegmentRow | undefined;
-    for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, shard))) {
-      const row = segmentCodec.decode(value, key);
-      if (isUnsealed(row) && isOnDisk(row)) open ??= row;
-    }
-    if (open === undefined) return false;
     const head = headCodec.decode(found.value, found.key);
     const seq = head.nextSeq;
     // recovery sets its bounds: from the end that it finds to the reserved offset

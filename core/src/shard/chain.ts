@@ -128,8 +128,10 @@ export function headKey(topicId: string, shard: number): string {
   return `shard/${topicId}/${shard}`;
 }
 
+export const CHAINS = 'chain/';
+
 export function chainPrefix(topicId: string, shard: number): string {
-  return `chain/${topicId}/${shard}/`;
+  return `${CHAINS}${topicId}/${shard}/`;
 }
 
 export function segmentKey(topicId: string, shard: number, seq: number): string {

@@ -1,4 +1,4 @@
-import { systemRandom } from '@robustmq/core';
+import { systemClock, systemRandom } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { skipLostTails } from '../../src/cluster/restored-disk.ts';
 import { batch, readAll } from '../storage/harness.ts';
@@ -16,7 +16,14 @@ it.each([
   const topic = await before.storage.createTopic('t', { overrides: { shards: 2, engine } });
   await before.storage.shard(topic, 0).append([batch(['a', 'b'])]);
   await nodes[end](1);
-  const disk = { meta: nodes.meta, random: systemRandom, node: 1, engines: new Map(), copiedBefore };
+  const disk = {
+    meta: nodes.meta,
+    random: systemRandom,
+    clock: systemClock,
+    node: 1,
+    engines: new Map(),
+    copiedBefore,
+  };
   // as after an interrupted start
   expect([await skipLostTails(disk), await skipLostTails(disk)]).toEqual([gaps, gaps]);
   const { storage } = await nodes.start(1);

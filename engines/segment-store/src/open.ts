@@ -1,6 +1,6 @@
 import { dirname, join, resolve } from 'node:path';
 import { type EngineContext, StorageError } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { registerPools, type WalEndContext } from '@robustmq/core/internal';
 import { Checkpointer } from './checkpointer.ts';
 import {
   applyLeftovers,
@@ -66,7 +66,7 @@ export async function openSegmentStore(
 }
 
 async function openLocked(
-  ctx: EngineContext<unknown>,
+  ctx: EngineContext<unknown> & WalEndContext,
   { name, onGroup }: StoreOptions,
   settings: SegmentStoreSettings,
   dir: string,
@@ -240,6 +240,7 @@ async function openLocked(
     await cache.close();
     throw error;
   }
+  ctx.trackWalEnd?.(() => wal.durable.position);
   // data still in the WAL is copied to segment files from there, one segment at a time
   if (survey.replay.length > 0) checkpointer.runSoon();
   const facts = { appends: rebuild.appends, damagedBytes: rebuild.damagedBytes, torn, open: table.size };

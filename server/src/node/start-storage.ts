@@ -1,13 +1,15 @@
 /** The steps of a node's startup that open the links to other nodes, the engines and the storage. */
 
-import { type StorageOptions, TopicUsage } from '@robustmq/core';
+import { type OpenEngineInstance, type StorageOptions, TopicUsage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
   type FormatBarrier,
+  followWalEnd,
   type InternalStorage,
   openDirectoryMarker,
   openInternalStorage,
   skipLostTails,
+  type WalEndContext,
 } from '@robustmq/core/internal';
 import { COMMIT } from '../commit.ts';
 import { unregisterPools } from '../memory/memory-account.ts';
@@ -15,7 +17,7 @@ import { isBuiltIn } from '../plugins/owners.ts';
 import { VERSION } from '../version.ts';
 import { clusterSecretOf } from './cluster-id.ts';
 import type { DataDirectory } from './data-directory.ts';
-import type { NodeContext } from './feature-steps.ts';
+import type { CommonContext, NodeContext } from './feature-steps.ts';
 import { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
@@ -64,12 +66,11 @@ export async function startEngines(
     dirOf: (name) => data.engineDir(name),
     open: (engine, currentConfig) => {
       const own = isBuiltIn(engine) ? metrics : metrics.forPlugIn();
-      return openEngine(
-        parts.memoryPlan.sized('engines', engine),
-        data,
-        { ...common, ...identity, metrics: own, currentConfig },
-        usage,
-      );
+      const sized = parts.memoryPlan.sized('engines', engine);
+      const open = (more: WalEndContext): Promise<OpenEngineInstance> =>
+        openEngine(sized, data, { ...common, ...identity, ...more, metrics: own, currentConfig }, usage);
+      const isUnreplicated = isBuiltIn(engine) && engine.definition.capabilities.placement === 'node';
+      return isUnreplicated && config.node.disposable !== true ? openWithWalEnd(parts, common, open) : open({});
     },
     storage: () => readiness.storage,
     onRemoved: (name) => unregisterPools(metrics, `engines.${name}`),
@@ -147,6 +148,38 @@ export async function serveStorage(
   }
 }
 
+/** Keeps an instance whose write-ahead log was restored or truncated from reusing offsets. */
+async function openWithWalEnd(
+  parts: NodeParts,
+  common: CommonContext,
+  open: (context: WalEndContext) => Promise<OpenEngineInstance>,
+): Promise<OpenEngineInstance> {
+  let durableEnd: (() => number) | undefined;
+  const instance = await open({
+    trackWalEnd: (read) => {
+      durableEnd = read;
+    },
+  });
+  if (durableEnd === undefined) return instance;
+  const { close } = instance;
+  const isNeeded = (): boolean =>
+    parts.links !== undefined ||
+    [...(parts.engines?.instances.values() ?? [])].some(
+      (one) => one !== instance && one.capabilities.durability !== 'none',
+    );
+  try {
+    const stop = await followWalEnd({ ...common, node: parts.nodeId, instance, durableEnd, isNeeded });
+    instance.close = () => {
+      stop();
+      return close();
+    };
+    return instance;
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
 /** Keeps a node that was restored from a backup from reusing the offsets of its unreplicated topics. */
 async function checkForRestore(parts: NodeParts, given: Pick<StorageOptions, 'meta' | 'engines'>): Promise<void> {
   const { config, machineClock, random, logger, shutdown, nodeId } = parts;
@@ -156,7 +189,7 @@ async function checkForRestore(parts: NodeParts, given: Pick<StorageOptions, 'me
   shutdown.add('the marker of the data directory', () => marker.close());
   const { copiedBefore } = marker;
   if (copiedBefore === undefined) return;
-  const shards = await skipLostTails({ ...given, random, node: nodeId, copiedBefore });
+  const shards = await skipLostTails({ ...given, random, clock: machineClock, node: nodeId, copiedBefore });
   if (shards > 0)
     logger.warn({ shards }, 'the data directory is an older copy: unreplicated shards continue after an offset gap');
   await marker.trust();
