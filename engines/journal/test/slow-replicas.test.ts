@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { append, createSegment, nodesOf } from './nodes.ts';
 import { World } from './sim/world.ts';
 
@@ -36,11 +37,6 @@ async function openSegment() {
   return { world, writer: await finish(world, createSegment(world.machines[0].engine, 'a')) };
 }
 
-async function finish({ clock }, work) {
-  let isSettled = false;
-  void Promise.allSettled([work]).then(() => {
-    isSettled = true;
-  });
-  while (!isSettled) await clock.advance(50);
-  return await work;
+function finish({ clock }, work) {
+  return advanceUntil(clock, work, 50);
 }

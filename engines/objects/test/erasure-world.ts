@@ -11,6 +11,7 @@ import {
 } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-engine.ts';
 import { batch, DEFAULTS, readAll } from '../../../core/test/storage/harness.ts';
 import { openObjectArchive } from '../src/archive.ts';
@@ -106,15 +107,8 @@ export class ErasureWorld {
     await this.run(Promise.all([this.storage.close(), this.cold.close()]));
   }
 
-  /** Advances the clock until the promise settles. */
-  async run(promise) {
-    let isSettled = false;
-    const settled = () => {
-      isSettled = true;
-    };
-    promise.then(settled, settled);
-    while (!isSettled) await this.clock.advance(20);
-    return promise;
+  run(promise) {
+    return advanceUntil(this.clock, promise, 20);
   }
 
   async create(topics) {

@@ -1,6 +1,7 @@
 import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
+import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { openObjects } from '../src/open.ts';
 import { RetryingStore } from '../src/store/retrying.ts';
 import { backendOf } from './support/backend.ts';
@@ -74,14 +75,7 @@ async function start() {
   const [clock, random, meta] = [new VirtualClock(), new SeededRandom(1), new MemoryMeta()];
   const bucket = new Bucket({ clock, random });
   const { signal } = new AbortController();
-  const run = async (work) => {
-    let isSettled = false;
-    void Promise.allSettled([work]).then(() => {
-      isSettled = true;
-    });
-    while (!isSettled) await clock.advance(100);
-    return await work;
-  };
+  const run = (work) => advanceUntil(clock, work, 100);
   const ctx = {
     instance: 'cold',
     config: settingsOf({}),
