@@ -36,6 +36,7 @@ export class IoErrorWorld {
   readonly #segments = new Map();
   #disk = new CachedDisk();
   #process;
+  #walEnd;
   #lastId = 0;
   #epoch = 1;
 
@@ -88,7 +89,8 @@ export class IoErrorWorld {
   }
 
   async #start() {
-    const options = { clock: this.#clock, config: this.#config, context: { fs: this.#disk.fs } };
+    const context = { fs: this.#disk.fs, trackWalEnd: (read) => (this.#walEnd = read) };
+    const options = { clock: this.#clock, config: this.#config, context };
     this.#process = { ...(await openInMemory(this.#disk.cache, options)), served: new Set(), isOver: false };
     for (let shard = 0; shard < SHARDS; shard++) void this.#produce(this.#process, shard);
   }
@@ -96,9 +98,12 @@ export class IoErrorWorld {
   async #restart(event) {
     this.#say(event);
     this.#process.isOver = true;
+    const walEnd = this.#walEnd();
     this.#disk = this.#disk.after(event);
     this.#process.engine.close().catch(() => {}); // frees its memory; it can no longer write
     await this.#start();
+    // the node would take this for a restored disk, and leave an offset gap
+    if (this.#walEnd() < walEnd) throw new Error(`the log's durable end fell from ${walEnd} to ${this.#walEnd()}`);
   }
 
   /** Like core, recovers a segment whose writer has failed, and continues in a new one. */
