@@ -21,7 +21,9 @@ async function forward(client: Socket, next: () => number): Promise<void> {
   next(); // the next client starts with a different node
   for (const port of ports) {
     const node = connect({ port, host: '127.0.0.1', noDelay: true });
-    if (await once(node, 'connect').catch(() => false)) return void pipeline(client, node, client, () => {});
+    if (!(await once(node, 'connect').catch(() => false))) continue;
+    // `pipeline` throws if the client has left meanwhile
+    return void (client.destroyed ? node.destroy() : pipeline(client, node, client, () => {}));
   }
   client.destroy();
 }

@@ -73,7 +73,7 @@ export const ALL: readonly Step[] = [
   { suite: 'installs', minutes: 40 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
-  { suite: 'applications', minutes: 25 },
+  { suite: 'applications', alone: true, minutes: 25 },
   { suite: 'chaos', flags: ['--minutes', '4'], minutes: 20 },
   { suite: 'matrix', minutes: 32 },
   { suite: 'postgres', minutes: 25 },
