@@ -66,7 +66,7 @@ it.each([
     generationId: 1,
     sessionTimeoutMs: 10_000,
     protocolType: 'consumer',
-    topics: [],
+    topics: [{ name: 't', partitionIndexes: [0] }],
     protocols: [],
     assignments: [],
   };

@@ -4,6 +4,7 @@ import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
+import { GROUPS_TOPIC } from '../offsets-topic/offsets-topic.ts';
 import { offsetFetchSchema } from '../schema/offset-fetch.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
@@ -66,8 +67,8 @@ async function fetch(
   known: readonly (Topic | KafkaFailure)[] | undefined,
   context: RequestContext,
 ): Promise<readonly FetchedOffset[] | KafkaFailure> {
-  // no coordinator is needed, and asking one would create the groups' topic
-  if (topics?.length === 0 && epoch < 0) return [];
+  // a request for nothing must not create the groups' topic
+  if (topics?.length === 0 && epoch < 0 && context.services.storage.topic(GROUPS_TOPIC) === undefined) return [];
   const positions = topics?.flatMap(({ partitionIndexes }, i): Position[] => {
     const topic = known?.[i];
     if (topic === undefined || isFailure(topic)) return [];
