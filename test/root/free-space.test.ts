@@ -7,6 +7,8 @@ import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { DiskFiller } from '../chaos/disk-filler.ts';
+import { Client } from '../crash/transactions/client.ts';
+import { socketsTo } from '../crash/transactions/sockets.ts';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { SERVICE_RETURNS_MS } from '../support/service-returns.ts';
 import { until } from '../support/wait.ts';
@@ -53,7 +55,7 @@ describe.each([
     await transaction.send({ topic, messages: partitions.map(({ partition }) => ({ partition, value: 'first' })) });
     await logs.fill();
     await resumesAfter(async () => {
-      await transaction.abort();
+      await abortTransaction(nodes, 'open');
       await until('DeleteRecords', () => admin.deleteTopicRecords({ topic, partitions }).then(() => true));
     });
   });
@@ -114,6 +116,16 @@ async function start(engine: string) {
     expect(ms).toBeLessThan(SERVICE_RETURNS_MS);
   };
   return { nodes, logs, resumesAfter };
+}
+
+/** The coordinator moves if its disk fills first. kafkajs cannot follow it, because it never retries EndTxn. */
+async function abortTransaction(nodes: ClusterNodes, transactionalId: string): Promise<void> {
+  const client = new Client(socketsTo(() => nodes.ids.map((id) => nodes.portsOf(id).kafka)));
+  onTestFinished(() => client.close());
+  const { transactionStates } = await client.ask('DescribeTransactions', { transactionalIds: [transactionalId] });
+  const [{ transactionState, producerId, producerEpoch }] = transactionStates;
+  expect(transactionState).toBe('Ongoing');
+  await client.ask('EndTxn', { transactionalId, producerId, producerEpoch, committed: false });
 }
 
 async function killAndStart(nodes: ClusterNodes): Promise<void> {
