@@ -189,13 +189,12 @@ export class Checks {
       copies.filter((one) => !isAwaited(one.copiedAt)),
     ];
     const needed = sum([...recent, ...new Set(older)].map(({ bytes }) => bytes));
-    const [{ storage, engines }] = this.#cluster.running;
+    const [{ storage }] = this.#cluster.running;
     let reported = 0;
     // the two figures that `cost` adds
     for (const { instance, shards } of await this.#cluster.clock.run(storage.stored([...storage.topics()]))) {
       if (instance === 'hot') continue;
-      const pending = await engines.get(instance).engine.erasure?.pending();
-      reported += sum(shards.map(({ bytes }) => bytes)) + (pending?.bytes ?? 0);
+      reported += sum(shards.map(({ bytes }) => bytes)) + (await storage.unerasedBytes(instance));
     }
     if (stored > needed * (1 + TOLERANCE)) this.#violation('bytes', 'needed', `${stored} stored, ${needed} needed`);
     if (Math.abs(stored - reported) > reported * TOLERANCE)
