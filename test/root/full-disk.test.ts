@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, unlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, stat, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -7,7 +7,7 @@ import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
 import { Clients } from '../support/clients.ts';
 import { ServerProcess } from '../support/server-process.ts';
-import { eventually } from '../support/wait.ts';
+import { eventually, until } from '../support/wait.ts';
 
 const run = promisify(execFile);
 const DISK_BYTES = 256 * 1024 * 1024;
@@ -22,6 +22,14 @@ async function onSmallDisk(use: (mount: string) => Promise<void>): Promise<void>
     await run('umount', ['-l', mount]);
     await rm(mount, { recursive: true });
   }
+}
+
+/** Another program fills the disk. The node is paused, so that it keeps the space of the ballast that it releases. */
+async function takeLastByte(mount: string, server: ServerProcess): Promise<void> {
+  await until('the ballast', async () => (await stat(join(mount, 'data/BALLAST'))).size === 32 * 2 ** 20);
+  await server.pause();
+  await expect(writeFile(join(mount, 'ballast'), Buffer.alloc(DISK_BYTES))).rejects.toThrow('ENOSPC');
+  server.resume();
 }
 
 interface Ready {
@@ -55,8 +63,7 @@ test('on a full disk appends are rejected before anything is written, /readyz re
       };
       for (let i = 0; i < 3; i++) await send();
 
-      // another program fills the disk
-      await writeFile(join(mount, 'ballast'), Buffer.alloc(DISK_BYTES)).catch(() => {});
+      await takeLastByte(mount, server);
       const failure = await eventually(
         () =>
           send().then(
@@ -95,6 +102,30 @@ test('on a full disk appends are rejected before anything is written, /readyz re
       expect((await keysOf()).at(-1)).toMatch(new RegExp(` ${acknowledged - 1}$`));
       await producer.disconnect();
       expect(await server.stop()).toBe(0);
+    } finally {
+      await server.kill();
+    }
+  }));
+
+test('appends that were accepted before the node noticed the full disk complete without the whole reserve', () =>
+  onSmallDisk(async (mount) => {
+    const server = new ServerProcess({ data: join(mount, 'data') });
+    try {
+      await server.ready();
+      const clients = new Clients(server.ports);
+      await clients.robust('topic', 'create', 'burst', '--shards', '4');
+      const brokers = [`127.0.0.1:${server.ports.kafka}`];
+      const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING, retry: { retries: 0 } }).producer();
+      await producer.connect();
+      const shards = [0, 1, 2, 3];
+      const send = (value: Buffer) =>
+        producer.send({ topic: 'burst', messages: shards.map((partition) => ({ partition, value })) });
+      await send(Buffer.alloc(1));
+      await takeLastByte(mount, server);
+      // more than the write-ahead log has allocated
+      expect(await send(Buffer.alloc(900_000))).toHaveLength(4);
+      await producer.disconnect();
+      for (const shard of shards) expect(await clients.kcatAll('burst', '%S\n', shard)).toEqual(['1', '900000']);
     } finally {
       await server.kill();
     }

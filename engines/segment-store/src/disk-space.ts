@@ -10,6 +10,8 @@ export interface DiskSpaceOptions {
   onFull(detail: string): void;
   /** Called when space is available again after the disk was full. */
   onRoom(): void;
+  /** @internal Called after each poll that leaves the disk full, with the free bytes that the file system reports. */
+  onStillFull?(freeBytes: number): void;
 }
 
 const MiB = 1024 * 1024;
@@ -89,17 +91,19 @@ export class DiskSpace {
 
   async #check(): Promise<void> {
     const { fs, dir, reserveBytes, clock, owedBytes: unwrittenBytes } = this.#options;
-    let free: number;
+    let reported: number;
     try {
-      free = Math.max(0, (await fs.freeBytes(dir)) - (unwrittenBytes?.() ?? 0));
+      reported = await fs.freeBytes(dir);
     } catch {
       // the file system cannot report free space: rely on write errors
-      free = Number.MAX_SAFE_INTEGER;
+      reported = Number.MAX_SAFE_INTEGER;
     }
+    const free = Math.max(0, reported - (unwrittenBytes?.() ?? 0));
     this.#checkedAt = clock.monotonic();
     this.#availableBytes = free - reserveBytes;
     if (!this.#full && this.#availableBytes <= 0) this.#becomeFull(`${free} bytes are free`);
-    if (!this.#full || this.#availableBytes < this.#resumeBytes) return;
+    if (!this.#full) return;
+    if (this.#availableBytes < this.#resumeBytes) return this.#options.onStillFull?.(reported);
     this.#full = false;
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -125,6 +125,7 @@ async function openLocked(
     owedBytes: (): number => writeBack.heldBytes + replayedBytes(),
     onFull: (detail) => services.engine?.diskFull(detail),
     onRoom: () => services.engine?.diskSpaceAvailable(),
+    onStillFull: (freeBytes): void => wal.retryWithin(freeBytes),
   });
   const writeBack = new WriteBack({
     cache,

@@ -750,6 +750,33 @@ describe('when the disk has space again', () => {
     await engine.close();
   });
 
+  test('but less than the reserve, a waiting append and the deletion behind it complete', async () => {
+    const disk = new MemoryDisk();
+    const clock = new VirtualClock();
+    const { engine, health } = await openInMemory(disk, { clock, config: { reserveBytes: 64 << 20 } });
+    await writeSegment(engine, 'old', 1);
+    const writer = await writeSegment(engine, 'a', 1);
+    disk.free = 0;
+    disk.fault = (call) => (call.startsWith('write /r/wal') ? errorWithCode('ENOSPC') : undefined);
+    const done = [];
+    void writer.append([batch(1)], { base: 1 }).then(() => done.push('append'));
+    void engine.delete('old').then(() => done.push('deletion'));
+    await settle();
+    disk.fault = () => undefined;
+    const doneWith = async (free: number) => {
+      disk.free = free;
+      await clock.advance(500);
+      await settle();
+      return done;
+    };
+    // the last bytes are left to Meta
+    expect(await doneWith(1 << 20)).toEqual([]);
+    expect(await doneWith(32 << 20)).toEqual(['append', 'deletion']);
+    expect(health.at(-1)?.status).toBe('full');
+    await expect(writer.append([batch(2)], { base: 2 })).rejects.toMatchObject({ code: 'DISK_FULL' });
+    await engine.close();
+  });
+
   test('a failed checkpoint is retried immediately', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();

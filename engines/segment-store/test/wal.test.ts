@@ -346,6 +346,20 @@ test('a full disk is reported; after stopWaiting, all waiting entries fail', asy
   await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
+test('progress that precedes a full disk does not hide it', async () => {
+  const { wal, settled, append, thread } = setUp();
+  append(0);
+  append(1);
+  thread.write(ENTRY_BYTES);
+  thread.say({ kind: 'progress' });
+  thread.say({ kind: 'full', detail: 'no room' });
+  await nextTick();
+  wal.retryWithin(2 ** 30);
+  expect(thread.sent.at(-1)).toEqual({ kind: 'retry' });
+  await wal.stopWaiting(new StorageError('CLOSED', 'over'));
+  expect(settled).toEqual(['0', '1 CLOSED']);
+});
+
 test('progress made between two polls is seen without a message', async () => {
   const { settled, append, thread, hooks } = setUp();
   append(0);

@@ -5,6 +5,7 @@ import { Condition } from '@robustmq/core/internal';
 import type { FromWorker } from './channel.ts';
 import type { FilePreparer } from './file-preparer.ts';
 import { BATCH_HEAD_BYTES, entryBytes, HeaderWriter, KIND } from './frames.ts';
+import { ZERO_BYTES } from './group-writer.ts';
 import { ReadyQueue } from './ready-queue.ts';
 import type { Progress, Ring } from './ring.ts';
 import type { WalFiles } from './wal-files.ts';
@@ -237,6 +238,15 @@ export class Wal {
     this.#options.worker.send({ kind: 'retry' });
   }
 
+  /**
+   * @internal Resumes a log that ran out of space while the disk still counts as full. Seals and deletions wait behind
+   * its entries, so otherwise retention could not free the reserve. Half of the free space is left to Meta.
+   */
+  retryWithin(freeBytes: number): void {
+    const waitingBytes = this.#position - this.#durable.position;
+    if (this.#isDiskFull && 2 * (waitingBytes + ZERO_BYTES) <= freeBytes) this.retryRoom();
+  }
+
   /** Rejects all waiters for space, since their writers may have failed. */
   failWaiting(error: StorageError): void {
     this.#ready.fail(error);
@@ -300,6 +310,8 @@ export class Wal {
       this.#prepareFailed = false;
       this.#grant();
     } else if (message.kind === 'full') {
+      // earlier progress would otherwise clear the flag when it is settled
+      this.#catchUp();
       this.#isDiskFull = true;
       this.#options.onFull(message.detail);
       if (this.#shutdownError !== undefined) this.#failAll(this.#shutdownError);
