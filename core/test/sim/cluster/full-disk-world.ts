@@ -20,7 +20,10 @@ export const REMEDIES = {
   'the disks grow': (world) => world.grow(),
 };
 
-/** What else happens while the disks are full. Each applies the remedy. */
+/**
+ * What else happens while the disks are full. Each applies the remedy. It may return the nodes that restart without
+ * being full, which delete the rest with the usual delays.
+ */
 export const INCIDENTS = {
   'no node fails': (_cluster, remedy) => remedy(),
   'all nodes are killed first': async (cluster, remedy) => {
@@ -31,14 +34,17 @@ export const INCIDENTS = {
     await remedy();
     await cluster.pause(cluster.random.next() * 8000);
     await killAndStart(cluster);
+    return cluster.ids;
   },
   'a node misses the deletions': async (cluster, remedy) => {
     const node = cluster.pick(cluster.ids);
     cluster.kill(node);
     const applied = remedy();
     await cluster.pause(25_000);
+    const { isFull } = cluster.machines.get(node).disk;
     await cluster.start(node);
     await applied;
+    return isFull ? [] : [node];
   },
   'a node stays down': (cluster, remedy) => {
     cluster.kill(cluster.pick(cluster.ids));
@@ -94,15 +100,16 @@ export class FullDiskWorld {
       await this.#load.add('orders', { shards: 3 });
       await this.#fill();
       cluster.say(`${remedyName}; ${incidentName}`);
-      await incident(cluster, async () => {
+      const notFull = await incident(cluster, async () => {
         if (this.#isTransactional) await this.#abortTransactions();
         await remedy(this);
       });
       const since = cluster.clock.monotonic();
-      // nodes that restart after some space was freed are not full, and delete the rest with the usual delays
-      const maxShare = incidentName.endsWith('while space is freed') ? 1 : 1 / 4;
       const hasSpace = async () =>
-        this.#disks.every(({ isFull, usedBytes, capacityBytes }) => !isFull && usedBytes < maxShare * capacityBytes);
+        cluster.running.every((node) => {
+          const { isFull, usedBytes, capacityBytes } = cluster.machines.get(node).disk;
+          return !isFull && (notFull?.includes(node) || usedBytes < capacityBytes / 4);
+        });
       if (!(await cluster.within(SERVICE_RETURNS_MS, hasSpace)))
         return cluster.violation(`the disks still hold ${this.#disks.map(({ usedBytes }) => usedBytes)} bytes`);
       await this.#load.finish();
