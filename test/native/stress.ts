@@ -120,14 +120,7 @@ export async function underStress(
       });
       await Promise.all([live.finish(), old.finish()]);
       await vi.waitFor(async () => expect(await ready()).toBe(true), { timeout: 70_000, interval: 200 });
-      // a failed move is retried after a delay
-      await vi.waitFor(
-        async () => {
-          const segments = await (await shardOf(node, 'old')).segments();
-          expect(segments.every(({ instance, state }) => instance === 'lake' && state === 'SEALED')).toBe(true);
-        },
-        { timeout: 60_000, interval: 200 },
-      );
+      await waitUntilArchived(await shardOf(node, 'old'));
       await live.check();
       await old.check();
       expect(old.acknowledged.size).toBeGreaterThan(0);
@@ -135,6 +128,15 @@ export async function underStress(
       await node.stop();
     }
   });
+}
+
+/** Fails at a stall, not at a total time: each second of an outage adds ten segments, which move one at a time. */
+async function waitUntilArchived(shard: Shard): Promise<void> {
+  const backlog = async () =>
+    (await shard.segments()).filter(({ instance, state }) => instance !== 'lake' || state !== 'SEALED').length;
+  // a failed move is retried after a delay
+  for (let left = await backlog(); left > 0; left = await backlog())
+    await expect.poll(backlog, { timeout: 60_000, interval: 200 }).toBeLessThan(left);
 }
 
 /** @returns the time in ms until the producer's next acknowledgement */
