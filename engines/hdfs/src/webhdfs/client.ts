@@ -19,6 +19,7 @@ import {
   type FileStatus,
   isAttribute,
   isEmpty,
+  isMissingData,
   isNotFound,
   isStatus,
   type JsonResponse,
@@ -116,7 +117,8 @@ export class WebHdfs {
   }
 
   /** Reads exactly `bytes` bytes from position `at`. @throws truncated if there are fewer */
-  async read(path: string, at: number, bytes: number, { signal }: CallOptions): Promise<Uint8Array> {
+  async read(path: string, at: number, bytes: number, options: CallOptions): Promise<Uint8Array> {
+    const { signal } = options;
     const what = `OPEN ${path}`;
     let dataNode: URL | undefined;
     const fetch = async (abort: AbortSignal): Promise<Uint8Array> => {
@@ -135,8 +137,12 @@ export class WebHdfs {
     try {
       return await withDeadline(this.#options.clock, this.#options.requestTimeoutMs, { what, signal }, fetch);
     } catch (error) {
-      if (dataNode !== undefined) this.#excludeOnFailure(dataNode, error);
-      throw error;
+      if (dataNode === undefined) throw error;
+      this.#excludeOnFailure(dataNode, error);
+      if (!isMissingData(error) || ((await this.status(path, options))?.length ?? 0) < at + bytes) throw error;
+      // a DataNode asks a NameNode of its own choice, which may only believe that it is active
+      const message = `${error.message}, according to ${dataNode.host}, although the NameNode has these bytes`;
+      throw new StoreError('server', message, { mayBeApplied: false, cause: error });
     }
   }
 

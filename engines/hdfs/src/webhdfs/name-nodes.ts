@@ -4,7 +4,7 @@ import { errorMessage } from '@robustmq/core/internal';
 import { type CallOptions, StoreError, withDeadline } from '@robustmq/engine-objects';
 import { Exchange } from './exchange.ts';
 import type { WebHdfsOptions } from './options.ts';
-import { errorOf, isNotFound } from './responses.ts';
+import { errorOf, isMissingData, isNotFound } from './responses.ts';
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 export type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -131,7 +131,7 @@ export class NameNodes {
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
         // an Observer NameNode may also not know yet about a file or an append to it
-        if (error.trouble === 'not-found' || error.trouble === 'truncated') {
+        if (isMissingData(error)) {
           notFound ??= { index, said: error };
           if (signal?.aborted === true) break;
           continue;

@@ -507,9 +507,16 @@ describe('a response', () => {
 });
 
 describe('data', () => {
-  async function withDataNode(answer: Responder): Promise<{ client: WebHdfs; dataNode: MockServer }> {
+  /** @param length of the file, as the NameNode knows it */
+  async function withDataNode(answer: Responder, length = 5): Promise<{ client: WebHdfs; dataNode: MockServer }> {
     const dataNode = await serve(answer);
-    const nameNode = await serve(redirectTo(() => dataNode.address));
+    const GETFILESTATUS = json(200, { FileStatus: { pathSuffix: '', type: 'FILE', length, modificationTime: 1 } });
+    const nameNode = await serve(
+      byOp(
+        { GETFILESTATUS },
+        redirectTo(() => dataNode.address),
+      ),
+    );
     return { client: clientOf([nameNode.address]), dataNode };
   }
 
@@ -536,6 +543,14 @@ describe('data', () => {
   ] as const)('read from a DataNode that has %s fails as %s', async (_, trouble, answer) => {
     const { client } = await withDataNode(answer);
     expect(await failureOf(client.read('/f', 7, 3, {}))).toMatchObject({ trouble });
+  });
+
+  test.each([
+    ['no such file', remoteException(404, 'FileNotFoundException', 'File does not exist: /f')],
+    ['fewer bytes', text(200, 'ab')],
+  ])('that the NameNode has is not lost if a DataNode finds %s at a former NameNode', async (_, answer) => {
+    const { client } = await withDataNode(answer, 10);
+    expect(await failureOf(client.read('/f', 7, 3, {}))).toMatchObject({ trouble: 'server' });
   });
 
   test('cannot be read or written if the DataNode is unreachable', async () => {
