@@ -88,7 +88,8 @@ test('an outage and kill -9 lose nothing, except what retention removes, which i
   const padded = numbered(3000).map((text) => text.padEnd(200));
   await here.publish('short/a', padded);
   await expect.poll(async () => (await edge.bridge('short')).skipped).toBeGreaterThan(0);
-  expect((await edge.bridge('outage')).lag).toBeGreaterThanOrEqual(many.length);
+  // each bridge measures its lag once a second
+  await expect.poll(async () => (await edge.bridge('outage')).lag).toBeGreaterThanOrEqual(many.length);
   link.restore();
   await new Promise((resolve) => there.client.on('message', (topic) => topic === 'once/out' && resolve()));
   await edge.server.kill();
