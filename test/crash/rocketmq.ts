@@ -182,11 +182,11 @@ export class RocketLoad {
       const asked = wire.ask(CODES.queryOffset, of(queue));
       const answer = await Promise.race([asked, sleep(QUERY_TIMEOUT_MS, undefined, { ref: false })]);
       if (answer === undefined) throw new Error('the offset query timed out');
-      const { code, extFields } = answer;
+      const { code, extFields, remark } = answer;
       if (!(Number(extFields?.offset) >= committed))
         this.#report(
           'rocketmq-offset',
-          `${committed} was committed in ${queue}; now ${extFields?.offset}, code ${code}`,
+          `${committed} was committed in ${queue}; now ${extFields?.offset}, code ${code}: ${remark}`,
         );
     }
     for (; this.#phase !== 'over'; await sleep(PAUSE_MS))

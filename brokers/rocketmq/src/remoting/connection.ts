@@ -18,6 +18,7 @@ import { addressOf } from './names.ts';
 import { Registrations, SESSION_TIMEOUT_MS } from './registrations.ts';
 import type { Client, Handlers, Response } from './request.ts';
 import { StoreHost } from './stored.ts';
+import { errorWouldSkipMessages } from './unanswered-errors.ts';
 
 /** Above these limits, reading pauses until requests complete or the client reads its responses. */
 const MAX_REQUESTS = 4096;
@@ -375,15 +376,4 @@ export class Connection implements Client, Deadline {
     // keep reading, because closing a socket with unread bytes resets it and may lose the last responses
     else stream.once('close', forget).resume().end(this.#resolveClosed);
   }
-}
-
-/**
- * Whether an error response would make the client skip messages. Such requests get no response, so the client times out
- * and retries. Older Java clients treat any error as "the group has no offset" and start at the end of the queue. The
- * Go client treats any response to a send-back as success.
- */
-function errorWouldSkipMessages({ code, language }: Command, error: unknown): boolean {
-  if (code === Request.CONSUMER_SEND_MSG_BACK) return language === 'GO';
-  if (code !== Request.QUERY_CONSUMER_OFFSET || error instanceof RemotingRefusal) return false;
-  return !(error instanceof RocketError) || error.retryable || error.refusal === 'INTERNAL';
 }
