@@ -139,7 +139,7 @@ export class WebHdfs {
     } catch (error) {
       if (dataNode === undefined) throw error;
       this.#excludeOnFailure(dataNode, error);
-      if (!isMissingData(error) || ((await this.status(path, options))?.length ?? 0) < at + bytes) throw error;
+      if (!isMissingData(error) || !(await this.#hasBytes(path, at + bytes, options))) throw error;
       // a DataNode asks a NameNode of its own choice, which may only believe that it is active
       const message = `${error.message}, according to ${dataNode.host}, although the NameNode has these bytes`;
       throw new StoreError('server', message, { mayBeApplied: false, cause: error });
@@ -253,6 +253,13 @@ export class WebHdfs {
   }
 
   /** @param pick extracts the result from the response, or returns `undefined` if it is not a WebHDFS response */
+  /** A shorter length is trusted only as far as "not found" is: a former NameNode does not know later appends. */
+  #hasBytes(path: string, bytes: number, options: CallOptions): Promise<boolean> {
+    return this.#json('GET', 'GETFILESTATUS', path, {}, options, ({ FileStatus: found }) =>
+      isStatus(found) ? found.length >= bytes : undefined,
+    ).catch((error: unknown) => (isNotFound(error) ? false : Promise.reject(error)));
+  }
+
   #json<T>(
     method: Method,
     op: string,

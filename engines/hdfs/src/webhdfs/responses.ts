@@ -85,7 +85,7 @@ function parseRemoteException(body: Buffer): RemoteException | undefined {
 }
 
 export function isMissingData(error: unknown): error is StoreError & { readonly trouble: 'not-found' | 'truncated' } {
-  return error instanceof StoreError && (error.trouble === 'not-found' || error.trouble === 'truncated');
+  return isNotFound(error) || (error instanceof StoreError && error.trouble === 'truncated');
 }
 
 export function isNotFound(error: unknown): boolean {

@@ -508,15 +508,19 @@ describe('a response', () => {
 
 describe('data', () => {
   /** @param length of the file, as the NameNode knows it */
-  async function withDataNode(answer: Responder, length = 5): Promise<{ client: WebHdfs; dataNode: MockServer }> {
-    const dataNode = await serve(answer);
+  function nameNodeOf(dataNode: MockServer, length: number): Promise<MockServer> {
     const GETFILESTATUS = json(200, { FileStatus: { pathSuffix: '', type: 'FILE', length, modificationTime: 1 } });
-    const nameNode = await serve(
+    return serve(
       byOp(
         { GETFILESTATUS },
         redirectTo(() => dataNode.address),
       ),
     );
+  }
+
+  async function withDataNode(answer: Responder, length = 5): Promise<{ client: WebHdfs; dataNode: MockServer }> {
+    const dataNode = await serve(answer);
+    const nameNode = await nameNodeOf(dataNode, length);
     return { client: clientOf([nameNode.address]), dataNode };
   }
 
@@ -551,6 +555,14 @@ describe('data', () => {
   ])('that the NameNode has is not lost if a DataNode finds %s at a former NameNode', async (_, answer) => {
     const { client } = await withDataNode(answer, 10);
     expect(await failureOf(client.read('/f', 7, 3, {}))).toMatchObject({ trouble: 'server' });
+  });
+
+  test('that was appended is not lost if the client and the DataNode both ask a former NameNode', async () => {
+    const dataNode = await serve(text(200, 'ab'));
+    const nameNodes = await Promise.all([9, 10].map((length) => nameNodeOf(dataNode, length)));
+    const client = clientOf(nameNodes.map(({ address }) => address));
+    expect(await failureOf(client.read('/f', 7, 3, {}))).toMatchObject({ trouble: 'server' });
+    expect(await failureOf(client.read('/f', 8, 3, {}))).toMatchObject({ trouble: 'truncated' });
   });
 
   test('cannot be read or written if the DataNode is unreachable', async () => {
