@@ -360,6 +360,18 @@ test('progress that precedes a full disk does not hide it', async () => {
   expect(settled).toEqual(['0', '1 CLOSED']);
 });
 
+test('a retry that succeeds before the report of a full disk arrives does not fail the shutdown', async () => {
+  const { wal, settled, append, thread } = setUp();
+  append(0);
+  thread.write(ENTRY_BYTES);
+  thread.say({ kind: 'full', detail: 'no room' });
+  append(1);
+  const stopped = wal.stopWaiting(new StorageError('CLOSED', 'over'));
+  await thread.writeAndNotify(2 * ENTRY_BYTES);
+  await stopped;
+  expect(settled).toEqual(['0', '1']);
+});
+
 test('progress made between two polls is seen without a message', async () => {
   const { settled, append, thread, hooks } = setUp();
   append(0);

@@ -312,7 +312,8 @@ export class Wal {
     } else if (message.kind === 'full') {
       // earlier progress would otherwise clear the flag when it is settled
       this.#catchUp();
-      this.#isDiskFull = true;
+      // a retry may have succeeded since, and then no further progress would clear the flag
+      this.#isDiskFull = this.#durable.position < this.#position;
       this.#options.onFull(message.detail);
       if (this.#shutdownError !== undefined) this.#failAll(this.#shutdownError);
     } else if (message.kind === 'failed') this.#fail(message);
@@ -356,7 +357,7 @@ export class Wal {
     return !done;
   }
 
-  /** Settles all durable entries. The worker must be idle. */
+  /** Settles all entries that are durable by now. */
   #catchUp(): void {
     while (this.#advance(Number.POSITIVE_INFINITY) || this.#poll());
   }
