@@ -1,6 +1,6 @@
 /** Producers fill all disks, and an operator frees space. The nodes have the default settings. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -12,6 +12,7 @@ import { socketsTo } from '../crash/transactions/sockets.ts';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { SERVICE_RETURNS_MS } from '../support/service-returns.ts';
 import { until } from '../support/wait.ts';
+import { takeLastByte, waitForBallast } from './last-byte.ts';
 
 const run = promisify(execFile);
 const MiB = 2 ** 20;
@@ -63,9 +64,8 @@ describe.each([
   test('when retention.ms is lowered after another program has taken the last byte', async () => {
     const { nodes, logs, resumesAfter } = await start(engine);
     await logs.fill();
-    // paused, so that the other program does not also take the space that the nodes release
     await Promise.all(nodes.ids.map((id) => nodes.node(id).pause()));
-    await takeLastByte(nodes);
+    for (const id of nodes.ids) await takeLastByte(join(nodes.diskOf(id), 'other'));
     for (const id of nodes.ids) nodes.node(id).resume();
     await resumesAfter(() => logs.lowerRetention({ ms: 1000 }));
   });
@@ -74,7 +74,7 @@ describe.each([
     const { nodes, logs, resumesAfter } = await start(engine);
     await logs.fill();
     await nodes.kill();
-    await takeLastByte(nodes);
+    for (const id of nodes.ids) await takeLastByte(join(nodes.diskOf(id), 'other'));
     await killAndStart(nodes);
     await resumesAfter(() => logs.lowerRetention({ ms: 1000 }));
   });
@@ -103,8 +103,7 @@ async function start(engine: string) {
     await rm(folder, { recursive: true });
   });
   await (engine === 'journal' ? nodes.begin() : nodes.beginAlone());
-  for (const id of nodes.ids)
-    await until('the ballast', async () => (await stat(join(nodes.dataOf(id), 'BALLAST'))).size === 32 * MiB);
+  for (const id of nodes.ids) await waitForBallast(nodes.dataOf(id));
   const [logs, orders] = await Promise.all(['logs', 'orders'].map((name) => DiskFiller.create(nodes, name, engine)));
   await orders.waitUntilServed();
   const resumesAfter = async (remedy: () => Promise<void>): Promise<void> => {
@@ -131,10 +130,4 @@ async function abortTransaction(nodes: ClusterNodes, transactionalId: string): P
 async function killAndStart(nodes: ClusterNodes): Promise<void> {
   await nodes.kill();
   await Promise.all(nodes.ids.map((id) => nodes.start(id)));
-}
-
-async function takeLastByte(nodes: ClusterNodes): Promise<void> {
-  for (const id of nodes.ids) {
-    await expect(writeFile(join(nodes.diskOf(id), 'other'), Buffer.alloc(200 * MiB))).rejects.toThrow('ENOSPC');
-  }
 }

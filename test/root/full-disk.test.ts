@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, stat, unlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -7,7 +7,8 @@ import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
 import { Clients } from '../support/clients.ts';
 import { ServerProcess } from '../support/server-process.ts';
-import { eventually, until } from '../support/wait.ts';
+import { eventually } from '../support/wait.ts';
+import { takeLastByte, waitForBallast } from './last-byte.ts';
 
 const run = promisify(execFile);
 const DISK_BYTES = 256 * 1024 * 1024;
@@ -24,11 +25,10 @@ async function onSmallDisk(use: (mount: string) => Promise<void>): Promise<void>
   }
 }
 
-/** Another program fills the disk. The node is paused, so that it keeps the space of the ballast that it releases. */
-async function takeLastByte(mount: string, server: ServerProcess): Promise<void> {
-  await until('the ballast', async () => (await stat(join(mount, 'data/BALLAST'))).size === 32 * 2 ** 20);
+async function fillUnder(server: ServerProcess, mount: string): Promise<void> {
+  await waitForBallast(join(mount, 'data'));
   await server.pause();
-  await expect(writeFile(join(mount, 'ballast'), Buffer.alloc(DISK_BYTES))).rejects.toThrow('ENOSPC');
+  await takeLastByte(join(mount, 'ballast'));
   server.resume();
 }
 
@@ -63,7 +63,7 @@ test('on a full disk appends are rejected before anything is written, /readyz re
       };
       for (let i = 0; i < 3; i++) await send();
 
-      await takeLastByte(mount, server);
+      await fillUnder(server, mount);
       const failure = await eventually(
         () =>
           send().then(
@@ -121,7 +121,7 @@ test('appends that were accepted before the node noticed the full disk complete 
       const send = (value: Buffer) =>
         producer.send({ topic: 'burst', messages: shards.map((partition) => ({ partition, value })) });
       await send(Buffer.alloc(1));
-      await takeLastByte(mount, server);
+      await fillUnder(server, mount);
       // more than the write-ahead log has allocated
       expect(await send(Buffer.alloc(900_000))).toHaveLength(4);
       await producer.disconnect();
