@@ -49,6 +49,8 @@ export interface NodeLinksOptions {
   readonly maxRedialMs?: number;
   /** Called for each connection that this node opens. The counter gets its bytes in both directions. */
   traffic?(node: number): Counter;
+  /** While it returns false, a call to a missing service fails with NODE_DOWN instead of NOT_SUPPORTED. */
+  readonly hasAllServices?: () => boolean;
 }
 
 export interface LinkCallOptions extends CallOptions {
@@ -62,7 +64,7 @@ export interface LinkCallOptions extends CallOptions {
 /** This node's connections to the rest of the cluster, for making and serving calls. It can run in any thread. */
 export class NodeLinks implements Nodes {
   readonly #options: NodeLinksOptions;
-  readonly #services = new Services();
+  readonly #services: Services;
   readonly #links = new Map<string, Link>();
   /** Inbound sockets. */
   readonly #sockets = new Set<Socket>();
@@ -73,6 +75,7 @@ export class NodeLinks implements Nodes {
 
   constructor(options: NodeLinksOptions) {
     this.#options = options;
+    this.#services = new Services(options.hasAllServices);
     this.#tls = options.tls;
     if (options.metrics) registerPools(options.metrics, 'node', { 'link-buffers': receivePool.memory });
   }

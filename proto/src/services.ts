@@ -23,6 +23,12 @@ export class Services {
   readonly #handlers = new Map<string, Handler>();
   readonly #receivers = new Map<string, Receiver>();
   readonly #borrowing = new WeakSet<Handler>();
+  readonly #isComplete: () => boolean;
+
+  /** @param isComplete false while the node starts or stops, when a missing service says nothing about its version */
+  constructor(isComplete: () => boolean = () => true) {
+    this.#isComplete = isComplete;
+  }
 
   serve(service: string, handler: Handler): () => void {
     return register(this.#handlers, service, handler);
@@ -43,18 +49,14 @@ export class Services {
     return register(this.#receivers, service, receiver);
   }
 
-  /** @throws NOT_SUPPORTED, or the handler's error */
+  /** @throws NOT_SUPPORTED, NODE_DOWN, or the handler's error */
   async answer(service: string, request: Uint8Array, from: number, call: Call): Promise<Body> {
     const handler = this.#handlers.get(service);
-    if (handler === undefined)
-      throw new StorageError(
-        'NOT_SUPPORTED',
-        'the node does not provide this service: it runs another version, or it is starting',
-        {
-          where: service,
-        },
-      );
-    return handler(request, from, call);
+    if (handler !== undefined) return handler(request, from, call);
+    const where = { where: service };
+    if (!this.#isComplete()) throw new StorageError('NODE_DOWN', 'the node is starting or stopping', where);
+    const why = 'it runs another version or has other settings';
+    throw new StorageError('NOT_SUPPORTED', `the node does not provide this service: ${why}`, where);
   }
 
   /** Delivers a one-way message. It is dropped if there is no receiver. */

@@ -77,6 +77,16 @@ describe('Nodes', () => {
     await expect(one.call(2, 'other', bytes(''))).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
+  it('count as down for a service that they do not provide yet', async () => {
+    let isRunning = false;
+    const [one, two] = [await nodes.start(1), await nodes.start(2, { hasAllServices: () => isRunning })];
+    two.serve('early', async (request) => request);
+    expect(text(await one.call(2, 'early', bytes('a')))).toBe('a');
+    await expect(one.call(2, 'late', bytes(''))).rejects.toMatchObject({ code: 'NODE_DOWN', retryable: true });
+    isRunning = true;
+    await expect(one.call(2, 'late', bytes(''))).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+  });
+
   it('transfer large bodies intact, and small ones overtake them', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const order = [];

@@ -4,7 +4,7 @@ export interface Nodes {
    * Calls a service on another node or on this one. An error thrown by the handler is rethrown here; anything other
    * than a storage error arrives as IO_ERROR.
    * @throws NODE_DOWN: the call was not executed; TIMEOUT, ABORTED with outcome `unknown`: it may have been executed;
-   * NOT_SUPPORTED: the node has no such service
+   * NOT_SUPPORTED: the node is running, and has no such service
    */
   call(node: number, service: string, request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**

@@ -24,6 +24,8 @@ export interface OpenLinksOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** False while the node starts or stops. */
+  readonly isRunning: () => boolean;
 }
 
 /** Opens the inbound and outbound links to the other nodes. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
@@ -32,12 +34,13 @@ export async function openLinks(
   world: OpenLinksOptions,
 ): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
-  const { node, secret, clock, random, logger, metrics } = world;
+  const { node, secret, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
   const nodes = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
+    hasAllServices: isRunning,
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',

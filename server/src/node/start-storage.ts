@@ -25,11 +25,12 @@ import { openEngine } from './open-engine.ts';
 import type { StartedAdmin } from './start-local.ts';
 
 export async function startLinks(parts: NodeParts, { node, common: { meta } }: NodeContext): Promise<void> {
-  const { config, machineClock, random, logger, steps, shutdown } = parts;
+  const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
   const opened = await steps.run('links to other nodes', async () => {
     const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
     const secret = await clusterSecretOf(meta, random);
-    return await openLinks(config, { node, secret, clock: machineClock, random, logger, metrics: parts.metrics });
+    const isRunning = (): boolean => readiness.phase === 'running';
+    return await openLinks(config, { node, secret, clock: machineClock, random, logger, metrics, isRunning });
   });
   parts.links = opened;
   shutdown.add('links to other nodes', () => opened.close());
