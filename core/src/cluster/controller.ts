@@ -1,9 +1,10 @@
 /**
  * Assigns shard owners. It is active on one node at a time. Every change is guarded by the `controller` row, so two
  * nodes that both believe they are the controller do no harm. A node is declared down when it has sent no heartbeat for
- * its failure timeout, by this node's clock, while Meta returned this node's own heartbeats. A slow Meta therefore
- * makes no node look dead. The shards of a node that is down or impaired get new owners. A round examines all topics
- * only after a node has changed. Otherwise it examines those whose settings or owners have changed.
+ * its failure timeout, by this node's clock, while Meta returned this node's own heartbeats. Neither a slow Meta nor a
+ * pause of this node therefore makes a node look dead. The shards of a node that is down or impaired get new owners. A
+ * round examines all topics only after a node has changed. Otherwise it examines those whose settings or owners have
+ * changed.
  */
 import type { Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
@@ -123,10 +124,12 @@ export class Controller {
   /**
    * Detects silent nodes and takes over from a silent controller. As the controller, also assigns owners and balances
    * shards.
+   * @param ownHeartbeats how many of this node's heartbeats have come back from Meta
+   * @param overdueMs how late the next one is. The heartbeats of the others may be waiting to be read for as long
    */
-  async round(session: string, ownHeartbeats: number): Promise<void> {
+  async round(session: string, ownHeartbeats: number, overdueMs: number): Promise<void> {
     this.#placement = undefined;
-    const silent = this.#findSilentNodes(ownHeartbeats);
+    const silent = this.#findSilentNodes(ownHeartbeats, overdueMs);
     const before = this.#guard;
     this.#guard = await this.#acquireRole(session, silent);
     this.#options.cluster.isController = this.#guard !== undefined;
@@ -151,7 +154,7 @@ export class Controller {
     if (guard !== undefined) await meta.commit({ id: random.uuid(), guards: [guard], deletes: [CONTROLLER_KEY] });
   }
 
-  #findSilentNodes(ownHeartbeats: number): number[] {
+  #findSilentNodes(ownHeartbeats: number, overdueMs: number): number[] {
     const { cluster, clock, lastHeartbeatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
     const now = clock.monotonic();
     const silent: number[] = [];
@@ -166,7 +169,7 @@ export class Controller {
       if (last === undefined || last.beat !== beat || state !== 'up') {
         this.#lastHeartbeats.set(node, { beat, at: now, ownHeartbeats });
       } else if (
-        now - last.at >= timeoutMs &&
+        now - overdueMs - last.at >= timeoutMs &&
         ownHeartbeats - last.ownHeartbeats >= MIN_OWN_HEARTBEATS &&
         node !== cluster.node
       ) {
@@ -184,12 +187,12 @@ export class Controller {
     if (holder?.node === cluster.node && holder.session === session) return guard;
     const isFree =
       holder === undefined ||
-      holder.node === cluster.node ||
       silent.includes(holder.node) ||
       // a node that is cut off may be unable to read from Meta
       (cluster.impairmentOf(holder.node) === 'network' && cluster.impairmentOf(cluster.node) !== 'network') ||
       cluster.stateOf(holder.node) !== 'up';
-    if (!isFree || this.#defersToMetaNode(silent)) return undefined;
+    // the holder renews the role in each new session, whatever its roles: no other node takes it from a live one
+    if (holder?.node !== cluster.node && (!isFree || this.#defersToMetaNode(silent))) return undefined;
     const result = await meta.commit({
       id: random.uuid(),
       guards: [guard],

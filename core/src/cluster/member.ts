@@ -24,6 +24,8 @@ import {
 
 /** After this long without a failure, the node's earlier failures are forgotten. */
 const FORGET_FAILURES_MS = 3_600_000;
+/** By this time after a heartbeat was sent, the next one should have come back from Meta. */
+const HEARTBEAT_DUE_MS = 1.5 * HEARTBEAT_INTERVAL_MS;
 
 export interface MemberOptions extends NodeHealthOptions {
   /** The program's version. */
@@ -189,11 +191,12 @@ export class Member {
 
   async #runController(topicIds: readonly string[] | undefined): Promise<void> {
     if (this.#isReplaced) return;
+    if (topicIds !== undefined) return await this.#controller.place(topicIds);
+    const { cluster, clock } = this.#options;
     // While this node's own heartbeats do not come back from Meta, the silence of the others proves nothing.
-    const seen = this.#heartbeats.get(String(this.#options.cluster.node))?.count ?? 0;
-    await (topicIds === undefined
-      ? this.#controller.round(this.#session, Math.min(seen, this.#heartbeatCount))
-      : this.#controller.place(topicIds));
+    const { count: seen = 0, at = 0 } = this.#heartbeats.get(String(cluster.node)) ?? {};
+    const overdueMs = Math.max(0, clock.report().at - at - HEARTBEAT_DUE_MS);
+    await this.#controller.round(this.#session, Math.min(seen, this.#heartbeatCount), overdueMs);
   }
 
   async #sendHeartbeat(): Promise<void> {
