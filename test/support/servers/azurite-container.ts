@@ -7,9 +7,9 @@ export const AZURITE_IMAGE: string =
   process.env.ROBUST_AZURITE_IMAGE ?? 'mcr.microsoft.com/azure-storage/azurite:3.37.0';
 const PORT = 10_000;
 
-export async function startAzuriteContainer(): Promise<Azurite> {
+export async function startAzuriteContainer(image: string): Promise<Azurite> {
   await disableReaperIfUnavailable();
-  const container = await new GenericContainer(AZURITE_IMAGE)
+  const container = await new GenericContainer(image)
     .withEnvironment(AZURITE_ENV)
     .withCommand(['azurite-blob', ...AZURITE_FLAGS, '--blobHost', '0.0.0.0'])
     .withExposedPorts(PORT)

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 /** The container that testcontainers 12.2 starts to clean up if this process is killed. */
@@ -33,6 +34,13 @@ export function isImageAvailable(image: string): Promise<boolean> {
   const known = availability.get(image) ?? (async () => (await hasLocalImage(image)) || (await pull(image)))();
   availability.set(image, known);
   return known;
+}
+
+/** The published image if it is available. Otherwise builds a local one, which can take minutes. */
+export async function publishedOrBuilt(published: string, name: 'azurite' | 'postgres'): Promise<string> {
+  if (await isImageAvailable(published)) return published;
+  await promisify(execFile)(join(import.meta.dirname, '../../../docker/build-test-image.sh'), [name]);
+  return `robustmq/${name}:dev`;
 }
 
 async function pull(image: string): Promise<boolean> {

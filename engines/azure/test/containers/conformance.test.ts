@@ -1,9 +1,8 @@
 import { describe } from 'vitest';
 import { AZURITE_IMAGE, startAzuriteContainer } from '../../../../test/support/servers/azurite-container.ts';
-import { isImageAvailable } from '../../../../test/support/servers/docker-images.ts';
+import { publishedOrBuilt } from '../../../../test/support/servers/docker-images.ts';
 import { runConformanceOn } from '../native/conform.ts';
 
-// unlike the other servers, Azurite has no locally built image
-describe.runIf(await isImageAvailable(AZURITE_IMAGE))(AZURITE_IMAGE, () =>
-  runConformanceOn(startAzuriteContainer, true),
-);
+const image = await publishedOrBuilt(AZURITE_IMAGE, 'azurite');
+
+describe(image, () => runConformanceOn(() => startAzuriteContainer(image), true));
