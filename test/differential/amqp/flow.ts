@@ -73,6 +73,7 @@ export class Flow {
       if (outcome === 'reject') this.#deadLetter(queue, message, 'rejected', [action]);
       else if (outcome === 'requeue') this.#requeue(queue, message, [action]);
     for (const queue of queues) requireOneQuorumResult(queue, deliveries, outcome);
+    requirePlayable(outcome !== 'requeue' || !deliveries.some(returnsCreditTwice));
     for (const queue of action === 'close' ? [] : queues) {
       // RabbitMQ settles the deliveries of each consumer, and of each get, separately and in any order
       const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
@@ -217,6 +218,12 @@ export function dropsHead({ overflow = 'drop-head' }: Queue): boolean {
 function requireOneQuorumResult(queue: Queue, deliveries: readonly Delivery[], outcome: Outcome): void {
   const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
   requirePlayable(!queue.quorum || outcome !== 'requeue' || parts.size === 1);
+}
+
+/** RabbitMQ 3.10 raises a consumer's prefetch for good if a message that it requeues is at the delivery limit. */
+function returnsCreditTwice({ queue, consumer, message }: Delivery): boolean {
+  const isAtLimit = message.returns >= (queue.deliveryLimit ?? Infinity);
+  return isAtLimit && queue.consumers.some((each) => each === consumer && Boolean(each.prefetch));
 }
 
 function exceeds({ maxLength = Infinity, maxBytes = Infinity }: Queue, messages: readonly Message[]): boolean {

@@ -233,7 +233,11 @@ class Player {
         Object.assign(packet, { properties: { ...packet.properties, topicAlias: 1 } }, at > 0 && { topic: '' });
     if (step.kind === 'expiring' && client.options?.version === 5) {
       optional.add(id); // on a slow machine it expires before anybody gets it
-      await send(linkOf(client), { ...packets[0], properties: { messageExpiryInterval: 1 } });
+      // When mosquitto 2.0.11 drops an expired message from a narrow window, the next one waits for a further publish.
+      // It gets an empty message instead, which is not recorded either and has the same effect on a retained one.
+      const isNarrow = [...this.#clients.values()].some(({ options }) => options?.receiveMaximum !== undefined);
+      const expiring = broker.isOriginal && isNarrow ? { payload: '' } : { properties: { messageExpiryInterval: 1 } };
+      await send(linkOf(client), { ...packets[0], ...expiring });
       await this.#syncOnMarker(client);
       await sleep(EXPIRED_MS);
       await this.#syncOnMarker(client);
