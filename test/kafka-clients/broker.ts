@@ -18,7 +18,7 @@ export class Broker {
     this.address = address;
     const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
     this.#admin = kafka.admin();
-    // The producer is idempotent, because kafkajs resends the whole request if one partition was not ready.
+    // The producer is idempotent, so that its retries add no duplicates.
     this.#producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
   }
 
@@ -35,9 +35,13 @@ export class Broker {
     await this.untilPartitions(topic, numPartitions);
   }
 
-  /** Sends one record to each partition. */
+  /**
+   * Sends one record to each partition, in turn. If partitions of two nodes have moved, kafkajs retries a request for
+   * all of them before the slower node has answered, and skips a sequence number.
+   */
   async send(topic: string, values: readonly string[]): Promise<void> {
-    await this.#producer.send({ topic, messages: values.map((value, partition) => ({ value, partition })) });
+    for (const [partition, value] of values.entries())
+      await this.#producer.send({ topic, messages: [{ value, partition }] });
   }
 
   /**
