@@ -13,6 +13,9 @@ export function startSource(): Promise<ApacheKafka> {
     'log.cleaner.backoff.ms': 500,
     'log.cleaner.dedupe.buffer.size': 2 ** 21,
     'transaction.abort.timed.out.transaction.cleanup.interval.ms': 1000,
+    // by default, a kill undoes the last minute's deletions of records
+    'log.flush.start.offset.checkpoint.interval.ms': 200,
+    'log.initial.task.delay.ms': 0,
     // a starved broker would otherwise be fenced by its own controller
     'broker.session.timeout.ms': 9000,
   };
