@@ -1,3 +1,4 @@
+import { nodeCodec } from '../../../src/cluster/rows.ts';
 import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';
@@ -73,7 +74,9 @@ export class MtuWorld {
         for (const way of loses)
           cluster.network.maxBytes.set(way === 'in' ? `${other}>${victim}` : `${victim}>${other}`, MAX_BYTES);
       process.failingMetaCalls = meta;
+      const failuresBefore = await this.#failuresExcept(victim);
       await this.#expectExcluded(victim);
+      if ((await this.#failuresExcept(victim)) !== failuresBefore) cluster.violation('another node was declared down');
       const { ms, what } = load.takeOutage([TOPIC]);
       cluster.say(`longest outage: ${ms} ms`);
       if (ms > (this.#fault.hasRaisedTimeouts ? RAISED_TIMEOUT_MS : MAX_OUTAGE_MS))
@@ -92,6 +95,14 @@ export class MtuWorld {
     }
     await this.#cluster.pause(10_000);
     load.takeOutage([TOPIC]);
+  }
+
+  async #failuresExcept(victim) {
+    const { machines, meta } = this.#cluster;
+    let sum = 0;
+    for (const node of machines.keys())
+      if (node !== victim) sum += nodeCodec.decode((await meta.get(`node/${node}`)).value, '').failures ?? 0;
+    return sum;
   }
 
   async #expectExcluded(victim) {

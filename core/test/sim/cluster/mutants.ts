@@ -51,7 +51,12 @@ export const CLOCK_MUTANTS = [
 export const MTU_MUTANTS = [
   mutant('pings are small', 'health/link-watch.ts', 'isLarge ? MTU_PROBE : EMPTY', 'EMPTY'),
   mutant('a node that is declared down stops pinging', 'health/node-health.ts', '#isAnnounced ||=', '#isAnnounced ='),
-  mutant('a node that cannot follow Meta declares others down', 'member.ts', 'Math.min(seen, ', 'Math.max(seen, '),
+  mutant(
+    'a node that cannot follow Meta declares others down',
+    'member.ts',
+    'Math.min(seen, this.#heartbeatCount), overdueMs',
+    'this.#heartbeatCount, 0',
+  ),
   mutant(
     'a controller that is cut off keeps its role',
     'controller.ts',
