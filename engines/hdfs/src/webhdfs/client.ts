@@ -252,7 +252,6 @@ export class WebHdfs {
     });
   }
 
-  /** @param pick extracts the result from the response, or returns `undefined` if it is not a WebHDFS response */
   /** A shorter length is trusted only as far as "not found" is: a former NameNode does not know later appends. */
   #hasBytes(path: string, bytes: number, options: CallOptions): Promise<boolean> {
     return this.#json('GET', 'GETFILESTATUS', path, {}, options, ({ FileStatus: found }) =>
@@ -260,6 +259,7 @@ export class WebHdfs {
     ).catch((error: unknown) => (isNotFound(error) ? false : Promise.reject(error)));
   }
 
+  /** @param pick extracts the result from the response, or returns `undefined` if it is not a WebHDFS response */
   #json<T>(
     method: Method,
     op: string,
