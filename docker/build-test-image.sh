@@ -1,20 +1,58 @@
 #!/usr/bin/env bash
-# Builds robustmq/azurite:dev or robustmq/postgres:dev, for a Docker engine that cannot pull the published image.
-# Usage: build-test-image.sh azurite|postgres. It needs root, and about two minutes the first time.
+# Builds robustmq/NAME:dev from programs that tools/install/ provides, so it also works if no image can be pulled.
+# Usage: build-test-image.sh minio|versitygw|azurite|postgres|hdfs. The first build of the last three takes minutes.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+install=$here/../tools/install
+cache=${ROBUST_CACHE:-$HOME/.cache/robustmq}
 
-name=$1
+name=${1:-}
 context=$(mktemp -d)
-trap 'rm -rf "$context"' EXIT
+trap 'rm -rf "$context" "$context.log"' EXIT
+# test files run side by side and may need the same image
+exec 9<"$0"
+flock 9
+
+base=debian:bookworm-slim
+# If Debian's image cannot be pulled, makes a base with debootstrap, which needs root: choose_base NAME [PACKAGES]
+choose_base() {
+  if docker image inspect "$base" >/dev/null 2>&1 || timeout 90 docker pull -q "$base" >/dev/null 2>&1; then return; fi
+  base=$1
+  "$here/debian-image.sh" "$@"
+}
+
+case $name in
+  minio | versitygw)
+    "$install/s3-servers.sh" "$name"
+    cp "$cache/s3-servers/$name" "$context/"
+    ;;
+  azurite)
+    "$install/azurite.sh"
+    choose_base robustmq/debian:dev
+    cp -a "$cache/azurite/node_modules" "$here/../node_modules/node/bin/node" "$context/"
+    ;;
+  postgres)
+    # it is only built if Docker Hub is unreachable
+    base=robustmq/debian-postgres:dev
+    "$here/debian-image.sh" "$base" postgresql-15
+    ;;
+  hdfs)
+    "$install/hdfs.sh"
+    choose_base robustmq/debian-java:dev openjdk-17-jre-headless
+    hadoop=$(sed -n 's:.*<hadoop.version>\(.*\)</hadoop.version>.*:\1:p' "$here/hdfs/pom.xml")
+    mkdir "$context/lib"
+    cp "$cache/hdfs/$hadoop/lib"/*.jar "$context/lib/"
+    cp "$here"/hdfs/*.sh "$context/"
+    ;;
+  *)
+    echo "Usage: $0 minio|versitygw|azurite|postgres|hdfs" >&2
+    exit 2
+    ;;
+esac
+
 cp "$here/$name.Dockerfile" "$context/Dockerfile"
-if [ "$name" = azurite ]; then
-  "$here/debian-image.sh" robustmq/debian:dev
-  "$here/../tools/install/azurite.sh"
-  cp -a "${ROBUST_CACHE:-$HOME/.cache/robustmq}/azurite/node_modules" "$context/"
-  cp "$here/../node_modules/node/bin/node" "$context/"
-else
-  "$here/debian-image.sh" robustmq/debian-postgres:dev postgresql-15
+# Every engine has the classic builder, but not buildx. Its cache skips the steps whose files have not changed.
+if ! DOCKER_BUILDKIT=0 docker build --build-arg "BASE=$base" -t "robustmq/$name:dev" "$context" >"$context.log" 2>&1; then
+  cat "$context.log" >&2
+  exit 1
 fi
-# every engine has the classic builder, but not buildx
-DOCKER_BUILDKIT=0 docker build -q -t "robustmq/$name:dev" "$context"

@@ -1,5 +1,5 @@
 # HDFS from Hadoop's jars, as tools/install/hdfs.sh fetches them: a NameNode and a DataNode, or with HDFS_PAIR=manual or automatic two NameNodes.
-# docker/build-hdfs-images.sh prepares the context. The NameNode sends clients to 127.0.0.1 and the DataNode's own port, so ports are mapped one to one:
+# docker/build-test-image.sh prepares the context. The NameNode sends clients to 127.0.0.1 and the DataNode's own port, so ports are mapped one to one:
 #   docker run --rm -p 9870:9870 -p 9864:9864 robustmq/hdfs:dev
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}

@@ -1,6 +1,7 @@
 # PostgreSQL from Debian's package, for tests. docker/build-test-image.sh builds it.
 # Like the published image, its first start sets the password of the user postgres to POSTGRES_PASSWORD.
-FROM robustmq/debian-postgres:dev
+ARG BASE
+FROM ${BASE}
 RUN install -d -o postgres -m 700 /data
 USER postgres
 ENV PATH=/usr/lib/postgresql/15/bin:/usr/bin:/bin PGDATA=/data

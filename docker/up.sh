@@ -51,7 +51,7 @@ build server
 
 export MINIO_IMAGE=${MINIO_IMAGE:-quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z}
 if ! here_or_pulled "$MINIO_IMAGE"; then
-  "$here/build-s3-images.sh"
+  "$here/build-test-image.sh" minio
   MINIO_IMAGE=robustmq/minio:dev
 fi
 export PROMETHEUS_IMAGE=${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}

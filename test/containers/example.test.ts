@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { disableReaperIfUnavailable } from '../support/servers/docker-images.ts';
-import { minioImage } from '../support/servers/s3-container.ts';
+import { MINIO_IMAGE } from '../support/servers/s3-container.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
 /**
@@ -18,7 +18,7 @@ test('examples/conformance-in-a-container tests an engine against a server in a 
   const words = ['--test', '--test-reporter=tap', `--test-name-pattern=SHARD-(${SAMPLE_CHECKS.join('|')}) `];
   const { stdout } = await promisify(execFile)(process.execPath, words, {
     cwd: EXAMPLE,
-    env: { ...env, MINIO_IMAGE: await minioImage(), ROBUST_CONFORMANCE_EFFORT: '0.05' },
+    env: { ...env, MINIO_IMAGE, ROBUST_CONFORMANCE_EFFORT: '0.05' },
     maxBuffer: 16 * 1024 * 1024,
   });
   expect(stdout).toMatch(/^# fail 0$/m);

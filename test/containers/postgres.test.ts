@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { disableReaperIfUnavailable, publishedOrBuilt } from '../support/servers/docker-images.ts';
+import { disableReaperIfUnavailable, testImage } from '../support/servers/docker-images.ts';
 import { POSTGRES_ENGINE } from '../support/servers/postgres.ts';
 
-const POSTGRES_IMAGE = await publishedOrBuilt(process.env.POSTGRES_IMAGE ?? 'postgres:15', 'postgres');
+const POSTGRES_IMAGE = await testImage('postgres', process.env.POSTGRES_IMAGE ?? 'postgres:15');
 
 test('the PostgreSQL example conforms on a container', { timeout: 15 * 60_000 }, async () => {
   await disableReaperIfUnavailable();

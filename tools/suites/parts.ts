@@ -230,7 +230,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   containers: {
     what: 'MinIO, versitygw, Azurite, HDFS and PostgreSQL in containers',
     needs: ['s3-servers', 'hdfs'],
-    run: 'tools/install/start-docker.sh && docker/build-s3-images.sh && docker/build-hdfs-images.sh && vitest run --project containers',
+    run: 'tools/install/start-docker.sh && vitest run --project containers',
   },
   examples: {
     what: 'topics work on the engines and the broker in examples/',

@@ -6,6 +6,8 @@ import { promisify } from 'node:util';
 const REAPER = 'testcontainers/ryuk:0.14.0';
 const PULL_TIMEOUT_MS = 90_000;
 
+type ImageName = 'minio' | 'versitygw' | 'azurite' | 'postgres' | 'hdfs';
+
 /**
  * Disables the reaper if its image is unavailable. Containers are then removed when a test ends, but not when it is
  * killed.
@@ -15,37 +17,31 @@ export async function disableReaperIfUnavailable(): Promise<void> {
     process.env.TESTCONTAINERS_RYUK_DISABLED ??= 'true';
 }
 
-export async function hasLocalImage(image: string): Promise<boolean> {
-  try {
-    await docker('image', 'inspect', image);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 const availability = new Map<string, Promise<boolean>>();
 
 /**
  * Whether the image is present or can be pulled. The result is cached, because an unreachable registry can take long to
  * fail.
  */
-export function isImageAvailable(image: string): Promise<boolean> {
-  const known = availability.get(image) ?? (async () => (await hasLocalImage(image)) || (await pull(image)))();
+function isImageAvailable(image: string): Promise<boolean> {
+  const known = availability.get(image) ?? findOrPull(image);
   availability.set(image, known);
   return known;
 }
 
-/** The published image if it is available. Otherwise builds a local one, which can take minutes. */
-export async function publishedOrBuilt(published: string, name: 'azurite' | 'postgres'): Promise<string> {
-  if (await isImageAvailable(published)) return published;
+/**
+ * The published image if there is one and it is available. Otherwise builds a local one. That can take minutes, so call
+ * this while a module loads, where no test's time limit applies.
+ */
+export async function testImage(name: ImageName, published?: string): Promise<string> {
+  if (published !== undefined && (await isImageAvailable(published))) return published;
   await promisify(execFile)(join(import.meta.dirname, '../../../docker/build-test-image.sh'), [name]);
   return `robustmq/${name}:dev`;
 }
 
-async function pull(image: string): Promise<boolean> {
+async function findOrPull(image: string): Promise<boolean> {
   try {
-    await docker('pull', '--quiet', image);
+    await docker('image', 'inspect', image).catch(() => docker('pull', '--quiet', image));
     return true;
   } catch {
     return false;

@@ -1,5 +1,5 @@
 import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainers';
-import { disableReaperIfUnavailable, hasLocalImage } from './docker-images.ts';
+import { disableReaperIfUnavailable, testImage } from './docker-images.ts';
 import {
   type DaemonName,
   environment,
@@ -12,7 +12,7 @@ import {
 } from './hdfs-cluster.ts';
 import type { HdfsOptions, HdfsPair, HdfsPairOptions, HdfsServer } from './hdfs-server.ts';
 
-const IMAGE = 'robustmq/hdfs:dev';
+const IMAGE = await testImage('hdfs');
 const SCRIPT = '/hdfs/hdfs.sh';
 const READY_MS = 120_000;
 /** The ports that tests connect to. The others are used only between daemons inside the container. */
@@ -32,10 +32,6 @@ export async function startHdfsPairContainer(options: HdfsPairOptions = {}): Pro
 }
 
 async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOptions): Promise<HdfsHost> {
-  if (!(await hasLocalImage(IMAGE)))
-    throw new Error(
-      `The image ${IMAGE} was not found. Build it once: tools/install/start-docker.sh && docker/build-hdfs-images.sh`,
-    );
   await disableReaperIfUnavailable();
   // use the same ports inside and outside, because the NameNode redirects to the DataNode's own port
   const mapped = EXPOSED_PORTS.flatMap((name) => ports[name] ?? []).map((port) => ({ container: port, host: port }));

@@ -1,6 +1,6 @@
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from 'testcontainers';
 import { freePort } from '../free-port.ts';
-import { disableReaperIfUnavailable, hasLocalImage, isImageAvailable } from './docker-images.ts';
+import { disableReaperIfUnavailable, testImage } from './docker-images.ts';
 import {
   createBucketAt,
   isReady,
@@ -23,24 +23,18 @@ const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:R
 const PORT = 9000;
 const DIR = '/data';
 
-/** The published image if it is present or can be pulled, otherwise the locally built one. */
-export async function minioImage(): Promise<string> {
-  return (await isImageAvailable(PUBLISHED_MINIO)) ? PUBLISHED_MINIO : 'robustmq/minio:dev';
-}
+export const MINIO_IMAGE = await testImage('minio', PUBLISHED_MINIO);
+const VERSITYGW_IMAGE = await testImage('versitygw');
 
-export async function startMinioContainer(): Promise<S3Server> {
-  return startContainer(MINIO, await minioImage());
+export function startMinioContainer(): Promise<S3Server> {
+  return startContainer(MINIO, MINIO_IMAGE);
 }
 
 export function startVersitygwContainer(): Promise<S3Server> {
-  return startContainer(VERSITYGW, 'robustmq/versitygw:dev');
+  return startContainer(VERSITYGW, VERSITYGW_IMAGE);
 }
 
 async function startContainer(recipe: S3Recipe, image: string): Promise<S3Server> {
-  if (!(await hasLocalImage(image)))
-    throw new Error(
-      `The image ${image} was not found. Build it once: tools/install/start-docker.sh && docker/build-s3-images.sh`,
-    );
   await disableReaperIfUnavailable();
   // choose the port here, because a port that Docker chooses changes on each start
   const port = await freePort();
