@@ -49,8 +49,8 @@ export interface NodeLinksOptions {
   readonly maxRedialMs?: number;
   /** Called for each connection that this node opens. The counter gets its bytes in both directions. */
   traffic?(node: number): Counter;
-  /** While it returns false, a call to a missing service fails with NODE_DOWN instead of NOT_SUPPORTED. */
-  readonly hasAllServices?: () => boolean;
+  /** False while the node starts or stops. A call to a missing service then fails with NODE_DOWN, not NOT_SUPPORTED. */
+  readonly isRunning?: () => boolean;
 }
 
 export interface LinkCallOptions extends CallOptions {
@@ -75,7 +75,7 @@ export class NodeLinks implements Nodes {
 
   constructor(options: NodeLinksOptions) {
     this.#options = options;
-    this.#services = new Services(options.hasAllServices);
+    this.#services = new Services(options.isRunning);
     this.#tls = options.tls;
     if (options.metrics) registerPools(options.metrics, 'node', { 'link-buffers': receivePool.memory });
   }

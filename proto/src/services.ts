@@ -23,11 +23,11 @@ export class Services {
   readonly #handlers = new Map<string, Handler>();
   readonly #receivers = new Map<string, Receiver>();
   readonly #borrowing = new WeakSet<Handler>();
-  readonly #isComplete: () => boolean;
+  readonly #isRunning: () => boolean;
 
-  /** @param isComplete false while the node starts or stops, when a missing service says nothing about its version */
-  constructor(isComplete: () => boolean = () => true) {
-    this.#isComplete = isComplete;
+  /** @param isRunning false while the node starts or stops, when a missing service says nothing about its version */
+  constructor(isRunning: () => boolean = () => true) {
+    this.#isRunning = isRunning;
   }
 
   serve(service: string, handler: Handler): () => void {
@@ -54,7 +54,7 @@ export class Services {
     const handler = this.#handlers.get(service);
     if (handler !== undefined) return handler(request, from, call);
     const where = { where: service };
-    if (!this.#isComplete()) throw new StorageError('NODE_DOWN', 'the node is starting or stopping', where);
+    if (!this.#isRunning()) throw new StorageError('NODE_DOWN', 'the node is starting or stopping', where);
     const why = 'it runs another version or has other settings';
     throw new StorageError('NOT_SUPPORTED', `the node does not provide this service: ${why}`, where);
   }

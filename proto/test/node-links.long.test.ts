@@ -79,7 +79,7 @@ describe('Nodes', () => {
 
   it('count as down for a service that they do not provide yet', async () => {
     let isRunning = false;
-    const [one, two] = [await nodes.start(1), await nodes.start(2, { hasAllServices: () => isRunning })];
+    const [one, two] = [await nodes.start(1), await nodes.start(2, { isRunning: () => isRunning })];
     two.serve('early', async (request) => request);
     expect(text(await one.call(2, 'early', bytes('a')))).toBe('a');
     await expect(one.call(2, 'late', bytes(''))).rejects.toMatchObject({ code: 'NODE_DOWN', retryable: true });

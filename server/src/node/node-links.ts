@@ -40,7 +40,7 @@ export async function openLinks(
   const nodes = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
-    hasAllServices: isRunning,
+    isRunning,
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',
