@@ -12,8 +12,11 @@ export interface Protocol<Step> {
   /** The versions of the original broker, if scenarios are compared with several. */
   readonly versions?: readonly string[];
   startOriginal(version?: string): Promise<OriginalBroker>;
-  /** Steps are plain JSON. The player must accept any subsequence of them, so that a failure can be shrunk. */
-  generate(random: SeededRandom): Step[];
+  /**
+   * Steps are plain JSON. The player must accept any subsequence of them, so that a failure can be shrunk.
+   * @param version the original's version, whose known bugs the steps avoid
+   */
+  generate(random: SeededRandom, version?: string): Step[];
   /** Plays the steps and closes its connections. If it throws, the scenario counts as failed. */
   play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript>;
   /**

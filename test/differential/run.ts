@@ -80,7 +80,7 @@ async function runMode(
   const failures: { seed: number; steps: Steps; lines: string[] }[] = [];
   for (let from = 0; from < chosen.length; from += protocol.batchSize) {
     const batch = chosen.slice(from, from + protocol.batchSize);
-    const scenarios = batch.map((seed) => scenario(protocol, seed, FAULTS.includes(mode)));
+    const scenarios = batch.map((seed) => scenario(protocol, seed, FAULTS.includes(mode), version));
     for (const [at, lines] of (await compare(scenarios)).entries())
       if (lines.length > 0) failures.push({ seed: batch[at], steps: scenarios[at], lines });
   }
@@ -104,9 +104,9 @@ function seedsOfFault(fault: string): number[] {
   return seeds.filter((seed) => asked[seed % asked.length] === fault);
 }
 
-function scenario(protocol: Protocol<unknown>, seed: number, hasFault: boolean): Steps {
+function scenario(protocol: Protocol<unknown>, seed: number, hasFault: boolean, version?: string): Steps {
   if (flags.steps !== undefined) return JSON.parse(readFileSync(flags.steps, 'utf8'));
   const random = new SeededRandom(seed);
-  const steps = protocol.generate(random);
+  const steps = protocol.generate(random, version);
   return hasFault ? steps.toSpliced(1 + Math.floor(random.next() * steps.length), 0, INTERRUPT) : steps;
 }

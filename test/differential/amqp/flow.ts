@@ -17,6 +17,8 @@ export class Flow {
   readonly cancelled: string[] = [];
   readonly state: State;
   readonly step: number;
+  /** RabbitMQ 3.10 raises a consumer's prefetch for good if a message that it requeues is at the delivery limit. */
+  returnsCreditTwice = false;
   readonly #inputs = new Map<Queue, string[]>();
   readonly #deadLetters: { readonly from: Queue; readonly message: Message; readonly cause: Cause }[] = [];
   readonly #arrivals = new Set<Queue>();
@@ -73,7 +75,7 @@ export class Flow {
       if (outcome === 'reject') this.#deadLetter(queue, message, 'rejected', [action]);
       else if (outcome === 'requeue') this.#requeue(queue, message, [action]);
     for (const queue of queues) requireOneQuorumResult(queue, deliveries, outcome);
-    requirePlayable(outcome !== 'requeue' || !deliveries.some(returnsCreditTwice));
+    this.returnsCreditTwice ||= outcome === 'requeue' && deliveries.some(isAtLimitWithPrefetch);
     for (const queue of action === 'close' ? [] : queues) {
       // RabbitMQ settles the deliveries of each consumer, and of each get, separately and in any order
       const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
@@ -220,8 +222,7 @@ function requireOneQuorumResult(queue: Queue, deliveries: readonly Delivery[], o
   requirePlayable(!queue.quorum || outcome !== 'requeue' || parts.size === 1);
 }
 
-/** RabbitMQ 3.10 raises a consumer's prefetch for good if a message that it requeues is at the delivery limit. */
-function returnsCreditTwice({ queue, consumer, message }: Delivery): boolean {
+function isAtLimitWithPrefetch({ queue, consumer, message }: Delivery): boolean {
   const isAtLimit = message.returns >= (queue.deliveryLimit ?? Infinity);
   return isAtLimit && queue.consumers.some((each) => each === consumer && Boolean(each.prefetch));
 }

@@ -46,7 +46,7 @@ const ROUTE_STEPS: readonly Kind[] = [...Array(3).fill('exchange'), ...Array(9).
 
 type Kind = keyof typeof WEIGHTS;
 
-export function generate(random: SeededRandom): Step[] {
+export function generate(random: SeededRandom, version?: string): Step[] {
   const draw = new RandomChoices(random);
   const steps: Step[] = [];
   const routeSteps = draw.hasRoutes ? ROUTE_STEPS : [];
@@ -57,7 +57,7 @@ export function generate(random: SeededRandom): Step[] {
     const owner = 'queue' in action && draw.chance(0.9) ? state.queues.get(action.queue)?.owner : undefined;
     const step = { ...action, client: owner ?? draw.among(CLIENTS) };
     const prediction = predict(state, step);
-    if (prediction === undefined) continue;
+    if (prediction === undefined || (version === '3.10' && prediction.flow.returnsCreditTwice)) continue;
     state = prediction.flow.state;
     steps.push(step);
   }
