@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
-import { controllerCodec } from '../../../src/cluster/rows.ts';
 import { SimCluster } from './sim-cluster.ts';
 
 /** Runs a scenario on a virtual clock, with three members that have these roles. */
-async function simulate(roles, scenario, seed = 1) {
-  const cluster = new SimCluster(seed);
-  const controller = async () => controllerCodec.decode((await cluster.meta.get('controller')).value, '').node;
+async function simulate(roles, scenario) {
+  const cluster = new SimCluster(1);
+  const controller = async () => (await cluster.status(1)).controller;
   const violations = await cluster.run(async () => {
     await cluster.bootstrap(3, { roles });
     await scenario(cluster, controller);
