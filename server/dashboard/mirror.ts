@@ -40,13 +40,14 @@ function sourceTable(sources: readonly SourceJson[]): View {
       Source: ({ name }) => name,
       State: ({ state }) => badge(state, TONES[state]),
       Schemas: ({ schemas }) => schemas && badge(schemas.state, TONES[schemas.state]),
-      Problems: ({ error, groupsError, skipped, schemas }) =>
+      Problems: ({ error, groupsError, skipped, unmatched, schemas }) =>
         notes('bad', [
           error,
           groupsError,
           schemas?.error,
           ...(schemas?.ambiguousIds ?? []).map((id) => `The ID ${id} belongs to another schema here`),
           ...skipped.map(({ topic, reason }) => `Topic ${topic} is not mirrored: ${reason}`),
+          ...unmatched.map((pattern) => `No topic matches "${pattern}"`),
           ...(schemas?.refused ?? []).map(({ subject, reason }) => `Subject ${subject} lacks ${reason}`),
         ]),
     },

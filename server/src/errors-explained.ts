@@ -189,7 +189,7 @@ export const ERRORS: Explanations = {
   },
   SOURCE_INCOMPATIBLE: {
     means: "A mirror's source sent an invalid response, or lacks a request version that the mirror needs.",
-    todo: 'Check that the address is a listener of Kafka 1.0 or later, and set `tls` if it uses TLS.',
+    todo: 'Check that the address belongs to a broker of Kafka 1.0 or later, not to a controller, and set `tls` if it uses TLS.',
   },
   SOURCE_UNAVAILABLE: {
     means: "A mirror's source cannot be reached, or cannot answer now. The mirror keeps trying.",

@@ -43,6 +43,23 @@ test('a mirror is shown, verified and promoted, and users see only their topics'
   expect(await copy.run('mirror status')).toContain('partition 0 from offset 1');
 });
 
+test('a pattern without a topic, an unknown source and an unreachable one each have their own message', async () => {
+  const source = await startSite();
+  await source.run('pub orders one');
+  const closed = ['sources.closed.servers=["127.0.0.1:1"]', 'sources.closed.topics=other'];
+  const copy = await startSite([...following(source, 'topics=[orders, "orders.*"]'), ...closed]);
+  await poll(() => copy.run('mirror status')).toMatch(/closed +unreachable.*orders +old +following/s);
+  expect((await copy.run('mirror status')).match(/.*no topic matches ".*"/g)).toEqual([
+    'old: no topic matches "orders.*"',
+  ]);
+  expect(await copy.run('mirror status orders')).not.toContain('closed');
+  await expect(copy.run('mirror promote --source odl')).rejects.toThrow('Configured sources: old, closed');
+  await expect(copy.run('mirror promote --source closed')).rejects.toThrow('ECONNREFUSED');
+
+  await copy.addUser('viewer', 'describe cluster', 'describe topic orders');
+  expect((await copy.http('GET', '/api/v1/mirror', undefined, 'viewer')).sources[0].unmatched).toEqual([]);
+});
+
 test('a stopped mirror and a lost source raise warnings, and force promotes even without the setting', async () => {
   const { source, copy } = await startMirrored();
   await source.run('topic delete orders');

@@ -23,6 +23,7 @@ interface Discovered {
 export class Discovery {
   /** By name, the least recently checked first. */
   readonly topics: Map<string, Discovered> = new Map();
+  unmatchedPatterns: readonly string[] = [];
   readonly #context: MirrorContext;
   readonly #config: SourceConfig;
   readonly #client: SourceClient;
@@ -34,6 +35,8 @@ export class Discovery {
   }
 
   async round(view: SourceView): Promise<void> {
+    const names = [...view.topics.keys()];
+    this.unmatchedPatterns = this.#config.topics.filter((one) => !names.some((name) => globMatches(one, name)));
     const wanted = new Map([...view.topics].filter(([name, listed]) => this.#isWanted(name, listed)));
     for (const name of this.topics.keys()) if (!wanted.has(name)) this.topics.delete(name);
     const changed = [...wanted].flatMap(([name, { partitions }]) => {

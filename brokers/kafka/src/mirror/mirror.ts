@@ -35,7 +35,10 @@ export function openMirror(options: MirrorOptions): MirrorControl {
 
   function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
     const topic = mirroredTopic(context, name);
-    if (topic.mirror === undefined) throw new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`);
+    if (topic.mirror === undefined)
+      throw new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`, {
+        hint: 'It is no longer a mirror. To see whether its source has records that were not copied, run: robust-server mirror status',
+      });
     const source = sources.get(topic.mirror.source);
     if (source !== undefined) return { topic, source };
     throw notReady(`the configuration lacks the source ${topic.mirror.source}`, 'Add it to sources on every node');

@@ -94,6 +94,7 @@ export class Source {
       error: this.#error,
       groupsError: this.#groupsError,
       skipped: skipped.sort((a, b) => (a.topic < b.topic ? -1 : 1)),
+      unmatched: this.discovery.unmatchedPatterns,
     };
   }
 

@@ -18,6 +18,8 @@ export interface SourceStatus {
   readonly groupsError?: string | undefined;
   /** Topics that match, but are not mirrored: the name is taken here, the engine is not durable, ... */
   readonly skipped: readonly { readonly topic: string; readonly reason: string }[];
+  /** The patterns in `topics` that match none of the topics that the source shows. */
+  readonly unmatched: readonly string[];
 }
 
 export interface MirroredTopicStatus extends MirrorLag {

@@ -120,9 +120,10 @@ function visibleStatus(request: FastifyRequest, context: AdminContext, { sources
     text && withoutHiddenTopics(request, context.storage(), text);
   const isOperator = mayDo(request, 'alter', { type: 'cluster', about: request.url });
   return {
-    sources: sources.map(({ skipped, groupsError, schemas, ...source }) => ({
+    sources: sources.map(({ skipped, unmatched, groupsError, schemas, ...source }) => ({
       ...source,
       skipped: skipped.filter(isVisible),
+      unmatched: unmatched.filter((topic) => isVisible({ topic })),
       // it may name a group
       groupsError: groupsError && (isOperator ? censored(groupsError) : 'only an operator may see the reason'),
       schemas: schemas && { ...schemas, refused: schemas.refused.filter(({ subject }) => maySee(request, subject)) },

@@ -16,7 +16,7 @@ export function sourceDenied(message: string): RobustError {
 
 export function sourceIncompatible(message: string): RobustError {
   return new RobustError('SOURCE_INCOMPATIBLE', message, {
-    hint: 'Check that the address is a listener of Kafka 1.0 or later, and set tls if it uses TLS',
+    hint: 'Check that the address belongs to a broker of Kafka 1.0 or later, not to a controller, and set tls if it uses TLS',
   });
 }
 

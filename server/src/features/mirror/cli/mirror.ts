@@ -16,9 +16,11 @@ const mirrorStatus: Command = {
   async run(call) {
     const [name] = call.operands;
     const all = await new AdminClient(call).get<MirrorJson>(MIRROR);
-    const status = { ...all, topics: all.topics.filter(({ topic }) => topic === (name ?? topic)) };
-    if (name !== undefined && status.topics.length === 0) throw noMirror(`named ${name}`);
-    return printResult(call, status, () => statusText(status, name !== undefined));
+    if (name === undefined) return printResult(call, all, () => statusText(all, false));
+    const found = all.topics.find(({ topic }) => topic === name);
+    if (found === undefined) throw noMirror(`named ${name}`);
+    const status = { sources: all.sources.filter((source) => source.name === found.source), topics: [found] };
+    return printResult(call, status, () => statusText(status, true));
   },
 };
 
@@ -84,18 +86,20 @@ async function topicsOf(
     if (source !== undefined) throw new RobustError('USAGE', 'give either topics or --source, not both');
     return call.operands;
   }
-  const { topics } = await new AdminClient(call).get<MirrorJson>(MIRROR);
+  const { sources, topics } = await new AdminClient(call).get<MirrorJson>(MIRROR);
   const found = topics.filter((one) => one.source === (source ?? one.source) && isWanted(one));
-  if (found.length === 0) throw noMirror(source === undefined ? 'here' : `of the source ${source}`);
-  return found.map(({ topic }) => topic);
+  if (found.length > 0) return found.map(({ topic }) => topic);
+  if (source === undefined) throw noMirror('here');
+  const configured = sources.find(({ name }) => name === source);
+  const names = sources.map(({ name }) => name).join(', ') || 'none';
+  const why = configured === undefined ? `There is no such source. Configured sources: ${names}` : configured.error;
+  throw noMirror(`of the source ${source}`, why);
 }
 
 function topicPath(topic: string, action: string): string {
   return `${MIRROR}/topics/${encodeURIComponent(topic)}/${action}`;
 }
 
-function noMirror(which: string): RobustError {
-  return new RobustError('TOPIC_UNKNOWN', `there is no mirrored topic ${which}`, {
-    hint: 'To list the mirrors, run: robust-server mirror status',
-  });
+function noMirror(which: string, hint = 'To list the mirrors, run: robust-server mirror status'): RobustError {
+  return new RobustError('TOPIC_UNKNOWN', `there is no mirrored topic ${which}`, { hint });
 }
