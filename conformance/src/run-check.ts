@@ -27,7 +27,7 @@ export type Stage =
 
 export interface RunOptions {
   readonly seed?: number;
-  /** A check that takes longer fails, unless it declares its own timeout. */
+  /** A check that takes longer fails, unless it declares a longer timeout. */
   readonly timeoutMs?: number;
   /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */
   readonly effort?: number;
@@ -151,7 +151,7 @@ async function logOver(harness: EngineHarness | ShardHarness, { capabilities }: 
 
 /** The time that one check may take, which grows with the effort. */
 export function timeoutOf(check: Check, options: RunOptions): number {
-  return Math.max(1, effortOf(options)) * (check.timeoutMs ?? options.timeoutMs ?? 20_000);
+  return Math.max(1, effortOf(options)) * (Math.max(check.timeoutMs ?? 0, options.timeoutMs ?? 0) || 20_000);
 }
 
 function effortOf({ effort = Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1) }: RunOptions): number {

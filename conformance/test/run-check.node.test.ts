@@ -2,6 +2,7 @@ import { checks, runCheck } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import engine from '@robustmq/engine-memory';
 import { expect, test } from 'vitest';
+import { timeoutOf } from '../src/run-check.ts';
 
 test('a check whose engine never opens fails instead of waiting for ever', async () => {
   const check = checks.find(({ id, subject }) => id === 'SHARD-001' && subject === 'log');
@@ -10,4 +11,10 @@ test('a check whose engine never opens fails instead of waiting for ever', async
   // the suite ignores the config type
   const ran = runCheck({ ...check, timeoutMs: 10 }, engine as EngineDefinition, stage);
   await expect(ran).rejects.toThrow(/SHARD-001 MUST .*open did not end within 10 ms/);
+});
+
+test.each(['SHARD-077', 'SHARD-082'])('%s has time for a slow store, and an option can only extend it', (id) => {
+  const check = checks.find((one) => one.id === id);
+  const limits = [undefined, 1000, 300_000].map((timeoutMs) => timeoutOf(check, { timeoutMs, effort: 1 }));
+  expect(limits).toEqual([120_000, 120_000, 300_000]);
 });

@@ -159,6 +159,8 @@ export const readChecks: readonly Check[] = [
     subject: 'engine',
     promise: 'find every offset of a segment, through the writer and through a reader',
     why: 'Sparse indexes are wrong at their edges: the first entry, the last one, and the batch that spans two.',
+    // about 2,800 reads in a row, each of which may cross a network
+    timeoutMs: 120_000,
     async run(trial) {
       const { random } = trial;
       const expected: number[] = [];

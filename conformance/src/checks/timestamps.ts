@@ -61,6 +61,8 @@ export const timestampChecks: readonly Check[] = [
     promise:
       'give the same timestamp lookups over many batches through the writer, a reader, a copy and after a restart, including for negative, very large and missing timestamps',
     why: 'Different code builds a sparse time index while writing, loads it for reading and rebuilds it after a crash. Records without a timestamp have -1, and archived data can predate 1970.',
+    // hundreds of lookups, each of which may need many requests to a remote store
+    timeoutMs: 120_000,
     run: checkTimestampLookups,
   },
 ];
