@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+import { runNode } from '../../conformance/test/cli/process.ts';
 import { disableReaperIfUnavailable } from '../support/servers/docker-images.ts';
 import { MINIO_IMAGE } from '../support/servers/s3-container.ts';
 
@@ -14,13 +13,9 @@ const SAMPLE_CHECKS = ['001', '012', '040', '100', '152', '210', '240'];
 
 test('examples/conformance-in-a-container tests an engine against a server in a container', async () => {
   await disableReaperIfUnavailable();
-  const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
   const words = ['--test', '--test-reporter=tap', `--test-name-pattern=SHARD-(${SAMPLE_CHECKS.join('|')}) `];
-  const { stdout } = await promisify(execFile)(process.execPath, words, {
-    cwd: EXAMPLE,
-    env: { ...env, MINIO_IMAGE, ROBUST_CONFORMANCE_EFFORT: '0.05' },
-    maxBuffer: 16 * 1024 * 1024,
-  });
+  const { code, stdout } = await runNode(words, { cwd: EXAMPLE, env: { MINIO_IMAGE } });
+  expect(code, stdout).toBe(0);
   expect(stdout).toMatch(/^# fail 0$/m);
   const passed = new Set(stdout.match(/(?<=^ +ok \d+ - SHARD-)\d+/gm));
   expect([...passed].sort()).toEqual(SAMPLE_CHECKS);

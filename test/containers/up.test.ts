@@ -10,6 +10,8 @@ import { freePort } from '../support/free-port.ts';
 /** Runs `docker/up.sh` as docker/README.md describes, on free ports and with its own volumes. */
 const UP = join(import.meta.dirname, '../../docker/up.sh');
 const PROJECT = `robust-up-${process.pid}`;
+/** The first start may bootstrap Debian, and packs and installs the server. */
+const BUILD_TIMEOUT_MS = 15 * 60_000;
 const POLL_OPTIONS = { timeout: 60_000, interval: 500 };
 
 let ports: Record<'MQTT_PORT' | 'KAFKA_PORT' | 'AMQP_PORT' | 'ADMIN_PORT' | 'PROMETHEUS_PORT', string>;
@@ -31,7 +33,7 @@ beforeAll(async () => {
   const { stdout } = await up();
   // the next start does not need to build images
   expect(stdout).toMatch(new RegExp(`docker compose -f docker/compose.yaml -p ${PROJECT} up`));
-});
+}, BUILD_TIMEOUT_MS);
 
 afterAll(async () => {
   await up('down', '-v');
