@@ -42,8 +42,8 @@ export interface RunOptions {
 /** Checks with a longer timeout than this are skipped in a quick run. */
 const MAX_QUICK_TIMEOUT_MS = 20_000;
 
-export function isLong({ timeoutMs = 0 }: Check): boolean {
-  return timeoutMs > MAX_QUICK_TIMEOUT_MS;
+export function isLong({ timeoutMs = 0, isQuick = false }: Check): boolean {
+  return !isQuick && timeoutMs > MAX_QUICK_TIMEOUT_MS;
 }
 
 /** True when the check belongs on this stage. */
