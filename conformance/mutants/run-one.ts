@@ -2,7 +2,6 @@
 // Prints the verdict as JSON. Names such as `sound/memory` select a correct engine.
 import { checks, runScorecard, type Scorecard } from '@robustmq/conformance';
 import { STAGES, stageOf } from '../src/cli/stages.ts';
-import { isLong } from '../src/run-check.ts';
 import { allMutants } from './all.ts';
 import { runMutant, type Scope, type Verdict } from './run.ts';
 import { loadCorrectEngine } from './sound.ts';
@@ -21,7 +20,7 @@ process.stdout.write(JSON.stringify(verdict), () => process.exit());
 
 async function correctEngineVerdict(name: string, seed: number): Promise<Verdict> {
   const subject = await loadCorrectEngine(name);
-  const only = checks.filter((check) => scope !== 'quick' || !isLong(check)).map(({ id }) => id);
+  const only = checks.filter((check) => scope !== 'quick' || !check.isLong).map(({ id }) => id);
   const cards: Scorecard[] = [];
   for (const kind of STAGES) cards.push(await runScorecard(subject.definition, stageOf(kind, subject), { seed, only }));
   const failed = cards.flatMap((card) => card.failed);

@@ -1,5 +1,4 @@
 import { checks, runScorecard } from '@robustmq/conformance';
-import { isLong } from '../src/run-check.ts';
 import type { FoundMutant } from './all.ts';
 import { stageOf } from './mutant.ts';
 
@@ -48,7 +47,7 @@ export async function runMutant(mutant: FoundMutant, scope: Scope, seed = 1): Pr
       if (scope === 'meant') return id === caughtBy;
       if (id === caughtBy) return true;
       if (SCALE_CHECKS.has(id)) return false;
-      return scope === 'search' || (!RANDOM_SEARCH_CHECKS.has(id) && (scope === 'whole' || !isLong(check)));
+      return scope === 'search' || (!RANDOM_SEARCH_CHECKS.has(id) && (scope === 'whole' || !check.isLong));
     })
     .map(({ id }) => id);
   const card = await runScorecard(mutant.definition, stageOf(mutant, mutant.module), {

@@ -39,13 +39,6 @@ export interface RunOptions {
   onFacts?(facts: Facts): void;
 }
 
-/** Checks with a longer timeout than this are skipped in a quick run. */
-const MAX_QUICK_TIMEOUT_MS = 20_000;
-
-export function isLong({ timeoutMs = 0, isQuick = false }: Check): boolean {
-  return !isQuick && timeoutMs > MAX_QUICK_TIMEOUT_MS;
-}
-
 /** True when the check belongs on this stage. */
 export function belongsOn(check: Check, kind: Stage['kind']): boolean {
   return check.subject === 'log' || check.subject === kind;

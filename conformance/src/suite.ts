@@ -2,7 +2,7 @@ import type { EngineDefinition } from '@robustmq/core';
 import type { EngineHarness, ShardHarness } from './check.ts';
 import { checksOf } from './promises.ts';
 import { commandFor } from './run-again.ts';
-import { belongsOn, isClaimed, isLong, type RunOptions, runCheck, type Stage, timeoutOf } from './run-check.ts';
+import { belongsOn, isClaimed, type RunOptions, runCheck, type Stage, timeoutOf } from './run-check.ts';
 import { type Settings, settingsOf } from './settings.ts';
 import { openShardWorld } from './shard-world.ts';
 import { openWorld, type WorldOptions } from './world.ts';
@@ -89,7 +89,7 @@ function define(
   const defined = checksOf(engine).filter(
     (check) =>
       belongsOn(check, stage.kind) &&
-      !(options.quick === true && isLong(check)) &&
+      !(options.quick === true && check.isLong) &&
       isClaimed(check, engine, stage.kind, { canCrash: true }),
   );
   // test runners treat an empty suite as an error

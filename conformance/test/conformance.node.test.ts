@@ -4,7 +4,6 @@ import type { EngineDefinition, StorageEngine } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
 import { broken, MEMORY_ENGINE } from '../mutants/mutant.ts';
-import { isLong } from '../src/run-check.ts';
 
 describe('the suite', () => {
   it('fails a check that hangs, and continues', async () => {
@@ -50,7 +49,7 @@ describe('the suite', () => {
     // the suite builds the config from the engine's schema
     const ingestOnly = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
     const open = () => openWorld(ingestOnly, { config: settingsOf(ingestOnly) });
-    const only = checks.filter((check) => !isLong(check)).map(({ id }) => id);
+    const only = checks.filter((check) => !check.isLong).map(({ id }) => id);
     const card = await runScorecard(ingestOnly, { kind: 'engine', open }, { only });
     expect(card.failed.map(({ error }) => error.message)).toEqual([]);
     const applicable = [

@@ -4,10 +4,9 @@ import { describe, expect, it } from 'vitest';
 import { allMutants } from '../mutants/all.ts';
 import { describeMutants } from '../mutants/describe.ts';
 import { runMutant } from '../mutants/run.ts';
-import { isLong } from '../src/run-check.ts';
 
 const mutants = await allMutants();
-const long = new Set(checks.filter(isLong).map(({ id }) => id));
+const long = new Set(checks.filter(({ isLong }) => isLong).map(({ id }) => id));
 
 describe('the check named in caughtBy catches', () => {
   // mutants that are slow or need their own process run only in `npm test -- mutants`

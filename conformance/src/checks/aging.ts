@@ -26,6 +26,7 @@ export const agingChecks: readonly Check[] = [
     promise: 'keep acknowledged data however many days pass, and when the clock is set back',
     why: 'Data in transit often gets an expiry time, and a bug can leave it set after the upload completes. Tests finish before it fires; a day later the only copy of a segment is gone.',
     timeoutMs: 240_000,
+    isLong: true,
     run: checkClockJumps,
   },
   {
@@ -36,6 +37,7 @@ export const agingChecks: readonly Check[] = [
     promise: 'keep acknowledged data when its backing store is restarted',
     why: 'A store that keeps everything in memory passes every test but this one. Someone else may have configured it that way, as a cache.',
     timeoutMs: 240_000,
+    isLong: true,
     claimed: durable,
     run: checkStoreRestart,
   },

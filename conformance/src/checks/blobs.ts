@@ -56,6 +56,7 @@ export const blobChecks: readonly Check[] = [
     promise: 'list a folder of more than a thousand files, if it has `openBlobs`',
     why: 'Pruning deletes the data of every snapshot whose manifest is missing from the listing.',
     timeoutMs: 120_000,
+    isLong: true,
     run: (trial) =>
       withBlobs(trial, workshopOf(trial.harness).configOn(new MemoryMeta()), async (files) => {
         const root = newFolder();

@@ -36,6 +36,7 @@ export const fullDiskChecks: readonly Check[] = [
     promise: 'reject writes to a full disk with outcome none, and resume automatically when space is freed',
     why: 'An operator who frees space at 3 a.m. expects that to be enough. Stores that stayed read-only until they were reset or restarted turned it into a second outage.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: appendsDurably,
     async run({ harness }) {
       const workshop = workshopOf(harness);

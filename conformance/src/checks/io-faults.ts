@@ -31,6 +31,7 @@ export const ioFaultChecks: readonly Check[] = [
       'keep acknowledged data and report outcomes correctly when any single I/O step fails, hits a full disk, is cut short, or succeeds but returns an error',
     why: 'Error handling runs rarely, and most data loss in stores comes from it rather than from the disk. Partial writes have been mistaken for complete ones, and commits with a lost reply for failures. After an fsync error the kernel drops the dirty pages and reports success the next time (fsyncgate, 2018).',
     timeoutMs: MANY_RUNS_TIMEOUT_MS,
+    isLong: true,
     claimed: durable,
     async run(trial) {
       let notClaimed: NotClaimed | undefined;
@@ -55,6 +56,7 @@ export const ioFaultChecks: readonly Check[] = [
     promise: 'preserve order and visibility when some I/O steps complete late',
     why: 'On a slow disk the second write may complete before the first. Tests on a fast disk miss code that settles or exposes appends in completion order.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: appendsDurably,
     async run(trial) {
       for (const every of [1, 2, 3, 5]) await delaySteps(trial, every);
@@ -68,6 +70,7 @@ export const ioFaultChecks: readonly Check[] = [
     promise: 'acknowledge nothing before the I/O step that makes it durable has completed',
     why: 'An acknowledgement sent before its sync goes unnoticed until the power fails.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: ({ append, durability }) => append && !['none', 'pipeline'].includes(durability),
     run: holdDurableSteps,
   },
@@ -79,6 +82,7 @@ export const ioFaultChecks: readonly Check[] = [
     promise: 'never treat a failed read as the end of the data or as missing data',
     why: 'A read that fails during a restart says nothing about what is stored. Logs that treated the error as end of file, or as "no such segment", discarded acknowledged data (BookKeeper #2908), although the disk worked again an hour later.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: durable,
     run: failEachRead,
   },

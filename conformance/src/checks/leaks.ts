@@ -139,6 +139,7 @@ export const leakChecks: readonly Check[] = [
     promise: 'release its memory when it is closed',
     why: 'A buffer that outlives its instance is found weeks later by the OOM killer.',
     timeoutMs: 60_000,
+    isLong: true,
     async run(trial) {
       await inDirectory(trial, async (dir, workshop) => {
         const meta = new MemoryMeta();

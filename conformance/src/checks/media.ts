@@ -93,6 +93,7 @@ export const mediaChecks: readonly Check[] = [
     promise: 'release its files, timers and directory lock when opening fails',
     why: 'A person or a supervisor retries a failed start. Whatever an attempt leaks can block the next one.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: (capabilities, harness) => durable(capabilities, harness) && openFiles() !== undefined,
     run: (trial) =>
       inDirectory(trial, async (parent, workshop) => {

@@ -15,6 +15,7 @@ export const modelChecks: readonly Check[] = [
     promise: 'behave like the reference model under random sequences of calls',
     why: 'Logs have lost data in sequences that nobody had thought of, such as a seal, an abort and a crash.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: appends,
     async run(trial) {
       const { harness, seed, effort } = trial;
@@ -37,6 +38,7 @@ export const modelChecks: readonly Check[] = [
     promise: 'behave like the reference model under random sequences of shard calls',
     why: 'Rolling, recovery and retries sit between the engine and its clients. Each may be correct alone; this tests them together.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: appends,
     async run(trial) {
       const { harness, seed, effort } = trial;

@@ -17,6 +17,7 @@ export const processChecks: readonly Check[] = [
     promise: 'never lose, duplicate, reorder, invent, change or renumber data when its process is killed repeatedly',
     why: "A simulated crash spares the process's own buffers and threads; kill -9 does not.",
     timeoutMs: 120_000,
+    isLong: true,
     claimed: appendsDurably,
     async run({ harness, seed, effort, note }) {
       const { workshop } = harness;

@@ -17,6 +17,7 @@ export const quietChecks: readonly Check[] = [
     promise: 'detect corruption of the last append too, once the log has been idle for a moment',
     why: 'Only a later write proves that an append was complete. A quiet topic may have none for days, and until then one bad bit would make the last acknowledged record look like a torn write.',
     timeoutMs: 60_000,
+    isLong: true,
     claimed: survivesCrashes,
     run: ({ harness, seed, effort }) =>
       withScratch(async (dir) => {

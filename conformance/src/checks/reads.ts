@@ -161,7 +161,6 @@ export const readChecks: readonly Check[] = [
     why: 'Sparse indexes are wrong at their edges: the first entry, the last one, and the batch that spans two.',
     // about 2,800 reads in a row, each of which may cross a network
     timeoutMs: 120_000,
-    isQuick: true,
     async run(trial) {
       const { random } = trial;
       const expected: number[] = [];

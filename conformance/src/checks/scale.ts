@@ -22,6 +22,7 @@ export const scaleChecks: readonly Check[] = [
     promise: 'hold segments of 200,000 batches, and find each of them, also after a restart',
     why: 'Small messages fill a segment with more batches than fit in 16 bits or in the arguments of one call. The template engine once stopped its node permanently at about 120,000 batches (11.7 MB): every start read them back and failed.',
     timeoutMs: 180_000,
+    isLong: true,
     run: manyBatches,
   },
   {
@@ -33,6 +34,7 @@ export const scaleChecks: readonly Check[] = [
       'hold a segment of more than 4 GiB at offsets above 2^33, and the data written after it, also after a restart',
     why: 'A 32-bit position works for years, until one file exceeds it. Data beyond that point is then read from the wrong place or overwrites earlier data.',
     timeoutMs: 600_000,
+    isLong: true,
     run: largeSegment,
   },
   {

@@ -63,7 +63,6 @@ export const timestampChecks: readonly Check[] = [
     why: 'Different code builds a sparse time index while writing, loads it for reading and rebuilds it after a crash. Records without a timestamp have -1, and archived data can predate 1970.',
     // hundreds of lookups, each of which may need many requests to a remote store
     timeoutMs: 120_000,
-    isQuick: true,
     run: checkTimestampLookups,
   },
 ];

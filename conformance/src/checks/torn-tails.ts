@@ -36,6 +36,7 @@ export const tornTailChecks: readonly Check[] = [
       'open and recover all acknowledged data when the last group of writes is truncated or corrupted at any byte',
     why: 'A crash in the middle of a write is normal. Logs that treated the torn write as corruption failed to start, and logs that trusted a length field in it returned records that nobody had sent.',
     timeoutMs: TIMEOUT_MS,
+    isLong: true,
     claimed: survivesCrashes,
     run: (trial) =>
       withTail(trial, 'tornTails', SMALL_BYTES, async ({ workshop, recording, dir, tail }) => {
@@ -54,6 +55,7 @@ export const tornTailChecks: readonly Check[] = [
       'open and recover all acknowledged data when sectors of the last group of writes reached the disk in any order',
     why: 'Disks reorder writes. A group whose end was written but whose start was not looks complete if only its end is checked.',
     timeoutMs: TIMEOUT_MS,
+    isLong: true,
     claimed: survivesCrashes,
     run: (trial) =>
       withTail(trial, 'tornSectors', LARGE_BYTES, async ({ workshop, recording, dir, tail }) => {
@@ -71,6 +73,7 @@ export const tornTailChecks: readonly Check[] = [
     promise: 'detect a flipped bit anywhere in its sealed segments, or return the correct bytes',
     why: 'Disks return wrong bits without an error. Data has a checksum, but lengths, indexes and footers have been trusted, and one flipped bit in them has silently shortened a log.',
     timeoutMs: TIMEOUT_MS,
+    isLong: true,
     claimed: (capabilities, { canCrash }) => canCrash && durable(capabilities, { canCrash }),
     run: (trial) =>
       checkBitFlips(trial, identicalSealedSegments(SIMILAR_SEGMENTS, trial.definition.capabilities.append), false),
@@ -84,6 +87,7 @@ export const tornTailChecks: readonly Check[] = [
       'detect a flipped bit in acknowledged appends that others followed, and never truncate them as a torn tail',
     why: 'A torn write and corruption look alike. A log that stops at the first bad checksum drops every acknowledged record after one bad bit.',
     timeoutMs: TIMEOUT_MS,
+    isLong: true,
     claimed: survivesCrashes,
     run: (trial) => checkBitFlips(trial, idleOpenSegments, true),
   },

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { ENGINE_API_VERSION, systemClock } from '@robustmq/core';
 import type { Facts } from '../check.ts';
 import { checksOf, currentIds, storeChecksOf } from '../promises.ts';
-import { isLong, type Stage } from '../run-check.ts';
+import type { Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
 import { type ParallelRunOptions, runInProcesses } from './in-processes.ts';
 import { measureRates, type Rates } from './rates.ts';
@@ -59,7 +59,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   const { definition, config, url } = subject;
   const from = systemClock.monotonic();
   const checks = checksOf(definition);
-  const skipped = options.quick === true ? checks.filter(isLong).map(({ id }) => id) : [];
+  const skipped = options.quick === true ? checks.filter(({ isLong }) => isLong).map(({ id }) => id) : [];
   const selected = currentIds(options.only ?? checks.map(({ id }) => id)).filter((id) => !skipped.includes(id));
   const ofStore = storeChecksOf(definition)
     .map(({ id }) => id)

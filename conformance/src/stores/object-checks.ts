@@ -99,6 +99,7 @@ const own: StoreCheck<ObjectClient>[] = [
     promise: 'yield more than a thousand objects from list()',
     why: 'Most services return a listing in pages, and a small test never needs the second one.',
     timeoutMs: 120_000,
+    isLong: true,
     async run(connections) {
       const store = await connections.open();
       const keys = Array.from({ length: OVER_ONE_PAGE }, (_, i) => `many/${i}`);

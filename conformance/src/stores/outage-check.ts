@@ -18,6 +18,7 @@ export function outageCheck(series: string, writer: string, lister: string): Sto
     promise: 'never hide a failed request, and work again afterwards, if it uses a service',
     why: 'A catch block that takes every error for "not found" turns a short outage into lost data.',
     timeoutMs: 120_000,
+    isLong: true,
     async run(connections, { harness }) {
       const { link } = harness;
       if (link === undefined || harness.configOnLink === undefined) throw new NotClaimed('it uses no service');

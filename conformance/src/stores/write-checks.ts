@@ -80,6 +80,7 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
       promise: `keep every completed ${writer}, and all or none of an interrupted one, after kill -9`,
       why: 'A producer gets its acknowledgement when the write resolves. Data that is still buffered then is lost with the process.',
       timeoutMs: 120_000,
+      isLong: true,
       claimed: durable,
       async run(connections, { harness, random, effort, note }) {
         const { module } = workshopOf(harness);
