@@ -13,14 +13,7 @@ trap 'rm -rf "$context" "$context.log"' EXIT
 exec 9<"$0"
 flock 9
 
-base=debian:bookworm-slim
-# If Debian's image cannot be pulled, makes a base with debootstrap, which needs root: choose_base NAME [PACKAGES]
-choose_base() {
-  if docker image inspect "$base" >/dev/null 2>&1 || timeout 90 docker pull -q "$base" >/dev/null 2>&1; then return; fi
-  base=$1
-  "$here/debian-image.sh" "$@"
-}
-
+base=
 case $name in
   minio | versitygw)
     "$install/s3-servers.sh" "$name"
@@ -28,7 +21,7 @@ case $name in
     ;;
   azurite)
     "$install/azurite.sh"
-    choose_base robustmq/debian:dev
+    base=$("$here/choose-base.sh" robustmq/debian:dev)
     cp -a "$cache/azurite/node_modules" "$here/../node_modules/node/bin/node" "$context/"
     ;;
   postgres)
@@ -38,7 +31,7 @@ case $name in
     ;;
   hdfs)
     "$install/hdfs.sh"
-    choose_base robustmq/debian-java:dev openjdk-17-jre-headless
+    base=$("$here/choose-base.sh" robustmq/debian-java:dev openjdk-17-jre-headless)
     hadoop=$(sed -n 's:.*<hadoop.version>\(.*\)</hadoop.version>.*:\1:p' "$here/hdfs/pom.xml")
     mkdir "$context/lib"
     cp "$cache/hdfs/$hadoop/lib"/*.jar "$context/lib/"

@@ -32,11 +32,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 build() { DOCKER_BUILDKIT=0 docker build -q --build-arg "BASE=$base" -t "robustmq/$1:dev" "$work/$1" >/dev/null; }
 
-base=debian:bookworm-slim
-if ! here_or_pulled "$base"; then
-  base=robustmq/debian:dev
-  "$here/debian-image.sh" "$base"
-fi
+base=$("$here/choose-base.sh" robustmq/debian:dev)
 
 echo "building robustmq/server:dev"
 mkdir -p "$work/server/app"
