@@ -5,6 +5,11 @@ import { promisify } from 'node:util';
 /** The container that testcontainers 12.2 starts to clean up if this process is killed. */
 const REAPER = 'testcontainers/ryuk:0.14.0';
 const PULL_TIMEOUT_MS = 90_000;
+/**
+ * Set ROBUST_MINIO_IMAGE to use another image, such as a mirror's. Docker Hub no longer serves MinIO's image without an
+ * account.
+ */
+export const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
 
 type ImageName = 'minio' | 'versitygw' | 'azurite' | 'postgres' | 'hdfs';
 

@@ -1,6 +1,6 @@
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from 'testcontainers';
 import { freePort } from '../free-port.ts';
-import { disableReaperIfUnavailable, testImage } from './docker-images.ts';
+import { disableReaperIfUnavailable, PUBLISHED_MINIO, testImage } from './docker-images.ts';
 import {
   createBucketAt,
   isReady,
@@ -14,16 +14,11 @@ import {
   VERSITYGW,
 } from './s3-server.ts';
 
-/**
- * Set ROBUST_MINIO_IMAGE to use another image, such as a mirror's. Docker Hub no longer serves MinIO's image without an
- * account.
- */
-const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
 /** The server's port and data directory inside the container. */
 const PORT = 9000;
 const DIR = '/data';
 
-export const MINIO_IMAGE = await testImage('minio', PUBLISHED_MINIO);
+const MINIO_IMAGE = await testImage('minio', PUBLISHED_MINIO);
 const VERSITYGW_IMAGE = await testImage('versitygw');
 
 export function startMinioContainer(): Promise<S3Server> {
