@@ -18,7 +18,8 @@ SETTINGS = {
 def scan(table, way, filters):
     spark = session()
     # load() would also read from a catalog, but reports a refused login as a missing table
-    records = spark.read.format("iceberg").load(table["location"]) if way == "folder" else spark.table(name(spark, table))
+    read = spark.read.format("iceberg").load if way == "folder" else spark.table
+    records = read(address(spark, table, way))
     results = (records.where(condition.replace('"', "`")).collect() for condition in filters)
     return [[row.asDict(recursive=True) for row in rows] for rows in results]
 
@@ -27,7 +28,9 @@ def session():
     return SparkSession.builder.master("local[1]").config(map=SETTINGS).getOrCreate()
 
 
-def name(spark, table):
+def address(spark, table, way):
+    if way == "folder":
+        return table["location"]
     # a new catalog each time, because Spark caches a catalog's settings and tables
     catalog = f"robust_{uuid.uuid4().hex}"
     properties = {"type": "rest", "uri": table["catalog"]}
