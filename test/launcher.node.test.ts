@@ -77,7 +77,8 @@ describe("the npm package's command, which the image also runs", () => {
   const REPORT = `
     const { pid, execArgv: flags, argv, env } = process;
     const tuning = Object.fromEntries(Object.entries(env).filter(([name]) => /^(MALLOC|GLIBC|UV)_/.test(name)));
-    const file = argv[3] === '-c' ? process.getBuiltinModule('fs').readFileSync(argv[4], 'utf8') : undefined;
+    const source = argv[3] === '-c' ? argv[4] : env.INHERITED && Number(env.INHERITED);
+    const file = source && process.getBuiltinModule('fs').readFileSync(source, 'utf8');
     console.log(JSON.stringify({ pid, flags, tuning, args: argv.slice(2), file, hasChannel: 'send' in process }));`;
 
   /** Runs a shell command in a clone whose server only reports how it was started. */
@@ -109,6 +110,13 @@ describe("the npm package's command, which the image also runs", () => {
     expect(launch(`node ${PACKAGED} start -c /dev/fd/3 3<<<text`).file).toBe('text\n');
   });
 
+  test.each([
+    ['file', 9, '<server/package.json'],
+    ['pipe', 3, '< <(cat server/package.json)'],
+  ])('keeps an inherited %s open that no argument names', (_, fd, redirection) => {
+    expect(launch(`env INHERITED=${fd} node ${PACKAGED} start ${fd}${redirection}`).file).toContain('@robustmq/server');
+  });
+
   test("keeps a process manager's channel open", () => {
     const options: SpawnSyncOptions = { env: { NODE_CHANNEL_FD: '3' }, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] };
     expect(launch(`node ${PACKAGED} start`, options).hasChannel).toBe(true);
@@ -117,6 +125,7 @@ describe("the npm package's command, which the image also runs", () => {
   test.each([
     ['', 'start -c /dev/fd/3 3<<<text', { file: 'text\n' }],
     ['ROBUST_CONFIG=/dev/fd/3', 'start', {}],
+    ['INHERITED=9', 'cluster join 9<<<text', { file: 'text\n' }],
     ['NODE_CHANNEL_FD=3', 'start', { hasChannel: true }],
   ])('is still tuned through the shell script: %s %s', (variable, args, inherited) => {
     const env = { NODE_OPTIONS: '--max-semi-space-size=64' };
