@@ -7,7 +7,7 @@ export interface Permission {
 }
 
 /**
- * Every handler calls this before it acts. `on` is a topic name or a resource, and defaults to the cluster.
+ * Every route calls this before it acts. `on` is a topic name or a resource, and defaults to the cluster.
  * @throws NOT_AUTHORIZED
  */
 export function allow(request: FastifyRequest, operation: Operation, on?: string | Resource): void {

@@ -1,5 +1,6 @@
 import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { isChanging } from './check-requests.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -12,8 +13,7 @@ declare module 'fastify' {
 export function auditChanges(app: FastifyInstance): void {
   // not onResponse, which is skipped when the client has hung up
   app.addHook('onSend', async (request, { statusCode }) => {
-    const { method, routeOptions } = request;
-    if (method === 'GET' || method === 'HEAD' || routeOptions.config.isUnaudited === true) return;
+    if (!isChanging(request) || request.routeOptions.config.isUnaudited === true) return;
     if (statusCode < 300) reportChange(request);
     else if (statusCode >= 500) reportChange(request, `failed with status ${statusCode}, and may have been applied: `);
   });
@@ -29,6 +29,7 @@ export function reportChange({ client, server, method, url, body, granted }: Fas
   server.access.changed(client, operation, first.resource, `${prefix}${method} ${url}${details}`);
 }
 
+/** `checkRequests` lets this field through only to routes that honor it. */
 function isDryRun(body: unknown): boolean {
   return typeof body === 'object' && body !== null && 'validateOnly' in body && body.validateOnly === true;
 }

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { RouteTable } from '../plugins/route-table.ts';
 import { tooManyValues } from './bodies.ts';
+import { refuseUndeclaredDryRun } from './check-requests.ts';
 import { invalidRequest, notFound, notReady } from './errors.ts';
 import { sendJson } from './large-json.ts';
 import { jsonContent, pathParameters } from './openapi.ts';
@@ -33,6 +34,8 @@ export function brokerRoutes(parent: FastifyInstance, table: RouteTable): void {
         const route = (wantsBuiltIn(request.raw) ? undefined : table.plugInRoute(target)) ?? table.builtInRoute(target);
         if (route === 'unknown') throw notReady();
         if (route === undefined || principal === undefined) return notFound(request, reply);
+        const given = parse(request.body);
+        refuseUndeclaredDryRun(request, given, route.supportsValidateOnly === true);
         const params = paramsIn(route.path, path.split('/'));
         const {
           status,
@@ -43,7 +46,7 @@ export function brokerRoutes(parent: FastifyInstance, table: RouteTable): void {
           params,
           query,
           headers: headersOf(request.raw),
-          body: parse(request.body),
+          body: given,
         });
         return sendJson(reply.code(status).headers(headers), body);
       },

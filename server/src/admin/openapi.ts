@@ -1,5 +1,6 @@
 /** The OpenAPI document, derived from the descriptions that routes are registered with. */
 import type { FastifyContextConfig, FastifyInstance } from 'fastify';
+import type { RequestChecks } from './check-requests.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -12,13 +13,10 @@ export interface RouteOptions {
   readonly config: FastifyContextConfig;
 }
 
-export interface RouteDescription {
+export interface RouteDescription extends RequestChecks {
   readonly summary: string;
   /** Query parameters: only their names, or a description for each name. */
   readonly query?: readonly string[] | Readonly<Record<string, string>>;
-  /** JSON Schema of the request body. The handler validates the body itself. */
-  readonly body?: object;
-  readonly isBodyOptional?: boolean;
   /** A description for each status code. */
   readonly responses: Readonly<Record<number, string>>;
   /** JSON Schema of error responses, for a route that implements another product's API. */
@@ -33,7 +31,7 @@ const ERROR_SCHEMA = {
   properties: { code: { type: 'string' }, message: { type: 'string' }, hint: { type: 'string' } },
 };
 
-/** Route options that list the route in the OpenAPI document. */
+/** Route options that list the route in the OpenAPI document, and have its requests checked. */
 export function documented(description: RouteDescription): RouteOptions {
   const { summary, query, body, isBodyOptional = false, responses, errorSchema, config } = description;
   const operation = {
@@ -42,7 +40,7 @@ export function documented(description: RouteDescription): RouteOptions {
     ...(query && { parameters: queryParameters(query) }),
     ...(body && { requestBody: { required: !isBodyOptional, content: jsonContent(body) } }),
   };
-  return { config: { ...config, operation } };
+  return { config: { ...config, operation, checks: description } };
 }
 
 /** Returns the document's `paths`, to which each route is added as it is registered. Call it before the first route. */

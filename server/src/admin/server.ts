@@ -9,6 +9,7 @@ import { authenticateClients } from './authenticate.ts';
 import { limitBodies } from './bodies.ts';
 import { brokerRoutes, routedUrl, withBrokerPaths } from './broker-routes.ts';
 import { BrowserGuard } from './browser-guard.ts';
+import { checkRequests } from './check-requests.ts';
 import { listenAt } from './connections.ts';
 import type { AdminContext, AdminParts } from './context.ts';
 import { notFound, notReady, sendError } from './errors.ts';
@@ -60,7 +61,7 @@ export class AdminServer {
       requestTimeout: 30_000,
       connectionTimeout: 0,
       keepAliveTimeout: 30_000,
-      // routes validate their bodies with the settings validator, so Fastify need not load its own compilers
+      // bodies are checked by the settings validator, so Fastify need not load its own compilers
       schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
       rewriteUrl: (request) => routedUrl(routes, request),
       routerOptions: { maxParamLength: 512 },
@@ -77,6 +78,7 @@ export class AdminServer {
     this.#app.setNotFoundHandler(notFound);
     authenticateClients(this.#app, parts.access, new BrowserGuard(parts.names));
     this.#app.addHook('onRequest', async (request) => keepLastParameters(request));
+    checkRequests(this.#app);
     auditChanges(this.#app);
     limitBodies(this.#app, parts.memory, clock);
     const paths = collectPaths(this.#app);
@@ -118,5 +120,5 @@ export class AdminServer {
 }
 
 function noSchemas(): never {
-  throw new Error('Admin API routes have no Fastify schemas: use checkBody');
+  throw new Error('Admin API routes have no Fastify schemas: declare the body with documented()');
 }

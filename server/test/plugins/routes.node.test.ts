@@ -9,8 +9,9 @@ const BUILT_IN = { 'robust-route': 'built-in' };
 async function withRoutes(...lines: string[]) {
   const site = new Site();
   const routes = lines.map((line) => {
-    const [method, path] = line.split(' ');
-    return { method, path, summary: 'own', handle: async ({ params }) => ({ status: 200, body: { own: params } }) };
+    const [method, path, flag] = line.split(' ');
+    const handle = async ({ params }) => ({ status: 200, body: { own: params } });
+    return { method, path, summary: 'own', handle, ...(flag && { [flag]: true }) };
   });
   site.install(
     'robust-broker-board',
@@ -50,6 +51,13 @@ test('a plug-in keeps its routes and metrics where later built-ins overlap, and 
   expect(paths['/api/v1/tables'].get.summary).toBe('own');
   expect(Object.keys(paths['/api/users/{user}'])).not.toContain('delete');
   expect(await (await send('GET', '/metrics')).text()).toMatch(/^robust_disk_used_ratio 0.25$/m);
+});
+
+test("validateOnly reaches only those of a plug-in's routes that declare it", async () => {
+  const { node } = await withRoutes('DELETE /api/boards', 'PUT /api/boards supportsValidateOnly');
+  const statusOf = async (method) =>
+    (await fetch(`${urlOf(node)}/api/boards`, { method, body: '{"validateOnly":true}' })).status;
+  expect([await statusOf('DELETE'), await statusOf('PUT')]).toEqual([400, 200]);
 });
 
 test('reserved routes stay with the built-ins', async () => {

@@ -3,25 +3,24 @@ import { HASH_ALGORITHMS } from '@robustmq/broker-common/internal';
 import { type JsonSchema, ROLES, type Role, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { ACCESS_IMPORT, type AccessImportJson, type AccessImportResultJson, IMPORT_LIMITS } from './access-json.ts';
 
 /** The route that takes over the users and rules of another broker, in batches. */
 export function accessImportRoute(app: FastifyInstance, { access }: AdminContext): void {
-  app.post(
+  app.post<{ Body: AccessImportJson }>(
     ACCESS_IMPORT,
     documented({
       summary: "Adds rules, and then users with another broker's password hashes; can be repeated",
+      authorize: (request) => allow(request, 'alter'),
       body: IMPORT_SCHEMA,
       responses: { 200: 'the outcome for each user', 400: 'error' },
       // the automatic audit line would contain hashes, and name only the first few users
       config: { isUnaudited: true },
     }),
     async (request): Promise<AccessImportResultJson> => {
-      allow(request, 'alter');
-      const body = checkBody<AccessImportJson>(request.body, IMPORT_SCHEMA);
+      const { body } = request;
       for (const rule of body.rules ?? []) checkRule(rule);
       const audit = (about: string): void => {
         if (body.validateOnly !== true && request.client !== undefined)

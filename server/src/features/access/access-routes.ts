@@ -4,7 +4,6 @@ import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -82,19 +81,26 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.put<ByName>(
+  app.put<ByName & { Body: UserChange }>(
     `${USERS}/:name`,
     documented({
       summary: 'Creates a user, or changes its role or password',
+      authorize(request) {
+        // any user may change their own password
+        const {
+          client,
+          params: { name },
+          body,
+        } = request;
+        const isOwnPassword = client?.name === name && !('role' in Object(body)) && access.hasUser(name);
+        allow(request, isOwnPassword ? 'connect' : 'alter');
+      },
       body: SET_USER,
       responses: { 204: 'done', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
       const { name } = request.params;
-      const change = checkBody<UserChange>(request.body, SET_USER);
-      // any user may change their own password
-      const isOwnPassword = request.client?.name === name && change.role === undefined && access.hasUser(name);
-      allow(request, isOwnPassword ? 'connect' : 'alter');
+      const change = request.body;
       await access.setUser(name, change);
       return reply.code(204).send();
     },
@@ -102,9 +108,12 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
 
   app.delete<ByName>(
     `${USERS}/:name`,
-    documented({ summary: 'Deletes a user and its access rules', responses: { 204: 'deleted', 404: 'error' } }),
+    documented({
+      summary: 'Deletes a user and its access rules',
+      authorize: (request) => allow(request, 'alter'),
+      responses: { 204: 'deleted', 404: 'error' },
+    }),
     async (request, reply) => {
-      allow(request, 'alter');
       if (await access.deleteUser(request.params.name)) return reply.code(204).send();
       throw userUnknown(request.params.name);
     },
@@ -127,16 +136,16 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post(
+  app.post<{ Body: RuleValues }>(
     RULES,
     documented({
       summary: 'Adds a rule for each of its operations',
+      authorize: (request) => allow(request, 'alter'),
       body: RULE_SCHEMA,
       responses: { 204: 'added', 400: 'error' },
     }),
     async (request, reply) => {
       const rules = rulesIn(request.body);
-      allow(request, 'alter');
       // all operations of the request are added, or none
       for (const rule of rules) checkRule(rule);
       for (const rule of rules) await access.addRule(rule);
@@ -144,16 +153,16 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.delete(
+  app.delete<{ Body: RuleValues }>(
     RULES,
     documented({
       summary: 'Deletes rules; specify them as they were added',
+      authorize: (request) => allow(request, 'alter'),
       body: RULE_SCHEMA,
       responses: { 200: 'the number of rules deleted', 400: 'error' },
     }),
     async (request): Promise<{ deleted: number }> => {
       const rules = rulesIn(request.body);
-      allow(request, 'alter');
       let deleted = 0;
       for (const rule of rules) if (await access.deleteRule(rule)) deleted++;
       return { deleted };
@@ -176,16 +185,16 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.put(
+  app.put<{ Body: Quota }>(
     QUOTAS,
     documented({
       summary: 'Sets the quota for these names, or deletes it if no limit is given',
+      authorize: (request) => allow(request, 'alter'),
       body: SET_QUOTA,
       responses: { 204: 'done', 400: 'error' },
     }),
     async (request, reply) => {
-      const quota = checkBody<Quota>(request.body, SET_QUOTA);
-      allow(request, 'alter');
+      const quota = request.body;
       await access.setQuota(quota);
       return reply.code(204).send();
     },
@@ -216,8 +225,7 @@ function userJson({ name, role, scram, passwordHash }: ListedUser): UserJson {
   };
 }
 
-function rulesIn(body: unknown): Rule[] {
-  const { host = '*', name = '', ...rule } = checkBody<RuleValues>(body, RULE_SCHEMA);
+function rulesIn({ host = '*', name = '', ...rule }: RuleValues): Rule[] {
   return rulesOf({ ...rule, host, name });
 }
 

@@ -2,7 +2,6 @@ import { FirstKeys } from '@robustmq/broker-common/internal';
 import { type ConnectedClient, type JsonSchema, Pace, type SessionQuery } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { CLIENTS } from '../../admin/paths.ts';
@@ -93,16 +92,16 @@ export function clientRoutes(app: FastifyInstance, context: AdminContext): void 
     return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0), ...silent };
   };
 
-  app.post(
+  app.post<{ Body: { clientId: string } }>(
     `${CLIENTS}/disconnect`,
     documented({
       summary: 'Closes all connections of a client id that a URL cannot hold, such as `..`',
+      authorize: (request) => allow(request, 'alter'),
       body: DISCONNECT,
       responses: { 200: 'the number of connections closed', 400: 'error' },
     }),
     async (request): Promise<DisconnectionJson> => {
-      allow(request, 'alter');
-      return await disconnect(checkBody<{ clientId: string }>(request.body, DISCONNECT).clientId);
+      return await disconnect(request.body.clientId);
     },
   );
 
@@ -110,10 +109,10 @@ export function clientRoutes(app: FastifyInstance, context: AdminContext): void 
     `${CLIENTS}/:id`,
     documented({
       summary: 'Closes all connections of a client id',
+      authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the number of connections closed' },
     }),
     async (request): Promise<DisconnectionJson> => {
-      allow(request, 'alter');
       return await disconnect(request.params.id);
     },
   );

@@ -26,10 +26,10 @@ export function clockRoutes(app: FastifyInstance, context: AdminContext): void {
     `${CLOCK}/accept`,
     documented({
       summary: "Confirms that the machine's time is correct after a large jump forward",
+      authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the time' },
     }),
-    async (request) => {
-      allow(request, 'alter');
+    async () => {
       await context.deletion.accept();
       return clockJson(context);
     },

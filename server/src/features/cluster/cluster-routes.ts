@@ -2,7 +2,6 @@ import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError,
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { visibleReport, withoutHiddenTopics } from '../../admin/hidden-topics.ts';
@@ -124,43 +123,43 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post<ById>(
+  app.post<ById & { Body: { force?: boolean; decommission?: boolean } }>(
     `${CLUSTER}/nodes/:id/drain`,
     documented({
       summary: "Moves this node's shards to other nodes",
+      authorize: (request) => allow(request, 'alter'),
       body: DRAIN_NODE,
       responses: { 204: 'started', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      await operator().drain(
-        idOf(request.params),
-        checkBody<{ force?: boolean; decommission?: boolean }>(request.body, DRAIN_NODE),
-      );
+      await operator().drain(idOf(request.params), request.body);
       return reply.code(204).send();
     },
   );
 
   app.delete<ById>(
     `${CLUSTER}/nodes/:id/drain`,
-    documented({ summary: 'Lets the node receive shards again', responses: { 204: 'done', 400: 'error' } }),
+    documented({
+      summary: 'Lets the node receive shards again',
+      authorize: (request) => allow(request, 'alter'),
+      responses: { 204: 'done', 400: 'error' },
+    }),
     async (request, reply) => {
-      allow(request, 'alter');
       await operator().undrain(idOf(request.params));
       return reply.code(204).send();
     },
   );
 
-  app.post<ById>(
+  app.post<ById & { Body: { acceptDataLoss?: boolean } }>(
     `${CLUSTER}/nodes/:id/remove`,
     documented({
       summary: 'Removes a node permanently, unless that would lose records',
+      authorize: (request) => allow(request, 'alter'),
       body: REMOVE_NODE,
       responses: { 204: 'deleted', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      const how = checkBody<{ acceptDataLoss?: boolean }>(request.body, REMOVE_NODE);
+      const how = request.body;
       const id = idOf(request.params);
       const member = context.member();
       const { nodes } = await operator().status({ withoutMeta: true });
@@ -172,16 +171,16 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post(
+  app.post<{ Body: { topic: string; shard: number; to: number } }>(
     `${CLUSTER}/move`,
     documented({
       summary: 'Moves a shard to another node',
+      authorize: (request) => allow(request, 'alter'),
       body: MOVE_SHARD,
       responses: { 204: 'started', 400: 'error', 404: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      const { topic, shard, to } = checkBody<{ topic: string; shard: number; to: number }>(request.body, MOVE_SHARD);
+      const { topic, shard, to } = request.body;
       operator();
       await context.storage().moveShard(findTopic(context, topic), shard, to, { refusePinned: true });
       return reply.code(204).send();
@@ -192,12 +191,10 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     `${CLUSTER}/balance`,
     documented({
       summary: 'Balances shard counts across the nodes',
+      authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the number of shards being moved' },
     }),
-    async (request) => {
-      allow(request, 'alter');
-      return { moving: await operator().balance() };
-    },
+    async () => ({ moving: await operator().balance() }),
   );
 
   app.get(
@@ -212,17 +209,17 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post(
+  app.post<{ Body: { acceptDataLoss?: boolean } | undefined }>(
     `${CLUSTER}/rules/apply`,
     documented({
       summary: "Applies this node's configured topic rules and defaults to all nodes",
+      authorize: (request) => allow(request, 'alter'),
       body: APPLY_RULES,
       isBodyOptional: true,
       responses: { 200: 'the rules of the cluster and of this node', 409: 'error' },
     }),
     async (request) => {
-      allow(request, 'alter');
-      const { acceptDataLoss } = checkBody<{ acceptDataLoss?: boolean }>(request.body ?? {}, APPLY_RULES);
+      const { acceptDataLoss } = request.body ?? {};
       const storage = context.storage();
       if (storage.cluster === undefined && acceptDataLoss === true) {
         await storage.acceptHeldRules();
@@ -234,16 +231,16 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post(
+  app.post<{ Body: { to?: number } }>(
     `${CLUSTER}/leader`,
     documented({
       summary: 'Transfers metadata leadership to another node',
+      authorize: (request) => allow(request, 'alter'),
       body: TRANSFER_LEADER,
       responses: { 204: 'done', 400: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      const { to } = checkBody<{ to?: number }>(request.body, TRANSFER_LEADER);
+      const { to } = request.body;
       const member = context.member();
       if (member === undefined)
         throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {

@@ -10,7 +10,6 @@ import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -58,6 +57,7 @@ export interface HandledJson {
   readonly unknown: readonly string[];
 }
 
+type ByIds = ByTopic & { Body: { ids: readonly string[] } };
 type ByTopic = { Params: { name: string } };
 
 export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): void {
@@ -113,10 +113,11 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     },
   );
 
-  app.post<ByTopic>(
+  app.post<ByIds>(
     `${DEAD_LETTERS}/:name/retry`,
     documented({
       summary: 'Republishes dead letters to their source topics, each once',
+      authorize: allowHandling,
       body: DEAD_LETTER_IDS,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
@@ -132,10 +133,11 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
       }),
   );
 
-  app.post<ByTopic>(
+  app.post<ByIds>(
     `${DEAD_LETTERS}/:name/drop`,
     documented({
       summary: 'Drops dead letters from the list',
+      authorize: allowHandling,
       body: DEAD_LETTER_IDS,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
@@ -143,14 +145,17 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
   );
 }
 
-async function applyToDeadLetters(
-  context: AdminContext,
-  request: FastifyRequest<ByTopic>,
-  action: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,
-): Promise<HandledJson> {
-  const { ids } = checkBody<{ ids: readonly string[] }>(request.body, DEAD_LETTER_IDS);
+function allowHandling(request: FastifyRequest<{ Params: { name: string } }>): void {
   allow(request, 'read', request.params.name);
   allow(request, 'write', request.params.name);
+}
+
+async function applyToDeadLetters(
+  context: AdminContext,
+  request: FastifyRequest<ByIds>,
+  action: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,
+): Promise<HandledJson> {
+  const { ids } = request.body;
   const done = new Set<string>();
   const batch: DeadLetter[] = [];
   const flush = async (): Promise<void> => {

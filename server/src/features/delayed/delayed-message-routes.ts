@@ -3,7 +3,6 @@ import { delayedCursorOf } from '@robustmq/broker-common/internal';
 import { type DelayedMessage, type JsonSchema, RobustError, type ScheduledMessage } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { LATER, TOPICS } from '../../admin/paths.ts';
@@ -65,17 +64,18 @@ const STEP_MESSAGES = 200;
 export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext): void {
   const later = (): DelayedMessages => context.services.get(DelayedMessages);
 
-  app.post<{ Params: { name: string } }>(
+  app.post<{ Params: { name: string } } & { Body: ScheduleJson }>(
     `${TOPICS}/:name/later`,
     documented({
       summary: 'Schedules records: after a delay, at a time, or by a cron expression',
+      authorize: (request) => allow(request, 'write', request.params.name),
       body: SCHEDULE,
       responses: { 200: 'id and time of each', 400: 'error', 503: 'error' },
       config: { isUnaudited: true },
     }),
     async (request): Promise<ScheduledJson> => {
       const { name } = request.params;
-      const { records, delay, at, cron, timeZone } = checkBody<ScheduleJson>(request.body, SCHEDULE);
+      const { records, delay, at, cron, timeZone } = request.body;
       const when = parseWhen({ delay: delay?.toString(), at: at?.toString(), cron, timeZone });
       const topic = await topicToWrite(request, context.storage(), name);
       const { client } = request;

@@ -3,7 +3,6 @@ import type { JsonObject } from '@robustmq/core/config';
 import { INSTANCE_NAME } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { ADDED_ENGINES, DEFAULT_ENGINE } from '../../admin/paths.ts';
@@ -56,31 +55,31 @@ export function engineRoutes(app: FastifyInstance, context: AdminContext): void 
     },
   );
 
-  app.post(
+  app.post<{ Body: AddRequest }>(
     ADDED_ENGINES,
     documented({
       summary: 'Adds an engine instance, after every node has probed it',
+      authorize: (request) => allow(request, 'alter'),
       body: ADD,
       responses: { 201: 'the instance', 400: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      const body = checkBody<AddRequest>(request.body, ADD);
+      const { body } = request;
       checkRequestSettings(body.settings ?? {});
       return reply.code(201).send(await changes().add(body));
     },
   );
 
-  app.patch<ByName>(
+  app.patch<ByName & { Body: { settings: JsonObject } }>(
     `${ADDED_ENGINES}/:name`,
     documented({
       summary: 'Changes settings of an added instance; each node applies them at its next start',
+      authorize: (request) => allow(request, 'alter'),
       body: ALTER,
       responses: { 200: 'the instance', 400: 'error' },
     }),
     async (request) => {
-      allow(request, 'alter');
-      const { settings } = checkBody<{ settings: JsonObject }>(request.body, ALTER);
+      const { settings } = request.body;
       checkRequestSettings(settings);
       return await changes().alter(request.params.name, settings);
     },
@@ -91,25 +90,25 @@ export function engineRoutes(app: FastifyInstance, context: AdminContext): void 
     documented({
       summary: 'Removes an added instance that no topic uses, once deleted records have left its store',
       query: { keepObjects: 'If present, leaves those records in the store' },
+      authorize: (request) => allow(request, 'alter'),
       responses: { 204: 'done', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
       await changes().remove(request.params.name, { keepObjects: request.query.keepObjects !== undefined });
       return reply.code(204).send();
     },
   );
 
-  app.put(
+  app.put<{ Body: { instance?: string } }>(
     DEFAULT_ENGINE,
     documented({
       summary: 'Sets the default engine instance for all nodes',
+      authorize: (request) => allow(request, 'alter'),
       body: SET_DEFAULT,
       responses: { 204: 'done', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      await changes().setDefault(checkBody<{ instance?: string }>(request.body, SET_DEFAULT).instance);
+      await changes().setDefault(request.body.instance);
       return reply.code(204).send();
     },
   );

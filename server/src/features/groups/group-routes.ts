@@ -13,7 +13,6 @@ import {
 import { settlesWithin } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { type NodeResponses, withAbsentCoordinators } from '../../admin/node-reports.ts';
@@ -165,17 +164,17 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
     },
   );
 
-  app.post<ByName>(
+  app.post<ByName & { Body: ResetBody }>(
     `${GROUPS}/:name/reset`,
     documented({
       summary: 'Resets the offsets of a group without members in one topic',
+      authorize: (request) => allow(request, 'alter', groupOf(request.params.name)),
       body: RESET_GROUP,
       responses: { 200: 'the previous and new offset of each shard', 400: 'error', 404: 'error', 409: 'error' },
     }),
     async (request) => {
       const { name } = request.params;
-      const body = checkBody<ResetBody>(request.body, RESET_GROUP);
-      allow(request, 'alter', groupOf(name));
+      const { body } = request;
       allow(request, 'describe', topicReadAs(context.storage(), body.topic)?.name ?? body.topic);
       const positions = await planReset(context, name, body);
       if (body.validateOnly !== true)
@@ -191,10 +190,10 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
     `${GROUPS}/:name`,
     documented({
       summary: 'Deletes a group without members, and its committed offsets',
+      authorize: (request) => allow(request, 'delete', groupOf(request.params.name)),
       responses: { 204: 'deleted', 404: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'delete', groupOf(request.params.name));
       await context.groups().delete(request.params.name);
       return reply.code(204).send();
     },

@@ -2,7 +2,6 @@ import { type JsonSchema, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { withoutHiddenTopics } from '../../admin/hidden-topics.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -49,16 +48,16 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     },
   );
 
-  app.post(
+  app.post<{ Body: { topics: string[]; force?: boolean } }>(
     `${MIRROR}/promote`,
     documented({
       summary: 'Makes mirrored topics writable, together. They never follow their source again',
+      authorize: (request) => allow(request, 'alter'),
       body: PROMOTE_BODY,
       responses: { 200: 'where the copied records end', 409: 'the source is still written, or unreachable' },
     }),
     async (request, reply): Promise<PromotedJson> => {
-      allow(request, 'alter');
-      const { topics, force = false } = checkBody<{ topics: string[]; force?: boolean }>(request.body, PROMOTE_BODY);
+      const { topics, force = false } = request.body;
       for (const topic of topics) allow(request, 'alter', topic);
       try {
         return await (await open()).promote(topics, force, clientGoneSignal(reply, context.clock));
@@ -71,18 +70,20 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     },
   );
 
-  app.post<Named>(
+  app.post<Named & { Body: { acceptGap?: boolean } | undefined }>(
     `${MIRROR}/topics/:name/resume`,
     documented({
       summary: 'Lets a stopped mirror follow its source again',
+      authorize(request) {
+        allow(request, 'alter');
+        allow(request, 'alter', request.params.name);
+      },
       body: RESUME_BODY,
       isBodyOptional: true,
       responses: { 204: 'resumed' },
     }),
     async (request, reply) => {
-      allow(request, 'alter');
-      allow(request, 'alter', request.params.name);
-      const options = checkBody<{ acceptGap?: boolean }>(request.body ?? {}, RESUME_BODY);
+      const options = request.body ?? {};
       await (await open()).topics.resume(request.params.name, options);
       return reply.code(204).send();
     },
@@ -92,13 +93,13 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     `${MIRROR}/topics/:name/verify`,
     documented({
       summary: 'Compares every record of a mirrored topic with its source',
+      // it puts load on the source, under the node's own login
+      authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the result for each shard' },
-      config: { isUnaudited: true },
+      config: { isReadOnly: true },
     }),
     async (request, reply): Promise<VerifiedJson> => {
       const topic = request.params.name;
-      // it puts load on the source, under the node's own login
-      allow(request, 'alter');
       allow(request, 'read', topic);
       if (verifications >= MAX_VERIFICATIONS)
         throw new StorageError('BACKPRESSURE', `this node is already verifying ${MAX_VERIFICATIONS} topics`);

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { COMPATIBILITIES, SCHEMA_LIMITS, type StoredSchema } from '@robustmq/broker-common';
 import type { InternalRegistry } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
-import { importIn, schemaIn } from '../schemas/schema-json.ts';
+import { checkSchemaBody, importIn, schemaIn } from '../schemas/schema-json.ts';
 import type { SourceRegistry } from './source-registry.ts';
 
 /** Errors that concern one version, and that a retry would repeat. */
@@ -80,11 +80,11 @@ export class SchemaCopier {
     if (isCopied && !mustRead) return;
     const found = await this.#source.get(`${versionsPath(subject)}/${version}?deleted=true`);
     const body = withoutMetadata(found);
-    const imported = found === undefined ? undefined : importIn({ body });
+    const imported = found === undefined ? undefined : importIn(checkSchemaBody(body));
     if (imported === undefined) throw invalid(`the source has no id for version ${version} of ${subject}`);
     await this.#compareWith(imported.id, found);
     if (isCopied && imported.id === here.id && this.#registry.ids.isSameAt(here.id, this.#name)) return;
-    const schema = schemaIn({ body });
+    const schema = schemaIn(checkSchemaBody(body));
     for (const one of schema.references) {
       const isDeleted = catalog.findVersion(one.subject, one.version)?.deleted ?? false;
       await this.#copyVersion(one.subject, one.version, isDeleted, { depth: depth + 1 });
@@ -107,7 +107,8 @@ export class SchemaCopier {
 
   /** Follows the references too, because a subject's version may be another schema on each side. */
   async #equals(stored: StoredSchema, found: unknown, visited: Set<string>): Promise<boolean> {
-    if ((await this.#registry.normalOf(schemaIn({ body: withoutMetadata(found) }))) !== stored.normal) return false;
+    if ((await this.#registry.normalOf(schemaIn(checkSchemaBody(withoutMetadata(found))))) !== stored.normal)
+      return false;
     const catalog = this.#registry.knownCatalog;
     for (const { subject, version } of stored.references) {
       const path = `${versionsPath(subject)}/${version}?deleted=true`;

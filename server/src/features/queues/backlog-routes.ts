@@ -3,7 +3,6 @@ import { unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type QueueKey, RobustError, StorageError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -146,7 +145,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
     },
   );
 
-  app.post(
+  app.post<{ Body: QueueKey }>(
     `${BACKLOGS}/purge`,
     documented({
       summary: "Removes a queue's ready messages. Those that consumers hold stay",
@@ -154,7 +153,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       responses: { 200: 'the number of messages removed', 400: 'error', 404: 'error' },
     }),
     async (request): Promise<{ purged: number }> => {
-      const row = await find(request, checkBody<QueueKey>(request.body, KEY));
+      const row = await find(request, request.body);
       allowAction(request, row, 'purge');
       const question = { queue: keyOf(row), topics: row.topics };
       const purged = await context.reports.one(row.node, purgeQueue, question, ACTION_TIMEOUT_MS);

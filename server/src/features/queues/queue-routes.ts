@@ -13,7 +13,6 @@ import { unknownQueue } from '@robustmq/broker-common/internal';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -139,16 +138,16 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.patch<ByName>(
+  app.patch<ByName & { Body: QueueChanges }>(
     `${QUEUES}/:name`,
     documented({
       summary: 'Creates a queue or changes its settings; null resets one',
+      authorize: (request) => allow(request, 'alter-configs', { type: 'group', name: request.params.name }),
       body: ALTER_QUEUE,
       responses: { 200: 'the settings', 400: 'error' },
     }),
     async (request) => {
-      const changes = checkBody<QueueChanges>(request.body, ALTER_QUEUE);
-      allow(request, 'alter-configs', { type: 'group', name: request.params.name });
+      const changes = request.body;
       return { settings: await context.services.get(Queues).alter(request.params.name, changes) };
     },
   );
@@ -157,27 +156,27 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     `${QUEUES}/:name`,
     documented({
       summary: 'Deletes a queue without members',
+      authorize: (request) => allow(request, 'delete', { type: 'group', name: request.params.name }),
       responses: { 204: 'deleted', 404: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      allow(request, 'delete', { type: 'group', name: request.params.name });
       await context.services.get(Queues).delete(request.params.name);
       return reply.code(204).send();
     },
   );
 
-  app.post<ByName>(
+  app.post<ByName & { Body: { topic: string; to: string } }>(
     `${QUEUES}/:name/reset`,
     documented({
       summary: 'Resets the offsets of a queue without members',
+      // as with consumer groups, read permission is enough to reset offsets
+      authorize: (request) => allow(request, 'read', { type: 'group', name: request.params.name }),
       body: RESET_QUEUE,
       responses: { 200: 'the offset of each shard', 404: 'error', 409: 'error' },
     }),
     async (request) => {
       const { name } = request.params;
-      const { topic, to } = checkBody<{ topic: string; to: string }>(request.body, RESET_QUEUE);
-      // as with consumer groups, read permission is enough to reset offsets
-      allow(request, 'read', { type: 'group', name });
+      const { topic, to } = request.body;
       allow(request, 'read', topic);
       const target = resetTarget(to, context.clock.wall());
       const offsets = await new Pace(context.clock).map(
@@ -192,18 +191,18 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post<ByName>(
+  app.post<ByName & { Body: ReceiveBody }>(
     `${QUEUES}/:name/receive`,
     documented({
       summary: 'Receives messages and locks them for the visibility timeout',
+      authorize: (request) => allow(request, 'read', { type: 'group', name: request.params.name }),
       body: RECEIVE,
       responses: { 200: 'messages with receipts', 404: 'error' },
       config: { isUnaudited: true },
     }),
     async (request, reply) => {
       const { name } = request.params;
-      const body = checkBody<ReceiveBody>(request.body, RECEIVE);
-      allow(request, 'read', { type: 'group', name });
+      const { body } = request;
       allow(request, 'read', body.topic);
       const signal = AbortSignal.any([clientGoneSignal(reply, context.clock), context.signal]);
       const consumer = systemRandom.uuid();
@@ -237,18 +236,18 @@ function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post<ByName>(
+  app.post<ByName & { Body: SettleBody }>(
     `${QUEUES}/:name/settle`,
     documented({
       summary: 'Accepts, releases, rejects or renews messages',
+      authorize: (request) => allow(request, 'read', { type: 'group', name: request.params.name }),
       body: SETTLE,
       responses: { 200: 'the receipts that had expired', 400: 'error' },
       config: { isUnaudited: true },
     }),
     async (request) => {
       const { name } = request.params;
-      const { receipts, outcome = 'accept', delayMs } = checkBody<SettleBody>(request.body, SETTLE);
-      allow(request, 'read', { type: 'group', name });
+      const { receipts, outcome = 'accept', delayMs } = request.body;
       const queues = context.services.get(Queues);
       const parts = new Map<string, { shard: Shard | undefined; consumer: string; receipts: Map<number, string> }>();
       for (const receipt of receipts) {

@@ -1,7 +1,6 @@
 import type { JsonSchema } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { type DecodedJson, type DecodedPayload, decoderFor, type EncodedPayload } from './decode-records.ts';
@@ -16,18 +15,18 @@ const RECORD: JsonSchema = {
 };
 
 export function decodeRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.post(
+  app.post<{ Body: RecordJson & { topic?: string } }>(
     '/api/v1/decode',
     documented({
       summary: "Decodes a record's key and value to JSON, by their schema ids or the schemas of the given topic",
+      // the caller already has the bytes, so only the schemas need a permission
+      authorize: (request) => allow(request, 'connect'),
       body: RECORD,
       responses: { 200: 'for the key and the value, the JSON or why there is none', 400: 'error' },
-      config: { isUnaudited: true },
+      config: { isReadOnly: true },
     }),
     async (request): Promise<DecodedJson> => {
-      // the caller already has the bytes, so only the schemas need a permission
-      allow(request, 'connect');
-      const { topic: name, ...json } = checkBody<RecordJson & { topic?: string }>(request.body, RECORD);
+      const { topic: name, ...json } = request.body;
       const isVisible = name !== undefined && mayDo(request, 'describe', { type: 'topic', name });
       const decoder = decoderFor(
         request,

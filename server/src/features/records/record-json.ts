@@ -49,7 +49,7 @@ const PUBLISH_ENVELOPE = publishOf({});
  * Like `checkBody` with {@link PUBLISH}, but validates one record at a time and stops at the first invalid one.
  * @throws REQUEST_INVALID
  */
-export async function checkPublish(body: unknown, pace: Pace): Promise<readonly RecordJson[]> {
+export async function checkPublish(body: unknown, pace: Pace): Promise<void> {
   const { records } = checkBody<{ records: readonly Json[] }>(body, PUBLISH_ENVELOPE);
   for (const [at, record] of records.entries()) {
     await pace.turn();
@@ -59,7 +59,6 @@ export async function checkPublish(body: unknown, pace: Pace): Promise<readonly 
         problems.map(({ path, message }) => `records[${at}]${path && `.${path}`}: ${message}`).join('; '),
       );
   }
-  return records as readonly RecordJson[]; // validated by the schema above
 }
 
 export function fromJson(record: RecordJson, now: number): RecordToWrite {

@@ -46,16 +46,18 @@ export const feature: NodeFeature = (app, context) => {
 
 /** Routes that publish and read records, for manual use and scripts. Applications should use MQTT or Kafka. */
 function recordRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.post<ByName>(
+  app.post<ByName & { Body: { records: readonly RecordJson[] } }>(
     `${TOPICS}/:name/records`,
     documented({
       summary: 'Publishes records',
+      authorize: (request) => allow(request, 'write', request.params.name),
       body: PUBLISH,
+      validate: (body) => checkPublish(body, new Pace(context.clock, TIME_SLICE_MS)),
       responses: { 200: 'their shards and offsets', 400: 'error', 422: 'error' },
       config: { isUnaudited: true },
     }),
     async (request) => {
-      const records = await checkPublish(request.body, new Pace(context.clock, TIME_SLICE_MS));
+      const { records } = request.body;
       const topic = await topicToWrite(request, context.storage(), request.params.name);
       if (topic.internal)
         throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers can write to it`);

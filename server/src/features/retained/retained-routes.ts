@@ -2,7 +2,6 @@ import { type JsonSchema, type Principal, RobustError } from '@robustmq/core';
 import type { RetainedBranch, RetainedInfo, RetainedLevel, RetainedStore } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo, revocationError } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import { jsonOf } from '../../admin/bytes-json.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest, notReady } from '../../admin/errors.ts';
@@ -143,7 +142,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
     },
   );
 
-  app.post(
+  app.post<{ Body: DeletionBody }>(
     `${RETAINED}/delete`,
     documented({
       summary: 'Deletes the first 5,000 retained MQTT messages that match a filter',
@@ -151,7 +150,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
       responses: { 200: 'the number deleted, and `next` if there are more', 400: 'error' },
     }),
     async (request): Promise<RetainedDeletionJson> => {
-      const { filter, after, confirm = false, validateOnly = false } = checkBody<DeletionBody>(request.body, DELETION);
+      const { filter, after, confirm = false, validateOnly = false } = request.body;
       const store = storeOf(context);
       allow(request, 'delete', store.resourceOf(principalOf(request), filter));
       if (/[+#]/.test(filter) && !confirm && !validateOnly)

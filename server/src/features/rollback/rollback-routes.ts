@@ -29,10 +29,10 @@ export function rollbackRoutes(app: FastifyInstance, context: AdminContext): voi
     `${ROLLBACK}/:release/clear`,
     documented({
       summary: 'Clears the recorded features that a release lacks and that nothing uses',
+      authorize: (request) => allow(request, 'alter'),
       responses: { 200: 'the remaining blockers' },
     }),
     async (request) => {
-      allow(request, 'alter');
       return await rollback().clear(request.params.release);
     },
   );

@@ -55,6 +55,15 @@ export interface SchemaJson {
   readonly guid?: string;
 }
 
+export interface SchemaBody extends SchemaJson {
+  readonly id?: number | null;
+  readonly version?: number | null;
+  readonly ruleSet?: unknown;
+  readonly metadata?: unknown;
+}
+
+export type ConfigBody = { compatibility?: string | null; normalize?: boolean | null; compatibilityLevel?: unknown };
+
 export interface VersionJson extends SchemaJson {
   readonly subject: string;
   readonly version: number;
@@ -101,15 +110,16 @@ export function sendSchemaError(error: unknown, request: FastifyRequest, reply: 
 }
 
 /** @throws REQUEST_INVALID, SCHEMA_INVALID */
-export function schemaIn({ body }: Pick<FastifyRequest, 'body'>): Schema {
+export function checkSchemaBody(body: unknown): SchemaBody {
   // check the count before validating each reference
   const listed = typeof body === 'object' && body !== null && 'references' in body ? body.references : undefined;
   if (Array.isArray(listed) && listed.length > SCHEMA_LIMITS.references)
     throw new RobustError('SCHEMA_INVALID', `the schema has more than ${SCHEMA_LIMITS.references} references`);
-  const { schema, schemaType, references, ...rest } = checkBody<SchemaJson & Record<string, unknown>>(
-    body,
-    SCHEMA_BODY,
-  );
+  return checkBody(body, SCHEMA_BODY);
+}
+
+/** @throws REQUEST_INVALID */
+export function schemaIn({ schema, schemaType, references, ...rest }: SchemaBody): Schema {
   // a rule may require field encryption, so it must not be silently ignored
   rejectUnsupportedFields({ ruleSet: rest.ruleSet, metadata: rest.metadata });
   return {
@@ -120,8 +130,7 @@ export function schemaIn({ body }: Pick<FastifyRequest, 'body'>): Schema {
 }
 
 /** Undefined for an ordinary registration, where clients send null, 0 or -1. @throws REQUEST_INVALID */
-export function importIn({ body }: Pick<FastifyRequest, 'body'>): ImportedVersion | undefined {
-  const given = checkBody<{ id?: number | null; version?: number | null; guid?: string | null }>(body, SCHEMA_BODY);
+export function importIn(given: SchemaBody): ImportedVersion | undefined {
   const [id, version] = [given.id, given.version].map((number) => (number && number > 0 ? number : undefined));
   if (id !== undefined) return { id, version, guid: given.guid || undefined };
   if (version !== undefined)
@@ -130,9 +139,7 @@ export function importIn({ body }: Pick<FastifyRequest, 'body'>): ImportedVersio
 }
 
 /** @throws COMPATIBILITY_INVALID, REQUEST_INVALID */
-export function configIn({ body }: FastifyRequest): SubjectSettings {
-  type Body = { compatibility?: string | null; normalize?: boolean | null; compatibilityLevel?: unknown };
-  const { compatibility, normalize, compatibilityLevel: _, ...rest } = checkBody<Body>(body, CONFIG_BODY);
+export function configIn({ compatibility, normalize, compatibilityLevel: _, ...rest }: ConfigBody): SubjectSettings {
   rejectUnsupportedFields(rest);
   const normalizing = typeof normalize === 'boolean' ? { normalize } : undefined;
   if (typeof compatibility !== 'string') {
@@ -150,9 +157,8 @@ export function configIn({ body }: FastifyRequest): SubjectSettings {
   );
 }
 
-/** @throws MODE_INVALID, REQUEST_INVALID */
-export function modeIn({ body }: FastifyRequest): RegistryMode {
-  const { mode } = checkBody<{ mode: string }>(body, MODE_BODY);
+/** @throws MODE_INVALID */
+export function modeIn(mode: string): RegistryMode {
   const known = REGISTRY_MODES.find((one) => one === mode.toUpperCase());
   if (known !== undefined) return known;
   throw new RobustError('MODE_INVALID', `this registry has no mode ${JSON.stringify(mode.slice(0, 50))}`, {

@@ -1,3 +1,4 @@
+import type { RequestChecks } from '../../admin/check-requests.ts';
 import { jsonContent, type RouteDescription, type RouteOptions } from '../../admin/openapi.ts';
 
 const PARAMETERS = {
@@ -24,7 +25,7 @@ const ERROR_SCHEMA = {
 
 type Parameter = keyof typeof PARAMETERS;
 
-interface RegistryRouteDescription extends Pick<RouteDescription, 'summary' | 'body' | 'config'> {
+interface RegistryRouteDescription extends RequestChecks, Pick<RouteDescription, 'summary' | 'config'> {
   readonly query?: readonly Parameter[];
 }
 
@@ -32,7 +33,8 @@ interface RegistryRouteDescription extends Pick<RouteDescription, 'summary' | 'b
 export const PAGING_PARAMETERS: readonly Parameter[] = ['deleted', 'offset', 'limit'];
 
 /** Like `documented`, for the schema registry, whose parameters, responses and errors are Confluent's. */
-export function registryRoute({ summary, query = [], body, config }: RegistryRouteDescription): RouteOptions {
+export function registryRoute({ summary, query = [], config, ...checks }: RegistryRouteDescription): RouteOptions {
+  const { body } = checks;
   const operation = {
     summary,
     tags: ['schema registry'],
@@ -43,5 +45,5 @@ export function registryRoute({ summary, query = [], body, config }: RegistryRou
       default: { description: 'error', content: jsonContent(ERROR_SCHEMA) },
     },
   };
-  return { config: { ...config, operation } };
+  return { config: { ...config, operation, checks } };
 }

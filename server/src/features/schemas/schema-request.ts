@@ -4,15 +4,17 @@ import type { Schema, SchemaRegistry } from '@robustmq/broker-common';
 import type { InternalRegistry } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
+import type { RequestChecks } from '../../admin/check-requests.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { parseCount } from '../../admin/query.ts';
 import { allowChangeOfTopics, allowSubject } from './schema-access.ts';
-import { schemaIn } from './schema-json.ts';
+import { checkSchemaBody, SCHEMA_BODY, type SchemaBody, schemaIn } from './schema-json.ts';
 
 export type Route = {
   Params: { subject: string; version: string; id: string };
   Querystring: Readonly<Record<string, string | undefined>>;
 };
+export type SchemaRoute = Route & { Body: SchemaBody };
 export type Request = FastifyRequest<Route>;
 export type OpenRegistry = () => Promise<InternalRegistry>;
 
@@ -25,13 +27,21 @@ export async function allowChange(request: Request, registry: SchemaRegistry, co
   await allowChangeOfTopics(request, context.storage(), subjects, new Pace(context.clock));
 }
 
+/** For a route whose body is a schema. */
+export function schemaChecks(operation: 'write' | 'describe'): RequestChecks {
+  return {
+    authorize: (request) => allowSubject(request, operation, request.params.subject),
+    body: SCHEMA_BODY,
+    validate: checkSchemaBody,
+  };
+}
+
 /**
  * Parses the schema in the request body. Requires permission on the referenced subjects too, since a response about a
  * schema reveals information about them.
  */
-export function schemaFromRequest(request: Request, operation: 'write' | 'describe'): Schema {
-  allowSubject(request, operation, request.params.subject);
-  const schema = schemaIn(request);
+export function schemaFromRequest(request: FastifyRequest<SchemaRoute>): Schema {
+  const schema = schemaIn(request.body);
   for (const { subject } of schema.references) allowSubject(request, 'describe', subject);
   return schema;
 }

@@ -1,13 +1,17 @@
 /** Schema registry routes for the compatibility level and the mode. */
 import type { InternalCatalog, InternalRegistry } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
+import type { NamedRequest } from '../../admin/check-requests.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { allowSubject } from './schema-access.ts';
-import { CONFIG_BODY, configIn, MODE_BODY, modeIn } from './schema-json.ts';
+import { CONFIG_BODY, type ConfigBody, configIn, MODE_BODY, modeIn } from './schema-json.ts';
 import { registryRoute } from './schema-openapi.ts';
 import { allowChange, isFlagSet, type OpenRegistry, type Request, type Route } from './schema-request.ts';
+
+type ConfigRoute = Route & { Body: ConfigBody };
+type ModeRoute = Route & { Body: { mode: string } };
 
 const NOT_SET = { hint: 'Add ?defaultToGlobal=true to get the effective setting' };
 
@@ -25,9 +29,9 @@ export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: 
     else allowSubject(request, 'describe', subject);
     return configOf(await (await open()).catalog(), subject, isFlagSet(request, 'defaultToGlobal'));
   };
-  const set = async (request: Request): Promise<object> => {
+  const set = async (request: FastifyRequest<ConfigRoute>): Promise<object> => {
     const registry = await openToConfigure(request, open, context);
-    const config = configIn(request);
+    const config = configIn(request.body);
     await registry.configure(request.params.subject, config);
     return config;
   };
@@ -38,21 +42,25 @@ export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: 
     return before;
   };
   app.get<Route>('/config', registryRoute({ summary: 'The default compatibility level' }), show);
-  app.put<Route>('/config', registryRoute({ summary: 'Sets the default compatibility level', body: CONFIG_BODY }), set);
-  app.delete<Route>('/config', registryRoute({ summary: 'Resets the default compatibility level' }), reset);
+  app.put<ConfigRoute>(
+    '/config',
+    registryRoute({ summary: 'Sets the default compatibility level', authorize, body: CONFIG_BODY }),
+    set,
+  );
+  app.delete<Route>('/config', registryRoute({ summary: 'Resets the default compatibility level', authorize }), reset);
   app.get<Route>(
     '/config/:subject',
     registryRoute({ summary: 'The compatibility level of a subject', query: ['defaultToGlobal'] }),
     show,
   );
-  app.put<Route>(
+  app.put<ConfigRoute>(
     '/config/:subject',
-    registryRoute({ summary: 'Sets the compatibility level of a subject', body: CONFIG_BODY }),
+    registryRoute({ summary: 'Sets the compatibility level of a subject', authorize, body: CONFIG_BODY }),
     set,
   );
   app.delete<Route>(
     '/config/:subject',
-    registryRoute({ summary: 'Resets the compatibility level of a subject' }),
+    registryRoute({ summary: 'Resets the compatibility level of a subject', authorize }),
     reset,
   );
 }
@@ -70,9 +78,9 @@ export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: Ad
     else allowSubject(request, 'describe', subject);
     return modeOf(await (await open()).catalog(), subject, isFlagSet(request, 'defaultToGlobal'));
   };
-  const set = async (request: Request): Promise<object> => {
+  const set = async (request: FastifyRequest<ModeRoute>): Promise<object> => {
     const registry = await openToConfigure(request, open, context);
-    const mode = modeIn(request);
+    const mode = modeIn(request.body.mode);
     await registry.setMode(request.params.subject, mode, isFlagSet(request, 'force'));
     return { mode };
   };
@@ -83,29 +91,34 @@ export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: Ad
     return before;
   };
   app.get<Route>('/mode', registryRoute({ summary: 'The default mode' }), show);
-  app.put<Route>('/mode', registryRoute({ summary: 'Sets the default mode', query: ['force'], body: MODE_BODY }), set);
-  app.delete<Route>('/mode', registryRoute({ summary: 'Resets the default mode' }), reset);
+  app.put<ModeRoute>(
+    '/mode',
+    registryRoute({ summary: 'Sets the default mode', authorize, query: ['force'], body: MODE_BODY }),
+    set,
+  );
+  app.delete<Route>('/mode', registryRoute({ summary: 'Resets the default mode', authorize }), reset);
   app.get<Route>(
     '/mode/:subject',
     registryRoute({ summary: 'The mode of a subject', query: ['defaultToGlobal'] }),
     show,
   );
-  app.put<Route>(
+  app.put<ModeRoute>(
     '/mode/:subject',
-    registryRoute({ summary: 'Sets the mode of a subject', query: ['force'], body: MODE_BODY }),
+    registryRoute({ summary: 'Sets the mode of a subject', authorize, query: ['force'], body: MODE_BODY }),
     set,
   );
-  app.delete<Route>('/mode/:subject', registryRoute({ summary: 'Resets the mode of a subject' }), reset);
+  app.delete<Route>('/mode/:subject', registryRoute({ summary: 'Resets the mode of a subject', authorize }), reset);
 }
 
-/**
- * The registry, if the client may change the settings of the path's subject, or the defaults.
- * @throws NOT_AUTHORIZED
- */
-async function openToConfigure(request: Request, open: OpenRegistry, context: AdminContext): Promise<InternalRegistry> {
+function authorize(request: NamedRequest): void {
   const subject: string | undefined = request.params.subject;
   if (subject === undefined) allow(request, 'alter-configs');
   else allowSubject(request, 'alter-configs', subject);
+}
+
+/** The registry, if the client may alter the topics that use the path's subject. @throws NOT_AUTHORIZED */
+async function openToConfigure(request: Request, open: OpenRegistry, context: AdminContext): Promise<InternalRegistry> {
+  const subject: string | undefined = request.params.subject;
   const registry = await open();
   if (subject !== undefined) await allowChange(request, registry, context);
   return registry;

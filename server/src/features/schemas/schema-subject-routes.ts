@@ -4,10 +4,11 @@ import { Pace, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
+import type { NamedRequest } from '../../admin/check-requests.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
 import { allowSubject, visibleAmong } from './schema-access.ts';
-import { importIn, SCHEMA_BODY, type VersionJson, versionIn } from './schema-json.ts';
+import { importIn, type VersionJson, versionIn } from './schema-json.ts';
 import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
 import {
   allowChange,
@@ -19,6 +20,8 @@ import {
   type Request,
   type Route,
   rangeOf,
+  type SchemaRoute,
+  schemaChecks,
   schemaFromRequest,
   scopeOf,
 } from './schema-request.ts';
@@ -126,17 +129,17 @@ export function subjectRoutes(app: FastifyInstance, open: OpenRegistry, { clock 
 
 /** Requests that send a schema but change nothing. */
 export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
-  app.post<Route>(
+  app.post<SchemaRoute>(
     '/subjects/:subject',
     registryRoute({
       summary: 'Looks up the version of this schema',
       query: ['deleted', 'format'],
-      body: SCHEMA_BODY,
-      config: { isUnaudited: true },
+      ...schemaChecks('describe'),
+      config: { isReadOnly: true },
     }),
     async (request) => {
       const { subject } = request.params;
-      const schema = schemaFromRequest(request, 'describe');
+      const schema = schemaFromRequest(request);
       const registry = await open();
       return await versionJson(
         request,
@@ -147,9 +150,9 @@ export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
     },
   );
 
-  const test = async (request: FastifyRequest<Route & { Params: { version?: string } }>) => {
+  const test = async (request: FastifyRequest<SchemaRoute & { Params: { version?: string } }>) => {
     const { subject, version } = request.params;
-    const schema = schemaFromRequest(request, 'describe');
+    const schema = schemaFromRequest(request);
     const registry = await open();
     const messages = await registry
       .conflicts(subject, schema, version === undefined ? undefined : versionIn(version), request.client)
@@ -160,23 +163,23 @@ export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
       });
     return { is_compatible: messages.length === 0, ...(isFlagSet(request, 'verbose') && { messages }) };
   };
-  app.post<Route>(
+  app.post<SchemaRoute>(
     '/compatibility/subjects/:subject/versions',
     registryRoute({
       summary: 'Whether the schema could be the next version',
       query: ['verbose'],
-      body: SCHEMA_BODY,
-      config: { isUnaudited: true },
+      ...schemaChecks('describe'),
+      config: { isReadOnly: true },
     }),
     test,
   );
-  app.post<Route>(
+  app.post<SchemaRoute>(
     '/compatibility/subjects/:subject/versions/:version',
     registryRoute({
       summary: 'Whether the schema is compatible with this version',
       query: ['verbose'],
-      body: SCHEMA_BODY,
-      config: { isUnaudited: true },
+      ...schemaChecks('describe'),
+      config: { isReadOnly: true },
     }),
     test,
   );
@@ -184,17 +187,17 @@ export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
 
 export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   // audited only when a version is added, because serializers register the same schema at every start
-  app.post<Route>(
+  app.post<SchemaRoute>(
     '/subjects/:subject/versions',
     registryRoute({
       summary: 'Registers a schema, if it is compatible, and returns its id',
       query: ['normalize'],
-      body: SCHEMA_BODY,
+      ...schemaChecks('write'),
       config: { isUnaudited: true },
     }),
     async (request) => {
       const { subject } = request.params;
-      const schema = schemaFromRequest(request, 'write');
+      const schema = schemaFromRequest(request);
       const registry = await open();
       let isNew = false;
       const beforeAdding = (): Promise<void> => {
@@ -202,7 +205,7 @@ export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: 
         return allowChange(request, registry, context);
       };
       const { client } = request;
-      const imported = importIn(request);
+      const imported = importIn(request.body);
       if (imported !== undefined) {
         // all subjects share the ids, so an import decides how other topics' records are read
         allow(request, 'alter-configs');
@@ -218,21 +221,21 @@ export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: 
     },
   );
 
+  const authorize = (request: NamedRequest): void => allowSubject(request, 'delete', request.params.subject);
   const remove = async (request: Request, which: () => number | 'latest' | 'all'): Promise<number[]> => {
     const { subject } = request.params;
-    allowSubject(request, 'delete', subject);
     const registry = await open();
     await allowChange(request, registry, context);
     return await registry.delete(subject, which(), isFlagSet(request, 'permanent'));
   };
   app.delete<Route>(
     '/subjects/:subject',
-    registryRoute({ summary: 'Deletes all versions of a subject', query: ['permanent'] }),
+    registryRoute({ summary: 'Deletes all versions of a subject', query: ['permanent'], authorize }),
     (request) => remove(request, () => 'all'),
   );
   app.delete<Route>(
     '/subjects/:subject/versions/:version',
-    registryRoute({ summary: 'Deletes one version', query: ['permanent'] }),
+    registryRoute({ summary: 'Deletes one version', query: ['permanent'], authorize }),
     async (request) => {
       const [version] = await remove(request, () => versionIn(request.params.version));
       return version;

@@ -9,7 +9,6 @@ import {
 import { errorMessage, type SessionDetails } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import { type NodeResponses, withAbsentCoordinators } from '../../admin/node-reports.ts';
@@ -112,16 +111,16 @@ export function sessionRoutes(app: FastifyInstance, context: AdminContext): void
     },
   );
 
-  app.post(
+  app.post<{ Body: { clientIds: string[] } }>(
     `${SESSIONS}/delete`,
     documented({
       summary: 'Deletes persistent MQTT sessions, disconnects their clients, and publishes their pending wills',
+      authorize: (request) => allow(request, 'alter'),
       body: DELETION,
       responses: { 200: 'the client ids whose session was deleted, and those that failed', 400: 'error' },
     }),
     async (request): Promise<SessionDeletionJson> => {
-      allow(request, 'alter');
-      const { clientIds } = checkBody<{ clientIds: string[] }>(request.body, DELETION);
+      const { clientIds } = request.body;
       const { answers, ...silent } = complete(await reports.all(deleteOwnSessions, [...new Set(clientIds)]));
       const deleted = answers.flatMap(({ answer }) => answer.deleted).sort();
       const failed = answers.flatMap(({ answer }) => answer.failed);

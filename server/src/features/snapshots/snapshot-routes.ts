@@ -4,7 +4,6 @@ import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import type { ErrorBody } from '../../admin/errors.ts';
 import { documented } from '../../admin/openapi.ts';
@@ -47,20 +46,18 @@ export const feature: NodeFeature = (app, context, parts) => {
 };
 
 function snapshotRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.post(
+  app.post<{ Body: { name?: string; full?: boolean; progress?: boolean } | undefined }>(
     SNAPSHOTS,
     documented({
       summary: 'Takes a snapshot to the configured location; disconnecting cancels it',
+      // requires the same permission as managing users, since anyone who has that can already make themselves an admin
+      authorize: (request) => allow(request, 'alter'),
       body: CREATE_SNAPSHOT,
+      isBodyOptional: true,
       responses: { 200: 'with progress: one JSON object per line', 201: 'the snapshot', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      // requires the same permission as managing users, since anyone who has that can already make themselves an admin
-      allow(request, 'alter');
-      const body = checkBody<{ name?: string; full?: boolean; progress?: boolean }>(
-        request.body ?? {},
-        CREATE_SNAPSHOT,
-      );
+      const body = request.body ?? {};
       const snapshots = context.services.get(NodeSnapshots);
       const takeOptions = {
         name: body.name,

@@ -97,7 +97,7 @@ function catalogTableRoutes(app: FastifyInstance, context: AdminContext): void {
     `${TABLE_PATH}/metrics`,
     catalogRoute("accepts and discards a reader's scan report", {
       responses: { 204: 'accepted', 404: 'error' },
-      config: { isUnaudited: true },
+      config: { isReadOnly: true },
     }),
     async (request, reply) => {
       findLoadable(request, context, 'read');

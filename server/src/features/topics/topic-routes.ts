@@ -12,7 +12,6 @@ import { topicOverrides } from '@robustmq/core/config';
 import { holdOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
-import { checkBody } from '../../admin/bodies.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { documented } from '../../admin/openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from '../../admin/paths.ts';
@@ -112,7 +111,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post<WithWarnings>(
+  app.post<WithWarnings & { Body: CreateBody }>(
     TOPICS,
     documented({
       summary: 'Creates a topic',
@@ -121,7 +120,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       responses: { 201: 'the topic', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      const { name, settings, validateOnly } = checkBody<CreateBody>(request.body, CREATE_TOPIC);
+      const { name, settings, validateOnly } = request.body;
       allow(request, 'create', name);
       for (const extension of context.topicExtensions) await extension.check?.(request, name, settings ?? {});
       const topic = await context.storage().createTopic(name, {
@@ -159,17 +158,17 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.patch<ByName & WithWarnings>(
+  app.patch<ByName & WithWarnings & { Body: AlterBody }>(
     `${TOPICS}/:name`,
     documented({
       summary: 'Changes settings of a topic; null resets one',
       query: WARNINGS_QUERY,
+      authorize: (request) => allow(request, 'alter', request.params.name),
       body: ALTER_TOPIC,
       responses: { 200: 'the topic', 400: 'error', 404: 'error' },
     }),
     async (request) => {
-      const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
-      allow(request, 'alter', request.params.name);
+      const { settings = {}, ...options } = request.body;
       for (const extension of context.topicExtensions) await extension.check?.(request, request.params.name, settings);
       const changes = withDeadLetterAuthor(request, context, settings);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
@@ -181,12 +180,11 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     `${TOPICS}/:name/recover`,
     documented({
       summary: 'Abandons records that cannot be recovered',
+      authorize: (request) => allow(request, 'alter', request.params.name),
       body: RECOVER_TOPIC,
       responses: { 200: 'the abandoned offsets', 404: 'error' },
     }),
     async (request) => {
-      checkBody(request.body, RECOVER_TOPIC);
-      allow(request, 'alter', request.params.name);
       return { lost: await context.storage().acceptLosses(request.params.name) };
     },
   );
@@ -201,11 +199,11 @@ function deleteRoute(app: FastifyInstance, { storage, topicExtensions }: AdminCo
     documented({
       summary: 'Deletes a topic',
       query: Object.assign({}, ...topicExtensions.map(({ deleteQuery }) => deleteQuery)),
+      authorize: (request) => allow(request, 'delete', request.params.name),
       responses: { 200: 'deleted; its copies that are kept or being dropped', 204: 'deleted', 404: 'error' },
     }),
     async (request, reply) => {
       const { name } = request.params;
-      allow(request, 'delete', name);
       let remove: DeleteTopic = async (options) => void (await storage().deleteTopic(name, options));
       for (const { delete: wrap } of topicExtensions) {
         const next = remove;
