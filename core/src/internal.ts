@@ -72,6 +72,7 @@ export { followWalEnd, type WalEndContext } from './cluster/wal-end.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from './config/insecure-schema.ts';
 export { redactUrl, SECRET_MASK } from './config/redact-url.ts';
+export { hasReference, isReference } from './config/references.ts';
 export { INSTANCE_NAME } from './config/schema.ts';
 export type { SourceConfig } from './config/sources-schema.ts';
 export { findUnusableSettings } from './config/unusable.ts';

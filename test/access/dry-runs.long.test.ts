@@ -55,13 +55,13 @@ test('every changing route honors validateOnly or refuses it, and nothing change
     const refusal = /^400 .*validateOnly/;
     const withValue = (validateOnly, options) => send(method, path, { ...body, validateOnly }, options);
     for (const value of [true, 'true'])
-      expect.soft(await withValue(value), route).toMatch(WITH_DRY_RUN.includes(route) ? /^200 / : refusal);
-    for (const value of ['please', {}]) expect.soft(await withValue(value), route).toMatch(refusal);
+      expect(await withValue(value), route).toMatch(WITH_DRY_RUN.includes(route) ? /^200 / : refusal);
+    for (const value of ['please', {}]) expect(await withValue(value), route).toMatch(refusal);
     for (const query of ['validateOnly', 'validateOnly=true', 'validate_only=1'])
-      expect.soft(await send(method, `${path}${path.includes('?') ? '&' : '?'}${query}`, body), route).toMatch(refusal);
+      expect(await send(method, `${path}${path.includes('?') ? '&' : '?'}${query}`, body), route).toMatch(refusal);
     for (const type of ['text/plain', 'application/x-www-form-urlencoded', ''])
-      expect.soft(await withValue(true, { type }), `${route} as ${type}`).toMatch(/^(400|415) /);
-    expect.soft(await row.effect?.(attempt), `the effect of ${route}`).toBeFalsy();
+      expect(await withValue(true, { type }), `${route} as ${type}`).toMatch(/^(400|415) /);
+    expect(await row.effect?.(attempt), `the effect of ${route}`).toBeFalsy();
   }
   expect(await auditedChanges()).toEqual([]);
 }, 240_000);

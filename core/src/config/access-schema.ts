@@ -61,7 +61,7 @@ export const ACCESS_SCHEMA: JsonSchema = {
       minLength: 1,
       secret: true,
       description:
-        'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left',
+        'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left, or when its password was an unexpanded variable',
     },
     auditFile: {
       type: 'string',

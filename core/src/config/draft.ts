@@ -39,6 +39,8 @@ export class Draft {
   readonly expansions: Expansion[] = [];
   /** @internal The paths of values that consist only of `$NAME`, where that variable is set. */
   readonly unbraced: Path[] = [];
+  /** @internal See `unexpandedForms`. */
+  readonly unexpandedAdminPasswords: string[] = [];
   /** @internal */
   readonly pluginVariables: PluginVariable[] = [];
   /** The origins of values and of their keys, indexed by {@link pointer}. */

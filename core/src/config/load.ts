@@ -27,7 +27,7 @@ import { snapshotIssues, snapshotsOf } from './snapshots.ts';
 import { sourceIssues, sourcesOf } from './sources-schema.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
-import { expandVariables, variableWarnings, withVariableIssues } from './variables.ts';
+import { expandVariables, unexpandedForms, variableWarnings, withVariableIssues } from './variables.ts';
 
 export interface LoadConfigOptions {
   readonly file?: string | undefined;
@@ -57,6 +57,7 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
   const file = options.file === undefined ? undefined : resolve(options.cwd, options.file);
   const shown = file === undefined ? '' : relativeIfInside(relative(options.cwd, file), file);
   const draft = file === undefined ? new Draft() : await readConfigFile(file, shown);
+  draft.unexpandedAdminPasswords.push(...unexpandedForms(draft.get(['access', 'adminPassword']), options.env));
   applyEnv(draft, options.env);
   for (const set of options.sets ?? []) applySet(draft, set);
   if (options.data !== undefined) applyFlag(draft, `--data ${options.data}`, ['data'], options.data);

@@ -118,7 +118,7 @@ function normalizeChoice(choice: string): string {
     .join(',');
 }
 
-function resolveRef(root: JsonSchema, ref: string): unknown {
+export function resolveRef(root: JsonSchema, ref: string): unknown {
   let at: unknown = root;
   for (const step of ref.slice(2).split('/'))
     at = isObject(at) ? at[step.replaceAll('~1', '/').replaceAll('~0', '~')] : undefined;

@@ -23,6 +23,12 @@ const NAME_AND_DEFAULT = /^([A-Za-z_][A-Za-z0-9_]*)(?::-(.*))?$/;
 const SECRET_NAME = /passw|passphrase|secret|credential|(token|key|pass|pwd?)$/i;
 const URL_WITH_SECRET = /:\/\/.*[@?]/s;
 
+const USUAL_NAMES = ['', 'ROBUST_', 'ROBUSTMQ_', 'MQ_', 'BROKER_'].flatMap((prefix) =>
+  ['PASSWORD', 'ADMIN_PASSWORD', 'ADMIN_PASS', 'ADMIN_PW'].map((name) => prefix + name),
+);
+const MAX_GUESSED_NAMES = 50;
+const MAX_VARIED_NAMES = 6;
+
 /**
  * Expands the values that came from the file. It runs after parsing, so a variable cannot change the structure of the
  * configuration; the schema later turns text into numbers and booleans. A reference that cannot be expanded stays as
@@ -77,6 +83,21 @@ export function withVariableIssues(draft: Draft, issues: readonly ConfigIssue[])
   return [...unexpanded, ...issues.filter((issue) => !unexpanded.some(({ path }) => path === issue.path))];
 }
 
+/**
+ * The texts that 0.1.1 and earlier may have used as the admin's password: `written` with any of its variables missing,
+ * and references to the variables that may have been meant for it.
+ */
+export function unexpandedForms(written: Json | undefined, env: Environment): string[] {
+  const likely = Object.keys(env).filter((name) => /pass|pw$|secret|admin/i.test(name));
+  const guesses = [...USUAL_NAMES, ...likely.slice(0, MAX_GUESSED_NAMES)].map((name) => `\${${name}}`);
+  if (typeof written !== 'string') return guesses;
+  const names = [...new Set(expand([], written, {}).names)].slice(0, MAX_VARIED_NAMES);
+  let environments = [env];
+  for (const name of names) environments = environments.flatMap((one) => [one, { ...one, [name]: undefined }]);
+  const otherDialects = names.flatMap((name) => [`\${${name}}`, `$${name}`, `$(${name})`]);
+  return [written, ...environments.map((one) => expand([], written, one).value), ...otherDialects, ...guesses];
+}
+
 export function isReferenced(draft: Draft, name: string): boolean {
   return draft.expansions.some(({ names }) => names.includes(name));
 }
@@ -107,7 +128,7 @@ function secretsOf(draft: Draft): Expansion[] {
   return draft.expansions.filter(({ isSecret }) => isSecret);
 }
 
-function childrenOf(value: Json): [string | number, Json][] {
+export function childrenOf(value: Json): [string | number, Json][] {
   if (Array.isArray(value)) return [...value.entries()];
   return isObject(value) ? Object.entries(value) : [];
 }

@@ -2,5 +2,7 @@
 
 export type { NameClash } from '../config/config.ts';
 export { isObject } from '../config/draft.ts';
+export { failOn } from '../config/issue.ts';
 export { checkedEngine } from '../config/load-plugins.ts';
 export { applySet } from '../config/overrides.ts';
+export { findUnexpandedSecrets, unexpandedAdminPasswords } from '../config/unexpanded-secrets.ts';

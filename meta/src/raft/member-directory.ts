@@ -26,7 +26,7 @@ import {
   type RestoreCheck,
   RobustError,
 } from '@robustmq/core';
-import { openDirectoryMarker, openFile } from '@robustmq/core/internal';
+import { hasReference, openDirectoryMarker, openFile } from '@robustmq/core/internal';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';
@@ -238,6 +238,10 @@ export async function readToken(file: string): Promise<string> {
   } catch (cause) {
     throw new RobustError('TOKEN_INVALID', `the token file ${file} cannot be read`, { hint, cause });
   }
+  if (hasReference(token))
+    throw new RobustError('TOKEN_INVALID', `the token in ${file} contains an unexpanded reference to a variable`, {
+      hint: `${hint}. If the cluster already uses this token, stop all nodes, and also write the new one to raft/TOKEN in each data directory`,
+    });
   if (token.length < MIN_TOKEN_LENGTH)
     throw new RobustError('TOKEN_INVALID', `the token in ${file} has only ${token.length} characters`, { hint });
   return token;

@@ -1,4 +1,5 @@
 import { type Access, certifiedName } from '@robustmq/broker-common';
+import { isUnexpandedPassword, UNEXPANDED_PASSWORD } from '@robustmq/broker-common/internal';
 import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { ICEBERG } from '../features/tables/paths.ts';
@@ -81,7 +82,12 @@ function certificateOf({ socket }: FastifyRequest): { certificate?: string } {
 
 function authenticationError(request: FastifyRequest, reply: FastifyReply): RobustError {
   reply.header('www-authenticate', 'Basic realm="RobustMQ", charset="UTF-8"');
-  if (credentialsIn(authorizationOf(request)).token !== undefined)
+  const { user = '', password = '', token } = credentialsIn(authorizationOf(request));
+  if (isUnexpandedPassword(user, password))
+    return new RobustError('NOT_AUTHENTICATED', UNEXPANDED_PASSWORD, {
+      hint: 'If it was the password of admin, restart one node with access.adminPassword set, and log in with that',
+    });
+  if (token !== undefined)
     return new RobustError('NOT_AUTHENTICATED', 'the token was rejected', {
       hint: 'It may have expired. If access.tokens is configured, the node logs the reason',
     });

@@ -2,13 +2,15 @@
 import { filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
 import { type Config, type ConfigIssue, describeIssue, dotted, type Path } from '@robustmq/core/config';
 import { findUnusableSettings, resolveSettings, unreachedTierWarnings } from '@robustmq/core/internal';
+import { findUnexpandedSecrets } from '@robustmq/core/internal/config';
 import { ruleProblem } from '../features/access/rule-problem.ts';
 import { ruleUserWarning } from '../features/access/rule-user.ts';
 import { MemoryPlan } from '../memory/memory-plan.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
-  const issues = findUnusableSettings(config);
+  const secrets = findUnexpandedSecrets(config);
+  const issues = findUnusableSettings(config).filter((issue) => !secrets.some(({ path }) => path === issue.path));
   // a rule with an unset variable is reported once, with that cause
   const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
   const more = [...accessRuleIssues(config), ...mappingIssues(config), ...fatalIssues(config)];
@@ -74,7 +76,7 @@ function mappingIssues(config: Config): ConfigIssue[] {
 
 /** The issues with which a node refuses to start. */
 export function fatalIssues(config: Config): ConfigIssue[] {
-  return [...bridgeIssues(config), ...presenceIssues(config)];
+  return [...findUnexpandedSecrets(config), ...bridgeIssues(config), ...presenceIssues(config)];
 }
 
 /** Two brokers would both write the presence topic, and each would report the other's clients as disconnected. */

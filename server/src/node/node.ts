@@ -1,5 +1,6 @@
-import { type Config, ConfigError } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/config';
 import { founderOf, loadClusterTime, waitForClusterTime } from '@robustmq/core/internal';
+import { failOn, findUnexpandedSecrets } from '@robustmq/core/internal/config';
 import { AddedEngines, refuseNameClash } from '../features/engines/added-engines.ts';
 import { EngineChanges } from '../features/engines/engine-changes.ts';
 import { followAddedEngines } from '../features/engines/rows.ts';
@@ -29,7 +30,7 @@ export async function startNode(
   config: Config,
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
-  refuseFatalIssues(config);
+  failOn(fatalIssues(config));
   const parts = new NodeParts(config, world);
   const { signal, expedite, shutdown } = parts;
   const abortPendingWork = (): void => expedite.abort();
@@ -45,11 +46,6 @@ export async function startNode(
     await shutdown.drain(shutdown.closeAll());
     throw error;
   }
-}
-
-function refuseFatalIssues(config: Config): void {
-  const [fatalIssue] = fatalIssues(config);
-  if (fatalIssue !== undefined) throw new ConfigError([fatalIssue]);
 }
 
 async function start(parts: NodeParts): Promise<RunningNode> {
@@ -85,7 +81,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const config = await steps.run('the owners of instances', () => settleClashes(parts.config));
   parts.config = config;
   for (const warning of clashWarnings(config)) logger.warn({}, warning);
-  refuseFatalIssues(config);
+  failOn(fatalIssues(config));
   refuseNameClash(config, rows.current);
   // a cluster on etcd gets no default journal: it may have only two nodes, and a majority of two tolerates no failure
   const journal = parts.member === undefined ? undefined : await journalOf(config);
@@ -121,6 +117,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   const reloadRules = (now: Config): readonly string[] => {
+    failOn(findUnexpandedSecrets(now));
     const effective = withClusterDefaults(now);
     const needRestart = reload(config, { ...effective, policy: added.policyOf(effective) }, storage);
     added.configure(effective);
@@ -144,6 +141,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     reloadWithEngines: (given) =>
       engines.exclusively(async () => {
         const now = await settleClashes(given);
+        failOn(findUnexpandedSecrets(now));
         const isApplied = await added.reloadEngines(withClusterDefaults(now));
         return [...(isApplied ? [] : ['engines']), ...reloadRules(now).filter((name) => name !== 'engines')];
       }),

@@ -33,6 +33,7 @@ import {
   userCodec,
 } from './rows.ts';
 import { checkRule, hasExclusion, type Rule, RuleBook } from './rules.ts';
+import { isUnexpandedPassword, UNEXPANDED_PASSWORD } from './unexpanded-password.ts';
 import {
   type ImportedUser,
   type ImportOptions,
@@ -40,7 +41,7 @@ import {
   planUserImport,
   type UserImportResult,
 } from './user-import.ts';
-import { keysOfPassword } from './user-keys.ts';
+import { isPasswordUnchanged, keysOfPassword } from './user-keys.ts';
 import { checkUserName, isUserName } from './user-name.ts';
 
 const CHANGE_DEBOUNCE_MS = 200;
@@ -224,6 +225,8 @@ export class AccessStore {
   async setUser(name: string, change: UserChange): Promise<void> {
     const { role, password, passwordHash: newHash, exists } = change;
     checkUserName(name);
+    if (isUnexpandedPassword(name, password ?? '', this.#options.settings.adminPassword))
+      throw new RobustError('USER_INVALID', UNEXPANDED_PASSWORD, { hint: "Send the variable's value" });
     if (newHash) {
       const problem = passwordHashProblem(newHash);
       if (problem !== undefined) throw new RobustError('USER_INVALID', problem);
@@ -252,6 +255,25 @@ export class AccessStore {
         ...(attributes && { attributes }),
       };
     });
+  }
+
+  /** Removes the password that the user had in `seen`. The user admin gets the configured one, if there is one. */
+  async revokePassword(name: string, seen: UserRow): Promise<void> {
+    const { settings, logger } = this.#options;
+    const password = name === 'admin' ? settings.adminPassword : undefined;
+    const replacement =
+      password === undefined
+        ? ({ keys: {}, isPasswordRevoked: true } as const)
+        : { keys: await keysOfPassword(password) };
+    await this.#requireOpen(this.#users).change(name, (now) =>
+      now !== undefined && isPasswordUnchanged(now, seen)
+        ? { role: now.role, ...replacement, ...(now.attributes && { attributes: now.attributes }) }
+        : now,
+    );
+    const remedy = name === 'admin' ? 'restart one node with access.adminPassword set' : 'run robust-server user alter';
+    const outcome =
+      password === undefined ? `revoked. To set a new one, ${remedy}` : 'replaced by access.adminPassword';
+    logger.warn({ user: name }, `${UNEXPANDED_PASSWORD}, and was ${outcome}`);
   }
 
   async importUsers(users: readonly ImportedUser[], options: ImportOptions): Promise<UserImportResult[]> {

@@ -21,6 +21,7 @@ import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
+import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
 import type { ImportedUser, ImportOptions, UserImportResult } from './user-import.ts';
@@ -44,6 +45,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
       externals,
       mayConnect: (principal) => this.wouldAllow(principal, 'connect', { type: 'cluster' }),
     });
+    this.services.set(PasswordRevocations, this.#logins.revocations);
   }
 
   /** Loads users, rules and quotas. Before this there are no users, and only the rules from the settings apply. */

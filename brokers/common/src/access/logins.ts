@@ -5,6 +5,7 @@ import type { AccessStore, KnownPrincipal } from './access-store.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { PasswordChecks } from './password-checks.ts';
+import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import { isPasswordUnchanged } from './user-keys.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
@@ -18,6 +19,7 @@ export interface LoginsOptions {
 
 /** Authenticates clients by password, certificate, token or hook, and audits their logins. */
 export class Logins {
+  readonly revocations: PasswordRevocations;
   readonly #options: AccessOptions;
   readonly #store: AccessStore;
   readonly #isAllowedToConnect: LoginsOptions['mayConnect'];
@@ -33,6 +35,7 @@ export class Logins {
     this.#externals = externals;
     this.#isAllowedToConnect = mayConnect;
     this.#failedLogins = new FailedLogins(access.clock);
+    this.revocations = new PasswordRevocations(store, access);
     this.#passwords = new PasswordChecks(store, access.clock);
   }
 
@@ -88,6 +91,8 @@ export class Logins {
     }
     const before = this.#store.user(user);
     const isRight = await this.#passwords.verify(user, password);
+    if (isRight && before && (await this.revocations.revokeIfUnexpanded(user, before, password)))
+      return this.#refuse(host);
     // the password may have changed while it was checked
     return this.#completeLogin(login, isRight && isPasswordUnchanged(this.#store.user(user), before));
   }

@@ -34,6 +34,8 @@ export interface UserRow {
   readonly passwordHash?: PasswordHash;
   /** Earlier releases ignore this field, and drop it when they change the user. */
   readonly attributes?: UserAttributes;
+  /** @internal The password was an unexpanded reference, and was removed. Any change of the user clears this. */
+  readonly isPasswordRevoked?: true;
 }
 
 /** JSON values that a broker's management API keeps with a user, by broker name. Only AMQP's tags affect access. */
@@ -45,9 +47,10 @@ interface StoredUser {
   readonly keys: Readonly<Record<string, readonly [salt: string, iterations: number, stored: string, server: string]>>;
   readonly passwordHash?: PasswordHash;
   readonly attributes?: UserAttributes;
+  readonly isPasswordRevoked?: true;
 }
 
-const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash, attributes }) => {
+const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash, attributes, isPasswordRevoked }) => {
   if (!isOneOf(ROLES, role) || typeof keys !== 'object' || keys === null) throw new Error('a field is missing');
   // the cast is safe because `encode` below wrote the row
   return {
@@ -55,6 +58,7 @@ const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys, passwordHash, att
     keys,
     ...(passwordHash !== undefined && { passwordHash }),
     ...(attributes !== undefined && { attributes }),
+    ...(isPasswordRevoked === true && { isPasswordRevoked }),
   } as StoredUser;
 });
 

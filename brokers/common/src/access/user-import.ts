@@ -2,6 +2,7 @@
 import type { Role } from '@robustmq/core';
 import { isSameHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
 import type { UserRow } from './rows.ts';
+import { isUnexpandedPassword, UNEXPANDED_PASSWORD } from './unexpanded-password.ts';
 import { hasPassword, isPasswordOf, keysOfPassword } from './user-keys.ts';
 import { isUserName, USER_NAME_HINT } from './user-name.ts';
 
@@ -57,6 +58,7 @@ export async function importedRow(user: ImportedUser, replaced: UserRow | undefi
 
 function problemOf({ name, password, passwordHash }: ImportedUser): string | undefined {
   if (!isUserName(name)) return `the name is not valid. ${USER_NAME_HINT}`;
+  if (isUnexpandedPassword(name, password ?? '')) return UNEXPANDED_PASSWORD;
   if (passwordHash === undefined) return undefined;
   return password === undefined ? passwordHashProblem(passwordHash) : 'it has both a password and a hash';
 }

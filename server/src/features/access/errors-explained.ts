@@ -17,7 +17,7 @@ export const ERRORS: Explanations = {
     todo: 'Check the service. The warning clears as soon as the service responds to a login.',
   },
   NO_ADMIN: {
-    means: 'The node requires logins, and no user has the role admin.',
+    means: 'The node requires logins, and no user has the role admin, or only users whose password was revoked.',
     todo: 'Restart one node with access.adminPassword set. It creates the user admin with that password.',
   },
   AUDIT_FILE_FAILING: {
@@ -41,8 +41,8 @@ export const ERRORS: Explanations = {
     todo: 'Choose another name, or change the existing user with `robust-server user alter`.',
   },
   USER_INVALID: {
-    means: 'The user name is not valid.',
-    todo: 'Use 1 to 200 characters without commas or *. The name anonymous is reserved.',
+    means: 'The user name is not valid, or the password is an unexpanded reference to a variable.',
+    todo: 'Use a name of 1 to 200 characters without commas or *. The name anonymous is reserved.',
   },
   QUOTA_INVALID: {
     means: 'A quota is not valid.',

@@ -1,15 +1,21 @@
 import type { Access } from '@robustmq/broker-common';
-import { newPassword } from '@robustmq/broker-common/internal';
+import { newPassword, PasswordRevocations } from '@robustmq/broker-common/internal';
 import type { Config } from '@robustmq/core/config';
+import { servicesOf } from '@robustmq/core/internal';
+import { unexpandedAdminPasswords } from '@robustmq/core/internal/config';
 import type { Problem } from '../../node/readiness.ts';
 
 /**
  * Creates the user `admin` at the first start that requires logins. With `access.adminPassword` it also restores that
- * user when no admin is left.
+ * user when no admin is left, or when its password was an unexpanded reference.
  * @returns the password, if it was generated
  */
 export async function makeFirstAdmin(access: Access, config: Config): Promise<string | undefined> {
   const { anonymous, adminPassword } = config.access;
+  const revocations = revocationsOf(access);
+  await revocations?.checkAdmin(unexpandedAdminPasswords(config));
+  if (adminPassword !== undefined && revocations?.isRevoked('admin'))
+    await access.setUser('admin', { password: adminPassword });
   const isFirst = anonymous !== 'admin' && access.users().next().done === true;
   if (!isFirst && !(adminPassword !== undefined && lacksAdmin(access, config))) return undefined;
   const password = adminPassword ?? newPassword();
@@ -24,7 +30,7 @@ export function watchAdmins(access: Access, config: Config): () => readonly Prob
     isLacking = undefined;
   });
   const detail =
-    'no user has the role admin: restart a node with access.adminPassword set, which creates the user admin';
+    'no user has the role admin, or its password was revoked: restart a node with access.adminPassword set, which creates the user admin';
   return () => {
     isLacking ??= lacksAdmin(access, config);
     return isLacking ? [{ code: 'NO_ADMIN', where: 'access', detail }] : [];
@@ -34,6 +40,11 @@ export function watchAdmins(access: Access, config: Config): () => readonly Prob
 function lacksAdmin(access: Access, { access: { anonymous, external, tokens, hook } }: Config): boolean {
   // these can grant the admin role to clients that are not stored users
   if (anonymous === 'admin' || external === 'admin' || tokens !== undefined || hook !== undefined) return false;
-  for (const { role } of access.users()) if (role === 'admin') return false;
+  for (const { name, role } of access.users())
+    if (role === 'admin' && !revocationsOf(access)?.isRevoked(name)) return false;
   return true;
+}
+
+function revocationsOf(access: Access): PasswordRevocations | undefined {
+  return servicesOf(access).find(PasswordRevocations);
 }

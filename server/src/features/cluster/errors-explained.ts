@@ -21,7 +21,8 @@ export const ERRORS: Explanations = {
     todo: 'The message says which. The address is `meta.host` and `meta.port` of any member; each has the token in its data directory, in `raft/TOKEN`. A node that has lost its disk cannot reuse its id: run `cluster remove ID --machine-is-off`, and join without `node.id`.',
   },
   TOKEN_INVALID: {
-    means: 'The file given with `--token-file` cannot be read, or the token in it is too short.',
+    means:
+      'The file given with `--token-file` cannot be read, or the token in it is too short or an unexpanded variable.',
     todo: 'Use a token of at least 16 characters, the same on all nodes of the cluster.',
   },
   MEMBER_REMOVED: {

@@ -1,0 +1,87 @@
+import type { JsonSchema } from '../plugin/schema.ts';
+import type { Config } from './config.ts';
+import { type Draft, dotted, isObject, type Path, type Problem, pointer } from './draft.ts';
+import type { ConfigIssue } from './issue.ts';
+import { SECRET_MASK } from './redact-url.ts';
+import { hasReference, isReference } from './references.ts';
+import { CORE_SCHEMA } from './schema.ts';
+import { resolveRef } from './typed-values.ts';
+import { childrenOf } from './variables.ts';
+
+/** For plug-ins that do not mark their secrets. It excludes names such as `routingKey` and `passwordFile`. */
+const SECRET_SETTING =
+  /(password|passwd|passphrase|^pass|secret|token|authorization|(api|access|secret|private|account|signing|encryption)[-_]?key)s?$/i;
+const URL_CREDENTIALS = /:\/\/([^/]*)@|[?&][\w-]*(?:key|token|secret|password|sig|signature)=([^&]*)/gi;
+
+const NOT_EXPANDED: Problem = {
+  message: 'the secret contains a reference to a variable, which was not expanded',
+  hint: `Give the secret itself. Only the file expands \${NAME}; there, $\${NAME} keeps the text`,
+};
+
+/** The secrets that contain a reference in place of a value. Only commands that run no node may ignore them. */
+export function findUnexpandedSecrets({ draft, engines, engineTemplates = [], brokers }: Config): ConfigIssue[] {
+  const plugins = { engines, engineTemplates, brokers };
+  const sections = Object.keys(draft.root).filter((key) => !key.startsWith('x-') && !Object.hasOwn(plugins, key));
+  return [
+    ...sections.flatMap((key) => issuesBelow(draft, [], CORE_SCHEMA, [key])),
+    ...Object.entries(plugins).flatMap(([section, instances]) =>
+      instances.flatMap(({ name, definition }) => issuesBelow(draft, [section, name], definition.configSchema, [])),
+    ),
+  ];
+}
+
+/** The texts that an earlier release may have stored as the password of `admin`. */
+export function unexpandedAdminPasswords({ draft }: Config): readonly string[] {
+  return draft.unexpandedAdminPasswords;
+}
+
+/** `schema` describes the value at `base`, and `inner` is relative to it. */
+function issuesBelow(draft: Draft, base: Path, schema: JsonSchema, inner: Path): ConfigIssue[] {
+  const path = [...base, ...inner];
+  const value = draft.get(path) ?? null;
+  if (typeof value !== 'string')
+    return childrenOf(value).flatMap(([step]) => issuesBelow(draft, base, schema, [...inner, step]));
+  if (!value.includes('$')) return [];
+  const name = inner.findLast((step) => typeof step === 'string') ?? '';
+  const isSecret = SECRET_SETTING.test(name) || isMarkedSecret(schema, schema, inner);
+  const problem = problemOf(draft, path, [...(isSecret ? [value] : []), ...credentialsIn(value)]);
+  if (problem === undefined) return [];
+  const given = draft.origin(path);
+  const origin = given.kind === 'flag' ? { ...given, text: given.text.replace(/=.*/s, `=${SECRET_MASK}`) } : given;
+  return [{ code: 'CONFIG_VALUE', origin, path: dotted(path), ...problem }];
+}
+
+/** Whether any branch of the schema marks the value at `path`, or one of its parents. */
+function isMarkedSecret(root: JsonSchema, schema: unknown, path: Path, depth = 0): boolean {
+  if (!isObject(schema) || depth > 64) return false;
+  const { secret, $ref, allOf, anyOf, oneOf, items, properties, patternProperties, additionalProperties } = schema;
+  const isMarkedIn = (schemas: unknown[], at: Path): boolean =>
+    schemas.flat().some((one) => isMarkedSecret(root, one, at, depth + 1));
+  const referenced = typeof $ref === 'string' && $ref.startsWith('#/') ? resolveRef(root, $ref) : undefined;
+  if (secret === true || isMarkedIn([referenced, allOf, anyOf, oneOf, schema.then, schema.else], path)) return true;
+  const [step, ...rest] = path;
+  if (typeof step !== 'string') return step !== undefined && isMarkedIn([items], rest);
+  const own = isObject(properties) && Object.hasOwn(properties, step) ? properties[step] : additionalProperties;
+  const matching = Object.entries(patternProperties ?? {}).filter(([pattern]) => new RegExp(pattern, 'u').test(step));
+  return isMarkedIn([own, ...matching.map(([, one]) => one)], rest);
+}
+
+function credentialsIn(url: string): string[] {
+  if (!url.includes('://')) return [];
+  return [...url.matchAll(URL_CREDENTIALS)].flatMap(
+    ([, login = '', parameter]) => parameter ?? [login, ...login.split(':')],
+  );
+}
+
+function problemOf(draft: Draft, path: Path, secrets: readonly string[]): Problem | undefined {
+  if (!secrets.some(hasReference)) return undefined;
+  const expansion = draft.expansions.find((one) => pointer(one.path) === pointer(path));
+  if (expansion === undefined) return NOT_EXPANDED;
+  if (expansion.problem !== undefined) {
+    const hint = `A secret needs a variable that has a value, written as \${NAME}`;
+    const ofAdmin = '. Keep the reference, so that the node can replace this text if an earlier release stored it';
+    return { ...expansion.problem, hint: dotted(path) === 'access.adminPassword' ? hint + ofAdmin : hint };
+  }
+  // the text is either escaped, or the value of a variable
+  return !expansion.written.includes('$${') && secrets.some(isReference) ? NOT_EXPANDED : undefined;
+}
