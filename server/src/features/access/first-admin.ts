@@ -46,5 +46,5 @@ function lacksAdmin(access: Access, { access: { anonymous, external, tokens, hoo
 }
 
 function revocationsOf(access: Access): PasswordRevocations | undefined {
-  return servicesOf(access).find(PasswordRevocations);
+  return servicesOf(access).get(PasswordRevocations);
 }
