@@ -1,4 +1,4 @@
-/** Sends `validateOnly` to every HTTP route that changes something. `access.long.test.ts` checks that each has a row. */
+/** Sends `validateOnly` to every HTTP route that changes something. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { amqp091 } from './amqp-091.ts';
 import { Attempt } from './attempt.ts';
