@@ -4,6 +4,7 @@
  */
 import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
+import { until } from '../../test/support/wait.ts';
 
 export const FEATURE_SETS = [
   'brokers.amqp.port=0',
@@ -86,8 +87,19 @@ export const USES = {
     'topic create typed --table-to none --table-schema readings',
     'topic alter typed --reset table.schema',
   ),
-  tables: byCommands('topic rows', 'topic create rows --table-every 1m', 'topic alter rows --table-to none'),
+  tables: { listed: 'topic rows', implies: { 'standard-manifests': ['the table of rows'] }, begin: createTable },
 };
+
+async function createTable({ run, url }) {
+  const list = async () => (await (await fetch(`${url}/api/v1/tables`)).json()).tables;
+  await run('topic create rows --table-every 1m');
+  await until('the table', async () => (await list())[0]?.location !== undefined);
+  return async () => {
+    await run('topic alter rows --table-to none');
+    await run('table drop rows --yes');
+    await until('the drop', async () => (await list()).length === 0);
+  };
+}
 
 async function importDefaultQueueType({ url }) {
   const headers = { 'content-type': 'application/json' };

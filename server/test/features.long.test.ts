@@ -45,7 +45,13 @@ async function blockersOf(node, release, ...flags) {
 }
 
 test('every feature is tried here', () => {
-  const tried = [...Object.keys(ALL_USES), 'disposable', 'machines', 'mqtt-presence'];
+  const tried = [
+    ...Object.keys(ALL_USES),
+    'disposable',
+    'machines',
+    'mqtt-presence',
+    ...Object.keys(USES.tables.implies),
+  ];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
 });
 
@@ -62,18 +68,20 @@ test.each(Object.entries(ALL_USES))(
 
       await putNode(meta, { state: 'removed' });
       const end = await use.begin(driver);
-      expect([await usedIn(meta), await formatIn(folder)]).toEqual([[feature], '2']);
+      const uses = { [feature]: [use.listed], ...use.implies };
+      const features = Object.keys(uses);
+      expect([await usedIn(meta), await formatIn(folder)]).toEqual([features, '2']);
       expect(await node.metrics.text()).toContain(`robust_feature_used{feature="${feature}"} 1`);
-      expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({ [feature]: [use.listed] });
+      expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual(uses);
       const isNewer = FEATURES[feature].since !== 'a633bc55';
-      expect(await blockersOf(node, 'a633bc55')).toEqual(isNewer ? { [feature]: [use.listed] } : {});
+      expect(await blockersOf(node, 'a633bc55')).toEqual(isNewer ? uses : { ...use.implies });
 
       // as in a cluster that a633bc55 has left
       await setUsed(meta, {});
-      await expect.poll(() => usedIn(meta)).toEqual([feature]);
+      await expect.poll(async () => (await usedIn(meta)).sort()).toEqual(features.toSorted());
 
       await end();
-      expect(await blockersOf(node, '015ad3f6')).toEqual({ [feature]: [] });
+      expect(await blockersOf(node, '015ad3f6')).toEqual(Object.fromEntries(features.map((one) => [one, []])));
       expect(await blockersOf(node, '015ad3f6', '--clear')).toEqual({});
       await node.stop();
       expect([await usedIn(meta), await formatIn(folder)]).toEqual([[], '1']);

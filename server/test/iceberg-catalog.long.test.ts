@@ -44,14 +44,14 @@ test('a name with dots loads quoted or unquoted, and a kept table loads beside i
   withTables(async ({ request, run, createTable }) => {
     const locationAt = async (path) => (await request('GET', path)).metadata.location;
     const first = await createTable('orders.eu');
-    expect(await locationAt(`${NAMESPACES}/topics%1Forders/tables/eu`)).toBe(first.location);
+    expect(await locationAt(`${NAMESPACES}/topics%1Forders/tables/eu`)).toBe(`file://${first.location}`);
     await run('topic delete orders.eu');
-    expect(await locationAt(`${TABLES}/orders.eu`)).toBe(first.location);
+    expect(await locationAt(`${TABLES}/orders.eu`)).toBe(`file://${first.location}`);
     const second = await createTable('orders.eu');
     const names = namesIn(await request('GET', TABLES));
     expect(names).toEqual(['orders.eu', `orders.eu@${first.id.slice(-12)}`]);
     const locations = await Promise.all(names.map((name) => locationAt(`${TABLES}/${encodeURIComponent(name)}`)));
-    expect(locations).toEqual([second.location, first.location]);
+    expect(locations).toEqual([`file://${second.location}`, `file://${first.location}`]);
   }));
 
 test("writes and unknown names get errors in Iceberg's format", () =>

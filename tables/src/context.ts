@@ -1,5 +1,6 @@
 import type { Clock, Counter, Logger, Metrics, Random, StorageAdapter } from '@robustmq/core';
 import type { FileEncoder } from './data-file.ts';
+import type { FormatGate } from './format-gate.ts';
 import type { HistoryCache } from './history-cache.ts';
 import type { Slots } from './slots.ts';
 import type { TableStores } from './store.ts';
@@ -14,6 +15,7 @@ export interface TableContext {
   readonly encoder: FileEncoder;
   readonly slots: Slots;
   readonly histories: HistoryCache;
+  readonly format: FormatGate;
   readonly counters: TableCounters;
   readonly clock: Clock;
   readonly random: Random;

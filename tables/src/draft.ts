@@ -3,12 +3,13 @@ import { TABLE_SNAPSHOTS_IN_ROW } from '@robustmq/core/internal';
 import type { TableContext } from './context.ts';
 import type { EncodedFile } from './data-file.ts';
 import { dayName } from './days.ts';
-import { type FileRole, isCounted, pathWithRole, type TableFolder } from './folder.ts';
+import { type FileRole, pathWithRole, roleOf, type TableFolder } from './folder.ts';
 import { encodeHistory, readHistory, recentSnapshots, withSchema } from './history.ts';
 import { encodeCounts } from './iceberg/counts.ts';
+import { uriOf } from './iceberg/location.ts';
 import { type DataFile, decodeManifest, encodeManifest, type SnapshotTarget } from './iceberg/manifest.ts';
 import { decodeManifestList, encodeManifestList, type Manifest } from './iceberg/manifest-list.ts';
-import { isTyped, type TableColumns } from './schema.ts';
+import type { TableColumns } from './schema.ts';
 import type { Snapshot, TableRow, Totals } from './table-row.ts';
 
 /** Manifests are encoded on the event loop, which takes a few ms for this many files. */
@@ -38,7 +39,9 @@ export class Draft {
     this.#context = context;
     // 48 bits are exact in JavaScript and in every JSON parser
     const snapshotId = Number.parseInt(context.random.uuid().slice(-12), 16);
-    this.#target = { location: folder.url, snapshotId, version: base.version + 1 };
+    const { isStandard } = base;
+    const location = uriOf({ location: folder.url, isStandard });
+    this.#target = { location, isStandard, snapshotId, version: base.version + 1 };
     this.#manifests = new Set(manifests);
   }
 
@@ -54,18 +57,29 @@ export class Draft {
   /** Stores a file. It becomes part of the snapshot through {@link add}. */
   async putData({ stats, counts, content }: EncodedFile): Promise<DataFile> {
     const { snapshotId, version } = this.#target;
-    const path = await this.#put(`data/${dayName(stats.day)}/${this.#newName()}.parquet`, content);
+    const path = await this.put(`data/${dayName(stats.day)}/${this.#newName()}.parquet`, content);
     return { ...stats, snapshotId, version, path, counts: encodeCounts(counts) };
   }
 
   /** Stores a temporary file, and returns its path. Every sweep covers this folder. */
   putSpill(content: Uint8Array): Promise<string> {
-    return this.#put(`metadata/${this.#newName()}.spill`, content);
+    return this.put(`metadata/${this.#newName()}.spill`, content);
+  }
+
+  putMetadata(content: Uint8Array, role?: FileRole): Promise<string> {
+    const path = `metadata/${this.#newName()}.avro`;
+    return this.put(role === undefined ? path : pathWithRole(path, role), content);
+  }
+
+  async put(path: string, content: Uint8Array): Promise<string> {
+    await this.folder.put(path, content);
+    this.#written.push(path);
+    return path;
   }
 
   /** True if an entry lacks counts, or was added with earlier columns. */
   isOutdated({ path, minVersion }: Manifest): boolean {
-    return !isCounted(path) || minVersion < this.#schemaVersion();
+    return roleOf(path) !== 'counted' || minVersion < this.#schemaVersion();
   }
 
   /** If a taken file was added with earlier columns, returns an entry with which this snapshot adds it again. */
@@ -104,18 +118,19 @@ export class Draft {
   /** Writes the manifest list, and returns the row to commit. */
   async finish(operation: Snapshot['operation']): Promise<TableRow> {
     const { base, columns, folder } = this;
-    const { snapshotId, version, location } = this.#target;
-    // manifests contain absolute paths, and their format depends on whether the table has `data`
-    if (base.location !== location || isTyped(base.columns.schema) !== isTyped(columns.schema))
+    const { snapshotId, version } = this.#target;
+    const location = folder.url;
+    // manifests contain absolute paths
+    if (base.location !== location)
       for (const manifest of this.manifests) if (manifest.version < version) await this.add(await this.take(manifest));
     const { manifests } = this;
     const { clock } = this.#context;
     const [added, deleted] = [[...this.#added.values()], [...this.#deleted.values()]];
-    const list = await this.#putMetadata(encodeManifestList(manifests, this.#target));
+    const list = await this.putMetadata(encodeManifestList(manifests, this.#target));
     if (deleted.length > 0 || this.#removals.length > 0) {
       // only readers get this list, because a633bc55 would take the deleted files for live ones
       const all = [...manifests, ...this.#removals, ...(await this.#putManifests(deleted, 'deleted'))];
-      await this.#put(pathWithRole(list, 'changes'), encodeManifestList(all, this.#target));
+      await this.put(pathWithRole(list, 'changes'), encodeManifestList(all, this.#target));
     }
     const bytes = base.totals.bytes + sumOf(added, 'bytes') - sumOf(deleted, 'bytes');
     const totals = { rows: sumOf(manifests, 'rows'), files: sumOf(manifests, 'files'), bytes };
@@ -181,7 +196,7 @@ export class Draft {
     const inRow = TABLE_SNAPSHOTS_IN_ROW / 2;
     const older = all.slice(0, -inRow).slice(TABLE_SNAPSHOTS_IN_ROW - this.#context.maxSnapshots);
     const content = encodeHistory({ schemas: withSchema(past.schemas, columns.schema), snapshots: older });
-    const path = await this.#putMetadata(content, 'history');
+    const path = await this.putMetadata(content, 'history');
     return { snapshots: all.slice(-inRow), history: { path, count: older.length, schemaId } };
   }
 
@@ -196,7 +211,7 @@ export class Draft {
       const content = encodeManifest(files, this.#target, this.columns.schema, state);
       const liveRole = live.every(({ counts }) => counts !== undefined) ? 'counted' : undefined;
       manifests.push({
-        path: await this.#putMetadata(content, state === 'live' ? liveRole : 'changes'),
+        path: await this.putMetadata(content, state === 'live' ? liveRole : 'changes'),
         length: content.length,
         snapshotId,
         version,
@@ -213,19 +228,8 @@ export class Draft {
     return manifests;
   }
 
-  #putMetadata(content: Uint8Array, role?: FileRole): Promise<string> {
-    const path = `metadata/${this.#newName()}.avro`;
-    return this.#put(role === undefined ? path : pathWithRole(path, role), content);
-  }
-
   #newName(): string {
     return `${this.#target.version}-${this.#context.random.uuid()}`;
-  }
-
-  async #put(path: string, content: Uint8Array): Promise<string> {
-    await this.folder.put(path, content);
-    this.#written.push(path);
-    return path;
   }
 }
 

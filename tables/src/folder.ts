@@ -21,7 +21,8 @@ import type { TableHead } from './table-row.ts';
  * - `changes`: a manifest of deleted files, or the manifest list that includes those
  * - `history`: past schemas and older snapshots
  */
-export type FileRole = 'counted' | 'changes' | 'history';
+export type FileRole = (typeof ROLES)[number];
+const ROLES = ['counted', 'changes', 'history'] as const;
 
 export const VERSION_HINT = 'metadata/version-hint.text';
 const MAX_FILE_BYTES = 2 ** 30;
@@ -141,8 +142,8 @@ export function pathWithRole(path: string, role: FileRole): string {
   return path.replace(/\.avro$/, `-${role}.avro`);
 }
 
-export function isCounted(manifestPath: string): boolean {
-  return manifestPath.endsWith('-counted.avro');
+export function roleOf(path: string): FileRole | undefined {
+  return ROLES.find((role) => path.endsWith(`-${role}.avro`));
 }
 
 /** The version for which a file, or a store's temporary copy of it, was written. Undefined for any other file. */

@@ -2,6 +2,7 @@ export { openTables, type TablesOptions } from './open-tables.ts';
 export type { TableStore, TableStores } from './store.ts';
 export type {
   LoadedTable,
+  StopPlan,
   TableDescription,
   TableProgress,
   TableSummary,

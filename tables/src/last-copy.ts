@@ -38,7 +38,7 @@ function rangesOf({ offsets }: LogEnds): ShardRanges {
   return Array.from(offsets, (each) => (each === undefined ? null : [each.logStart, each.committed]));
 }
 
-function lagOf({ rows }: TableContext, table: TableKey, ends: LogEnds): number {
+export function lagOf({ rows }: TableContext, table: TableKey, ends: LogEnds): number {
   const head = rows.head(keyOf(table));
   return totalLag(ends, head === undefined || head.isDropping ? {} : head.next);
 }

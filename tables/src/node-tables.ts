@@ -13,9 +13,12 @@ import {
 import { accountOf, rowsNotInLog, withRestMissed } from './accounting.ts';
 import { type LogEnds, lagsOf, readLogEnds, totalLag } from './backlog.ts';
 import { type TableContext, tableCounters } from './context.ts';
+import { copyAtStop } from './copy-at-stop.ts';
 import { metadataPath, TableFolder } from './folder.ts';
+import { FormatGate } from './format-gate.ts';
 import { countSnapshots, type History, readHistory } from './history.ts';
 import { HistoryCache } from './history-cache.ts';
+import { uriOf } from './iceberg/location.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
 import { deleteWhenCopied } from './last-copy.ts';
 import { NameReuse } from './name-reuse.ts';
@@ -25,11 +28,20 @@ import type { TableStore } from './store.ts';
 import { KEPT_METADATA } from './superseded.ts';
 import { keyOf, type TableHead, type TableRow } from './table-row.ts';
 import { type StoredTable, TableRows } from './table-rows.ts';
-import type { LoadedTable, TableDescription, TableProgress, TableSummary, Tables, TableWarning } from './tables.ts';
+import type {
+  LoadedTable,
+  StopPlan,
+  TableDescription,
+  TableProgress,
+  TableSummary,
+  Tables,
+  TableWarning,
+} from './tables.ts';
 import { TopicFence } from './topic-fence.ts';
 import { sourceOf, Writers } from './writers.ts';
 
-export interface NodeTablesOptions extends Omit<TableContext, 'rows' | 'slots' | 'histories' | 'counters' | 'signal'> {
+export interface NodeTablesOptions
+  extends Omit<TableContext, 'rows' | 'slots' | 'histories' | 'format' | 'counters' | 'signal'> {
   readonly nodeId: number;
   readonly nodes?: Nodes | undefined;
   readonly meta: Meta;
@@ -42,6 +54,7 @@ const CLOSE_TIMEOUT_MS = 1000;
 export class NodeTables implements Tables {
   readonly #stopping = new AbortController();
   readonly #context: TableContext;
+  readonly #nodeId: number;
   readonly #writers: Writers;
 
   private constructor(options: NodeTablesOptions, rows: TableRows) {
@@ -52,6 +65,7 @@ export class NodeTables implements Tables {
       signal,
       slots: new Slots(),
       histories: new HistoryCache(),
+      format: new FormatGate(options.storage, options.clock),
       counters: tableCounters(options.metrics),
     };
     const { slots, chunkBytes } = this.#context;
@@ -60,6 +74,7 @@ export class NodeTables implements Tables {
     registerPools(options.metrics, 'tables', {
       chunks: { limit: bytesOf(TABLE_CHUNKS_AT_ONCE), used: () => bytesOf(slots.runningChunks) },
     });
+    this.#nodeId = options.nodeId;
     this.#writers = new Writers(this.#context, options.nodeId);
     const fence = new TopicFence(this.#context, options.nodeId, options.nodes);
     const reuse = new NameReuse(this.#context);
@@ -126,7 +141,7 @@ export class NodeTables implements Tables {
     const row = (await this.#read(tableId))?.row;
     if (row === undefined || row.version === 0 || row.isDropping) return undefined;
     return {
-      metadataLocation: `${row.location}/${metadataPath(row.version)}`,
+      metadataLocation: `${uriOf(row)}/${metadataPath(row.version)}`,
       metadata: tableMetadata(row, await this.#historyOf(row)),
       readerConfig: await this.#readerConfig(row),
     };
@@ -147,6 +162,10 @@ export class NodeTables implements Tables {
 
   progress(): TableProgress[] {
     return this.#writers.progress();
+  }
+
+  catchUp(plan: StopPlan): Promise<void> {
+    return copyAtStop(this.#context, this.#writers, this.#nodeId, plan);
   }
 
   async close(): Promise<void> {

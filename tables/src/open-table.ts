@@ -29,7 +29,9 @@ export class OpenTable {
     const { row } = stored;
     const store = await context.stores(row.store, row.topic);
     if (row.version > 0) return new OpenTable(context, stored, new TableFolder(store, row, context.signal));
-    const table = new OpenTable(context, stored, await TableFolder.claim(store, row, context.signal));
+    const folder = await TableFolder.claim(store, row, context.signal);
+    const isStandard = (await context.format.pass()) || undefined;
+    const table = new OpenTable(context, { ...stored, row: { ...row, isStandard } }, folder);
     await table.change((draft) => draft.finish('append'));
     return table;
   }

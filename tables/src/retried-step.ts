@@ -31,6 +31,11 @@ export class RetriedStep {
     return !this.isFailing || this.#context.clock.monotonic() >= this.#retryAt;
   }
 
+  /** Shortens the current backoff. */
+  retryWithin(ms: number): void {
+    this.#retryAt = Math.min(this.#retryAt, this.#context.clock.monotonic() + ms);
+  }
+
   /** Never rejects. */
   run(step: () => Promise<void>): Promise<void> {
     return step().then(

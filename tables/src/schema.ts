@@ -84,7 +84,3 @@ export const BASE_COLUMNS: TableColumns = {
     ],
   },
 };
-
-export function isTyped({ fields }: IcebergSchema): boolean {
-  return fields.some(({ name }) => name === 'data');
-}

@@ -14,6 +14,8 @@ export interface TableHead {
   /** Empty, like `location`, in version 0. */
   readonly folder: string;
   readonly location: string;
+  /** All snapshots have standard manifests and URIs. Releases up to 0.1.1 cannot continue such a table. */
+  readonly isStandard?: true | undefined;
   /** The N of `vN.metadata.json`. Version 0 has no files. */
   readonly version: number;
   /** By shard, the first offset that is not in the table. A shard without an entry begins at the start of its log. */

@@ -15,6 +15,7 @@ import { compact } from './upkeep/compact.ts';
 import { dropDaysBefore } from './upkeep/drop-days.ts';
 import { duePass, mergeBackfill } from './upkeep/merge-backfill.ts';
 import { mayNeedRefresh, refreshEntries } from './upkeep/refresh-entries.ts';
+import { repairManifests } from './upkeep/repair.ts';
 import { deleteTableFiles, sweep } from './upkeep/sweep.ts';
 
 /** The topic that currently writes to a table. */
@@ -35,7 +36,7 @@ export class TableWriter {
   readonly #context: TableContext;
   readonly #key: string;
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
-  readonly #steps: Readonly<Record<'round' | 'read' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
+  readonly #steps: Readonly<Record<'round' | 'read' | 'repair' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
@@ -54,6 +55,7 @@ export class TableWriter {
     this.#steps = {
       round: step(10_000),
       read: step(10_000),
+      repair: step(60_000),
       tidy: step(600_000),
       refresh: step(600_000),
       sweep: step(600_000),
@@ -102,6 +104,12 @@ export class TableWriter {
     });
   }
 
+  /** Shortens the current backoff of copying. */
+  retryWithin(ms: number): void {
+    this.#steps.round.retryWithin(ms);
+    this.#steps.read.retryWithin(ms);
+  }
+
   async settled(): Promise<void> {
     await this.#running;
     await this.#sweeping;
@@ -116,10 +124,11 @@ export class TableWriter {
   /** A step that is not needed any more would never run again to clear its failure. */
   #forgetObsoleteFailures(source: TableSource | undefined): void {
     const head = this.#context.rows.head(this.#key);
-    const { read, tidy, refresh, sweep } = this.#steps;
+    const { read, repair, tidy, refresh, sweep } = this.#steps;
     if (source === undefined) read.record(undefined);
     if (head === undefined || source === undefined || !this.#needsTidying(head, source)) tidy.record(undefined);
     if (head === undefined || !mayNeedRefresh(head)) refresh.record(undefined);
+    if (head === undefined || head.isStandard) repair.record(undefined);
     if (head?.horizon === undefined) sweep.record(undefined);
   }
 
@@ -137,7 +146,7 @@ export class TableWriter {
   #hasUpkeep(source: TableSource | undefined): boolean {
     const head = this.#context.rows.head(this.#key);
     if (head === undefined) return source !== undefined;
-    if (head.isDropping || !this.#isPublished(head) || this.#isRefreshDue(head)) return true;
+    if (head.isDropping || !this.#isPublished(head) || this.#isRepairDue(head) || this.#isRefreshDue(head)) return true;
     if (head.isSuperseded !== supersededFlag(this.#context.storage, head)) return true;
     return this.#dueHorizon(head) !== undefined || (source !== undefined && this.#isTidyDue(head, source));
   }
@@ -146,6 +155,10 @@ export class TableWriter {
     return (
       this.#published?.id === id && this.#published.version === version && this.#published.isSuperseded === isSuperseded
     );
+  }
+
+  #isRepairDue({ isStandard }: TableHead): boolean {
+    return !isStandard && this.#steps.repair.isReady && this.#context.format.mayPass();
   }
 
   #isRefreshDue(head: TableHead): boolean {
@@ -209,6 +222,9 @@ export class TableWriter {
       return;
     }
     this.#folder = table.folder;
+    // the next round copies, also while a failed repair backs off
+    if (this.#isRepairDue(table.row) && (await this.#context.format.pass()))
+      return await this.#steps.repair.run(() => table.change((draft) => repairManifests(this.#context, draft)));
     const openedAt = clock.monotonic();
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);

@@ -1,4 +1,5 @@
 /** What the server calls. Every node gives the same answers, because they come from Meta. */
+import type { Topic } from '@robustmq/core';
 
 export interface Tables {
   /** In order of topic name, from this node's copy of the rows. With `topic`, only the tables of that name. */
@@ -15,7 +16,17 @@ export interface Tables {
   warnings(): readonly TableWarning[];
   /** The tables that this node writes, for metrics. */
   progress(): readonly TableProgress[];
+  /** Copies the last records before the node stops. Their topics then refuse appends on this node. */
+  catchUp?(plan: StopPlan): Promise<void>;
   close(): Promise<void>;
+}
+
+export interface StopPlan {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly isCluster: boolean;
+  /** Whether the topic's records end with the process. */
+  isVolatile(topic: Topic): boolean;
 }
 
 export interface TableSummary {
@@ -28,7 +39,7 @@ export interface TableSummary {
   readonly store: string;
   /** Unique in the store, and usually the topic's name. Absent, like `location`, until the store has been reached. */
   readonly folder?: string;
-  /** The URL of the table's folder. */
+  /** The URL of the table's folder, or its path if it is in a directory. */
   readonly location?: string;
   readonly rows: number;
   readonly files: number;

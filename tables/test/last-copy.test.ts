@@ -103,3 +103,43 @@ test('a node that stops during the wait keeps the topic, which accepts records a
   await clock.advance(15_000);
   expect(await append('t', ['d'])).toMatchObject({ base: 3 });
 });
+
+/** @returns how long it took */
+async function catchUpAtStop({ tables, clock }, plan = {}) {
+  const [{ signal }, startedAt] = [new AbortController(), clock.monotonic()];
+  const done = tables.catchUp({ timeoutMs: 2000, signal, isCluster: true, isVolatile: () => true, ...plan });
+  const took = done.then(() => clock.monotonic() - startedAt);
+  await new Promise(setImmediate);
+  await clock.advance(3000);
+  return await took;
+}
+
+test('a stopping node completes the table of a volatile topic that another node writes', async () => {
+  const world = await withBacklog();
+  world.storage.nodes = () => [{ id: 2, roles: ['broker'] }];
+  await world.clock.advance(1000);
+  expect(await catchUpAtStop(world)).toBeLessThan(100);
+  expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
+});
+
+test.each([
+  ['volatile', 2000],
+  ['durable', 1000],
+  ['replicated', 0],
+])('if the store hangs, a %s topic delays the stop by %i ms', async (kind, ms) => {
+  const world = await withBacklog();
+  world.store.before = hang;
+  world.storage.outlivesNode = () => kind === 'replicated';
+  expect(await catchUpAtStop(world, { isVolatile: () => kind === 'volatile' })).toBe(ms);
+});
+
+test('a stop does not wait out the backoff of a store that has recovered', async () => {
+  const world = await withBacklog();
+  let failures = 0;
+  world.store.before = () => ++failures && fail();
+  await world.storage.alterTopic('t', { table: { every: 1000 } });
+  while (failures < 5) await world.clock.advance(500);
+  world.store.before = () => {};
+  await catchUpAtStop(world);
+  expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
+});

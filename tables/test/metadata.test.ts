@@ -1,3 +1,4 @@
+import { StorageError } from '@robustmq/core';
 import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../src/days.ts';
@@ -59,6 +60,7 @@ test('readers see which files a snapshot removed, and a633bc55 sees only the liv
   const world = await openWorld();
   const { store, clock } = world;
   await world.create('t');
+  addOlderNode(world);
   await world.append('t', ['a', 'b'], { timestamp: clock.wall() - 9 * DAY_MS });
   await world.start();
   await commitOne(world);
@@ -82,6 +84,7 @@ test('upkeep adds counts to a table of a633bc55 in steps, even if it is only kep
   const world = await openWorld();
   const { store, clock } = world;
   await world.create('t');
+  addOlderNode(world);
   for (let age = 0; age < 250; age++) await world.append('t', [`${age}`], { timestamp: clock.wall() - age * DAY_MS });
   const first = await world.start();
   await clock.advance(5000);
@@ -129,11 +132,6 @@ test.each(['this release', 'a633bc55'])(
         const outdated = store.plan('t', snapshot).files.filter(({ snapshotId }) => !ids.includes(snapshotId));
         expect(outdated.length, 'no snapshot has files that were added with other columns').toBe(0);
       }
-    if (writer === 'this release')
-      for (const { path } of store.plan('t', snapshots[0]).manifests)
-        expect(store.files.get(`t/${path}`).includes('writer_bounds'), 'the first typed commit hides bounds').toBe(
-          true,
-        );
     await clock.advance(3 * GRACE_MS);
     expect([store.values('t'), store.unused('t')]).toEqual([[...before, 'typed'], []]);
     expect((await rowOf(world)).row.totals.bytes).toBe(sumOf(store.plan('t').files, 'bytes'));
@@ -163,21 +161,29 @@ test('the columns of a table with 20,500 files change in one commit', async () =
   expect(files.filter(({ snapshotId }) => snapshotId === snapshot['snapshot-id']).length).toBe(20_500);
 }, 60_000);
 
-test.each([
-  ['a table without `data`', BASE_COLUMNS.schema, { id: 1, nulls: 0 }, 3],
-  ['a file with a field in every row', TYPED, { id: 12, nulls: 0 }, 3],
-  ['a file in which `data` may be null', TYPED, { id: 12, nulls: 1 }, undefined],
-  ['a file from before `data`', TYPED, { id: 1, nulls: 0 }, undefined],
-])('the lower bounds of %s', async (_, schema, count, visible) => {
-  const target = { location: 's3://lake/t', snapshotId: 1, version: 1 };
-  const stats = { day: 0, rows: 2, bytes: 9, shards: [0, 1], offsets: [5, 2 ** 40], timestamps: [1, 2] };
-  const file = { ...stats, path: 'data/f', snapshotId: 1, version: 1, counts: encodeCounts([{ ...count, values: 2 }]) };
-  const bytes = encodeManifest([file, file], target, schema, 'live');
-  const [, { data_file }] = await new avro.streams.BlockDecoder().end(bytes).toArray();
-  expect([data_file.lower_bounds?.length, data_file.upper_bounds.length]).toEqual([visible, 3]);
-  expect(decodeManifest(bytes, '')).toEqual([file, file]);
-  expect(RELEASED_MANIFEST.decode(bytes, '')[1].lower).toHaveLength(3);
-});
+test.each([true, undefined])(
+  'a file in which `data` may be null has both bounds (standard: %s)',
+  async (isStandard) => {
+    const target = { location: 's3://lake/t', snapshotId: 1, version: 1, isStandard };
+    const stats = { day: 0, rows: 2, bytes: 9, shards: [0, 1], offsets: [5, 2 ** 40], timestamps: [1, 2] };
+    const file = {
+      ...stats,
+      path: 'data/f',
+      snapshotId: 1,
+      version: 1,
+      counts: encodeCounts([{ id: 12, nulls: 1, values: 2 }]),
+    };
+    const bytes = encodeManifest([file, file], target, TYPED, 'live');
+    const [, { data_file }] = await new avro.streams.BlockDecoder().end(bytes).toArray();
+    expect([data_file.lower_bounds?.length, data_file.upper_bounds.length]).toEqual([3, 3]);
+    expect(decodeManifest(bytes, '')).toEqual([file, file]);
+    if (isStandard)
+      expect(Object.keys(data_file).join(' ')).toBe(
+        'content file_path file_format partition record_count file_size_in_bytes value_counts null_value_counts lower_bounds upper_bounds',
+      );
+    else expect(RELEASED_MANIFEST.decode(bytes, '')[1].lower).toHaveLength(3);
+  },
+);
 
 const LONG = ['null', 'long'];
 const BOUNDS = ['null', { type: 'array', items: recordOf({ key: 'int', value: 'bytes' }) }];
@@ -201,6 +207,10 @@ const RELEASED_MANIFEST = new AvroFile(
 
 function recordOf(types) {
   return { type: 'record', fields: Object.entries(types).map(([name, type]) => ({ name, type })) };
+}
+
+function addOlderNode({ storage }) {
+  storage.requireFeature = () => Promise.reject(new StorageError('NOT_SUPPORTED', 'node 9 runs an older release'));
 }
 
 async function commitOne({ append, clock }) {

@@ -53,7 +53,7 @@ export class MemoryStore {
 
   /** The files of a snapshot, by default the current one. */
   plan(folder, snapshot = this.metadata(folder).snapshots.at(-1)) {
-    const list = snapshot['manifest-list'].slice(`${this.url}/${folder}/`.length);
+    const list = snapshot['manifest-list'].replace('file://', '').slice(`${this.url}/${folder}/`.length);
     const manifests = decodeManifestList(this.files.get(`${folder}/${list}`), list);
     const files = manifests.flatMap(({ path }) => decodeManifest(this.files.get(`${folder}/${path}`), path));
     return { list, manifests, files };

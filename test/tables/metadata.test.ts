@@ -26,8 +26,6 @@ test('snapshots and manifests match those that PyIceberg writes for the same row
   await site.untilTable('compared', ({ rows }) => rows === 0);
   const table = await site.addressOf('compared');
   const [ours, theirs] = await site.python.call<object[][]>('compare_metadata', 'describe_both', { table });
-  // we withhold the lower bounds in each manifest that lists the tombstone's file
-  for (const entry of [theirs.at(-2).entries[3], ...Object.values(theirs.at(-1).entries)]) entry.lower = null;
   // we also count the partitions, which the copy lacks, and the top-level nested columns
   expect(ours).toMatchObject(theirs);
   expect(ours.at(-1)).toMatchObject({

@@ -14,6 +14,7 @@ export const READERS_ENV: Readonly<NodeJS.ProcessEnv> = {
   AWS_EC2_METADATA_DISABLED: 'true',
   SPARK_LOCAL_IP: '127.0.0.1',
   PYTHONDONTWRITEBYTECODE: '1',
+  LC_ALL: 'C.UTF-8',
   TZ: 'UTC',
 };
 const LOG_CHARACTERS = 4000;

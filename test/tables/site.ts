@@ -3,7 +3,7 @@ import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import type { TableDescription } from '@robustmq/tables';
+import type { LoadedTable, TableDescription } from '@robustmq/tables';
 import { expect } from 'vitest';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { BIN } from '../support/server-process.ts';
@@ -13,22 +13,17 @@ import { comparable, expectedRow, type Filter, matches, type NewRecord, type Row
 
 /** On a busy machine, a node has needed more than a minute. */
 const START_TIMEOUT_MS = 180_000;
-export const HAS_SPARK: boolean = process.env.ROBUST_TEST_SPARK === '1';
-export const READERS: readonly (readonly [reader: string, way: 'catalog' | 'folder'])[] = [
-  ['pyiceberg', 'catalog'],
-  ['pyiceberg', 'folder'],
-  ['duckdb', 'catalog'],
-  ['duckdb', 'folder'],
-  ...(HAS_SPARK
-    ? ([
-        ['spark', 'catalog'],
-        ['spark', 'folder'],
-      ] as const)
-    : []),
-];
+export const READERS: readonly (readonly [reader: string, way: 'catalog' | 'folder'])[] = (
+  process.env.ROBUST_TEST_SPARK === '1' ? ['spark'] : ['pyiceberg', 'duckdb']
+).flatMap((reader) => [
+  [reader, 'catalog'],
+  [reader, 'folder'],
+]);
 
 export interface SiteOptions {
   readonly isCluster?: boolean;
+  /** The executable of an earlier release. */
+  readonly bin?: string;
   readonly sets?: readonly string[];
   /** Its bucket `lake` becomes the engine instance `lake`. */
   readonly s3?: S3Access;
@@ -48,15 +43,15 @@ export class Site {
   readonly #folder: string;
   readonly #s3: S3Access | undefined;
 
-  private constructor(folder: string, sets: readonly string[], s3: S3Access | undefined) {
-    this.nodes = new ClusterNodes({ folder, sets, amqp: true, rocketmq: true, startMs: START_TIMEOUT_MS });
+  private constructor(folder: string, sets: readonly string[], { s3, bin }: SiteOptions) {
+    this.nodes = new ClusterNodes({ folder, sets, bin, amqp: true, rocketmq: true, startMs: START_TIMEOUT_MS });
     this.#folder = folder;
     this.#s3 = s3;
   }
 
-  static async start({ isCluster, sets = [], s3 }: SiteOptions = {}): Promise<Site> {
+  static async start({ isCluster, sets = [], s3, bin }: SiteOptions = {}): Promise<Site> {
     const folder = await mkdtemp(join(tmpdir(), 'robust-tables-'));
-    const site = new Site(folder, s3 ? [...sets, lakeOn(s3)] : sets, s3);
+    const site = new Site(folder, s3 ? [...sets, lakeOn(s3)] : sets, { s3, bin });
     try {
       await (isCluster ? site.nodes.begin() : site.nodes.beginAlone());
       await symlink(dirname(BIN), join(site.nodes.diskOf(1), 'bin'));
@@ -98,6 +93,11 @@ export class Site {
 
   describe(topic: string): Promise<TableDescription> {
     return this.api('GET', `tables/${topic}`);
+  }
+
+  /** The catalog's answer. */
+  load(topic: string): Promise<{ 'metadata-location': string; metadata: LoadedTable['metadata'] }> {
+    return this.api('GET', `/iceberg/v1/namespaces/topics/tables/${topic}`);
   }
 
   async untilTable(topic: string, isReady: (table: TableDescription) => boolean): Promise<void> {

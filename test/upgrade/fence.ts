@@ -15,11 +15,18 @@ import { until } from '../support/wait.ts';
 import { requireRelease } from './release.ts';
 
 const [OLDER, LAST] = [requireRelease('015ad3f6'), requireRelease('a633bc55')];
+const RELEASED = { a633bc55: LAST, '0.1.1': requireRelease('c070b21f') };
 const ENGINES = FEATURE_SETS.filter((set) => set.startsWith('engines.'));
 const folder = await mkdtemp(join(tmpdir(), 'robust-fence-'));
 const servers: ServerProcess[] = [];
 const nodes = new ClusterNodes({ folder, sets: ENGINES });
-const parts = { features: eachFeature, upgrade: usedBeforeTheUpgrade, later: featureOfLaterRelease, cluster };
+const parts = {
+  features: eachFeature,
+  upgrade: usedBeforeTheUpgrade,
+  table: repairedTable,
+  later: featureOfLaterRelease,
+  cluster,
+};
 try {
   for (const [name, run] of Object.entries(parts)) if ((process.argv[2] ?? name) === name) await run();
 } catch (error) {
@@ -44,18 +51,36 @@ async function eachFeature() {
     await end?.();
     await server.kill();
     await assert.rejects(start(feature, OLDER), /FORMAT_TOO_NEW/, feature);
-    const isNew = !releaseHas('a633bc55', FEATURES[feature].since);
-    if (isNew) await assert.rejects(start(feature, LAST), /FORMAT_TOO_NEW/, feature);
+    const used = [feature, ...Object.keys(use.implies ?? {})];
+    const lacking = Object.keys(RELEASED).filter((one) => used.some((name) => !releaseHas(one, FEATURES[name].since)));
+    for (const release of lacking) await assert.rejects(start(feature, RELEASED[release]), /FORMAT_TOO_NEW/, feature);
     server = await start(feature, BIN);
     await use.end?.(driverOf(server));
     await driverOf(server).run('rollback check 015ad3f6 --clear');
     await server.stop();
     await (await start(feature, OLDER)).stop();
     console.log(`ok: 015ad3f6 refuses a node that has used ${feature}, and starts once that is cleared`);
-    if (!isNew) continue;
-    await (await start(feature, LAST)).stop();
-    console.log('ok: so does a633bc55');
+    for (const release of lacking) {
+      await (await start(feature, RELEASED[release])).stop();
+      console.log(`ok: so does ${release}`);
+    }
   }
+}
+
+async function repairedTable() {
+  await (await start('repaired', BIN)).stop();
+  const released = await start('repaired', RELEASED['0.1.1']);
+  await USES.tables.begin(driverOf(released));
+  await released.stop();
+  const upgraded = await start('repaired', BIN);
+  const check = () =>
+    driverOf(upgraded)
+      .run('rollback check 0.1.1')
+      .catch(({ stdout }) => stdout);
+  await until('the repair', async () => (await check()).includes('the table of rows'));
+  await upgraded.kill();
+  await assert.rejects(start('repaired', RELEASED['0.1.1']), /FORMAT_TOO_NEW.*standard-manifests/s);
+  console.log('ok: an upgrade keeps out 0.1.1 only if there is a table');
 }
 
 async function usedBeforeTheUpgrade() {

@@ -1,6 +1,7 @@
 /**
- * Three nodes of the latest release use tiers, a table, a bridge, AMQP policies and a KIP-848 group under the chaos
- * load. They are upgraded one at a time, and then rolled back one at a time. Each feature is checked after every step.
+ * Three nodes of a release (the argument; by default the latest) use tiers, a table, a bridge, AMQP policies and a
+ * KIP-848 group under the chaos load. Two are upgraded and rolled back, and then all are upgraded, one at a time. Each
+ * feature is checked after every step.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -21,11 +22,12 @@ import { Tiers } from './features/tiers.ts';
 import { RELEASE, requireRelease } from './release.ts';
 import { restartWith } from './restart.ts';
 
-const LATEST_RELEASE = 'a633bc55';
+const FROM = process.argv[2] ?? 'c070b21f';
+const IS_NUMBERED = FROM !== 'a633bc55';
 /** The first start of each version compiles its sources, while the other nodes and the load keep the machine busy. */
 const START_TIMEOUT_MS = 180_000;
 const BUILDS = {
-  old: { bin: requireRelease(LATEST_RELEASE), version: '0.1.0', commit: undefined },
+  old: { bin: requireRelease(FROM), version: IS_NUMBERED ? '0.1.1' : '0.1.0', commit: undefined },
   new: { bin: BIN, version: VERSION, commit: COMMIT },
 };
 
@@ -33,7 +35,13 @@ const folder = await mkdtemp(join(tmpdir(), 'robust-upgrade-features-'));
 const tiers = await Tiers.open(join(folder, 'store'));
 const table = new Table(join(folder, 'tables'));
 const bridge = await Bridge.open();
-const features: readonly Feature[] = [tiers, table, bridge, new Policies(), new ConsumerGroup(BUILDS.old.bin)];
+const features: readonly Feature[] = [
+  tiers,
+  table,
+  bridge,
+  new Policies(),
+  new ConsumerGroup(requireRelease('a633bc55')),
+];
 const sets = ['storage.internalShards=3', ...tiers.sets, ...table.sets, ...bridge.sets];
 const cluster = new LoadedCluster(seed, { folder, sets, amqp: true, bin: BUILDS.old.bin, startMs: START_TIMEOUT_MS });
 const { nodes, workload } = cluster;
@@ -43,13 +51,18 @@ try {
   await workload.add('journal');
   for (const feature of features) await feature.begin?.(nodes);
   await checkFeatures(1);
-  console.log(`three nodes of ${LATEST_RELEASE} use all features`);
+  console.log(`three nodes of ${FROM} use all features`);
 
-  for (const id of [1, 2, 3]) await replace(id, 'new');
-  await nodes.command(1, 'rollback', 'check', LATEST_RELEASE);
-  await assert.rejects(nodes.command(1, 'rollback', 'check', RELEASE), { code: 1 });
-  console.log(`  rollback check allows ${LATEST_RELEASE}, and refuses ${RELEASE}`);
-  for (const id of [2, 3, 1]) await replace(id, 'old');
+  const checkRollback = (to = IS_NUMBERED ? BUILDS.old.version : FROM) => nodes.command(1, 'rollback', 'check', to);
+  for (const id of [1, 2]) await replace(id, 'new');
+  await checkRollback();
+  await assert.rejects(checkRollback(RELEASE), { code: 1 });
+  console.log(`  rollback check allows ${FROM}, and refuses ${RELEASE}`);
+  for (const id of [2, 1]) await replace(id, 'old');
+  for (const id of [2, 3, 1]) await replace(id, 'new');
+  await table.repaired(nodes);
+  await assert.rejects(checkRollback(), { code: 1, stdout: /standard/ });
+  console.log(`  the table is repaired, and rollback check refuses ${FROM}`);
 
   await cluster.finish();
   console.log(`  all ${cluster.history.counts.acknowledged} acknowledged records are there`);

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs PyIceberg, DuckDB and librdkafka for Python into .cache/table-readers: tools/install/table-readers.sh [spark|more]. With `spark`, it installs
-# Spark and Iceberg's runtime as well. With `more`, it installs DuckDB 1.4, ClickHouse and Polars into .cache/more-table-readers instead.
-# Does nothing when they are there.
+# Spark and Iceberg's runtime as well. With `more`, it installs DuckDB 1.4, ClickHouse, Polars, iceberg-rust and Iceberg's Java library into
+# .cache/more-table-readers instead. Does nothing when they are there.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
@@ -31,13 +31,22 @@ for file in sys.argv[1:]: duckdb.install_extension(file)'
   cp "$requirements" "$home/requirements.txt"
 fi
 
+fetch_jars() {
+  hash javac mvn 2>/dev/null || tools/install/apt-install.sh "Java 17 or newer, Maven" default-jdk-headless maven
+  rm -rf "$home/jars"
+  for artifact in "org.apache.iceberg:iceberg-spark-runtime-${spark%.*}_2.13:$iceberg" "$@"; do
+    mvn -q -B -Dstyle.color=never dependency:copy "-Dartifact=$artifact" "-DoutputDirectory=$home/jars"
+  done
+}
+
+if [ "${1:-}" = more ] && [ ! -f "$home/iceberg-$iceberg" ]; then
+  fetch_jars org.slf4j:slf4j-api:2.0.17
+  touch "$home/iceberg-$iceberg"
+fi
+
 if [ "${1:-}" = spark ] && [ ! -f "$home/spark-$spark-$iceberg" ]; then
-  hash java mvn 2>/dev/null || tools/install/apt-install.sh "Java 17 or newer, Maven" default-jre-headless maven
   echo "fetching Spark $spark"
   "$home/bin/pip" install --quiet --disable-pip-version-check "pyspark==$spark"
-  rm -rf "$home/jars"
-  for artifact in "iceberg-spark-runtime-${spark%.*}_2.13" iceberg-aws-bundle; do
-    mvn -q -B -Dstyle.color=never dependency:copy "-Dartifact=org.apache.iceberg:$artifact:$iceberg" "-DoutputDirectory=$home/jars"
-  done
+  fetch_jars "org.apache.iceberg:iceberg-aws-bundle:$iceberg"
   touch "$home/spark-$spark-$iceberg"
 fi

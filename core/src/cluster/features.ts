@@ -38,6 +38,7 @@ export type Feature =
   | 'mqtt-presence'
   | 'password-hashes'
   | 'rule-exclusions'
+  | 'standard-manifests'
   | 'table-schemas'
   | 'tables';
 
@@ -144,6 +145,13 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'rules that exclude names',
     risk: 'Such a rule matches nothing, so its user loses access',
     toClear: 'Replace each rule whose name contains `*!` with rules for plain prefixes',
+  },
+  'standard-manifests': {
+    since: '0.1.2',
+    what: 'tables with standard Iceberg manifests',
+    risk: 'It cannot decode the manifests, so it cannot merge, expire or change the columns of such a table',
+    toClear:
+      'Run `topic alter NAME --table-to none` for each topic, and `table drop` for each table. That deletes its files, so first export the rows that the log no longer has',
   },
   'table-schemas': {
     since: '0.1.1',

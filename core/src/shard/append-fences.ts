@@ -10,7 +10,7 @@ export interface AppendingLog {
 const POLL_INTERVAL_MS = 10;
 const DRAIN_TIMEOUT_MS = 3000;
 
-/** Refuses appends to topics that are being deleted. A fence expires, because the deleting node may have died. */
+/** Refuses appends while a table copies a topic's last records. A fence expires, since its node may have died. */
 export class AppendFences {
   readonly #clock: Clock;
   readonly #appending: Iterable<AppendingLog>;
@@ -39,6 +39,9 @@ export class AppendFences {
   refusal(topicId: string): StorageError | undefined {
     const until = this.#until.get(topicId);
     if (until === undefined || until <= this.#clock.monotonic()) return undefined;
-    return new StorageError('NODE_DOWN', 'the topic is being deleted, and accepts no more records');
+    return new StorageError(
+      'NODE_DOWN',
+      'the topic is being deleted or its node is stopping, so it accepts no more records',
+    );
   }
 }

@@ -151,8 +151,11 @@ test('records lost from the middle of the log are counted as missed, but not by 
     await tableWith(node, 1);
     await run(node, 'topic alter t --engine memory --allow-weaker-durability');
     for (const value of ['lost', 'gone']) await run(node, `pub t ${value}`);
+    // otherwise the stop would copy them
+    await run(node, 'topic alter t --table-to none');
     await node.stop();
     node = await start(1);
+    await run(node, 'topic alter t --table-to directory');
     await expect.poll(() => get(node, 'tables/t'), POLL).toMatchObject({ rows: 1, lag: 0, missed: 2 });
     await run(node, 'pub t later');
     await run(node, 'table drop t');

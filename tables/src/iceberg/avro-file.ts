@@ -24,21 +24,26 @@ const BLOCK = avro.Type.forSchema({
   ],
 });
 
+/** As in avsc, `offset` is where the row ends, and is negative if the row is incomplete. */
+interface RowType<Row> {
+  toBuffer(row: Row): Buffer;
+  decode(bytes: Buffer, at: number): { value: Row; offset: number };
+}
+
 export class AvroFile<Row> {
   readonly #schemaText: string;
-  readonly #type: avro.Type;
+  readonly #type: RowType<Row>;
 
-  /** @param declared the schema for other readers, which must fit the same bytes */
-  constructor(schema: object, declared: object = schema) {
+  constructor(schema: object, type?: RowType<Row>) {
     // avsc's own text of the schema would omit the field ids
-    this.#schemaText = JSON.stringify(declared);
-    this.#type = avro.Type.forSchema(schema as avro.Schema); // avsc checks it
+    this.#schemaText = JSON.stringify(schema);
+    this.#type = type ?? avro.Type.forSchema(schema as avro.Schema); // avsc checks it
   }
 
   encode(rows: readonly Row[], properties: Readonly<Record<string, string>>): Buffer {
     const encoded = Buffer.concat(rows.map((row) => this.#type.toBuffer(row)));
     const sync = syncMarkerOf(encoded);
-    const metadata = { 'avro.schema': this.#schemaText, 'avro.codec': 'null', 'format-version': '2', ...properties };
+    const metadata = { ...properties, 'avro.schema': this.#schemaText, 'avro.codec': 'null', 'format-version': '2' };
     const header = HEADER.toBuffer({ magic: MAGIC, metadata, sync });
     if (rows.length === 0) return header;
     return Buffer.concat([header, BLOCK.toBuffer({ count: rows.length, rows: encoded, sync })]);
@@ -60,12 +65,22 @@ export class AvroFile<Row> {
       }
       return rows;
     } catch (cause) {
-      throw new RobustError('TABLE_DAMAGED', `the table's file ${path} is damaged`, {
-        cause,
-        hint: 'Restore the file, or rebuild the table from the log with `robust-server table drop`',
-      });
+      throw damaged(path, cause);
     }
   }
+}
+
+/** @throws TABLE_DAMAGED */
+export function propertiesOf(file: Buffer, path: string): Record<string, string> {
+  try {
+    return HEADER.decode(file).value.metadata;
+  } catch (cause) {
+    throw damaged(path, cause);
+  }
+}
+
+export function typeOf(fields: readonly object[]): avro.Type {
+  return avro.Type.forSchema(record('fields', fields) as avro.Schema); // avsc checks it
 }
 
 export function record(name: string, fields: readonly object[]): object {
@@ -84,6 +99,13 @@ export function optional(id: number, name: string, type: string | object): objec
 export function intMap(keyId: number, valueId: number, type: string): object {
   const items = record(`k${keyId}_v${valueId}`, [required(keyId, 'key', 'int'), required(valueId, 'value', type)]);
   return { type: 'array', logicalType: 'map', items };
+}
+
+function damaged(path: string, cause: unknown): RobustError {
+  return new RobustError('TABLE_DAMAGED', `the table's file ${path} is damaged`, {
+    cause,
+    hint: 'Restore the file, or rebuild the table from the log with `robust-server table drop`',
+  });
 }
 
 /** The sync marker doubles as a checksum, so that a damaged manifest never makes the sweep delete live files. */

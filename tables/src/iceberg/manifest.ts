@@ -1,8 +1,16 @@
 /** Iceberg's manifests, which list data files. */
 import type { Bounds, FileStats } from '../data-file.ts';
-import { FIELD_IDS, type IcebergSchema, isTyped } from '../schema.ts';
-import { AvroFile, intMap, optional, record, required } from './avro-file.ts';
-import { COUNTS_FIELDS, hasCounts, mayHaveNullData, NO_COUNTS } from './counts.ts';
+import { FIELD_IDS, type IcebergSchema } from '../schema.ts';
+import { propertiesOf } from './avro-file.ts';
+import { NO_COUNTS } from './counts.ts';
+import {
+  type ColumnBounds,
+  decodeEntries,
+  type Entry,
+  LEGACY_LAYOUT,
+  PARTITION_FIELD_ID,
+  STANDARD_LAYOUT,
+} from './manifest-entry.ts';
 
 export interface DataFile extends FileStats {
   /** In the table's folder. */
@@ -16,48 +24,18 @@ export interface DataFile extends FileStats {
 
 /** The snapshot for which a file is written. */
 export interface SnapshotTarget {
+  /** From `uriOf`. */
   readonly location: string;
+  readonly isStandard?: true | undefined;
   readonly snapshotId: number;
   readonly version: number;
 }
 
-export const PARTITION_FIELD_ID = 1000;
 export const PARTITION_FIELDS: readonly object[] = [
   { name: 'timestamp_day', transform: 'day', 'source-id': FIELD_IDS.timestamp, 'field-id': PARTITION_FIELD_ID },
 ];
 
-type Bound = { readonly key: number; readonly value: Buffer };
-type ColumnBounds = readonly [shard: Bound, offset: Bound, timestamp: Bound];
-
-interface Entry {
-  readonly status: number;
-  readonly snapshot_id: number;
-  readonly sequence_number: number;
-  readonly file_sequence_number: number;
-  readonly data_file: {
-    readonly content: 0;
-    readonly file_path: string;
-    readonly counts: Buffer;
-    readonly partition: { readonly timestamp_day: number };
-    readonly record_count: number;
-    readonly file_size_in_bytes: number;
-    readonly lower_bounds: ColumnBounds;
-    readonly upper_bounds: ColumnBounds;
-  };
-}
-
 const STATUS = { existing: 0, added: 1, deleted: 2 } as const;
-
-/** Readers skip this unknown field. It covers the three lower bounds, whose closing zero then reads as null. */
-const PRIVATE_BOUNDS = required(9125, 'writer_bounds', { type: 'fixed', name: 'f9125', size: 28 });
-const STORED_ENTRY = entryType([{ name: 'counts', type: 'bytes' }]);
-
-const FILE = new AvroFile<Entry>(STORED_ENTRY, entryType(COUNTS_FIELDS));
-/**
- * For `data IS NULL`, DuckDB 1.4 skips every file that has both bounds and no null count for `data`. Polars fails on
- * such a count, so we withhold the lower bounds, which are optional. Only the header differs from {@link FILE}.
- */
-const FILE_WITH_NULL_DATA = new AvroFile<Entry>(STORED_ENTRY, entryType(COUNTS_FIELDS, [PRIVATE_BOUNDS]));
 
 /** Writes out snapshot ids and sequence numbers, because not every reader inherits them from the manifest list. */
 export function encodeManifest(
@@ -73,20 +51,17 @@ export function encodeManifest(
       snapshot_id: isDeleted ? target.snapshotId : file.snapshotId,
       sequence_number: file.version,
       file_sequence_number: file.version,
-      data_file: {
-        content: 0,
-        file_path: `${target.location}/${file.path}`,
-        counts: file.counts ?? NO_COUNTS,
-        partition: { timestamp_day: file.day },
-        record_count: file.rows,
-        file_size_in_bytes: file.bytes,
-        lower_bounds: columnBounds(file, 0),
-        upper_bounds: columnBounds(file, 1),
-      },
+      content: 0,
+      file_path: `${target.location}/${file.path}`,
+      counts: file.counts ?? NO_COUNTS,
+      partition: { timestamp_day: file.day },
+      record_count: file.rows,
+      file_size_in_bytes: file.bytes,
+      lower_bounds: columnBounds(file, 0),
+      upper_bounds: columnBounds(file, 1),
     }),
   );
-  const format = isTyped(schema) && files.some(({ counts }) => mayHaveNullData(counts)) ? FILE_WITH_NULL_DATA : FILE;
-  return format.encode(entries, {
+  return (target.isStandard ? STANDARD_LAYOUT : LEGACY_LAYOUT).encode(entries, {
     schema: JSON.stringify(schema),
     'schema-id': `${schema['schema-id']}`,
     'partition-spec': JSON.stringify(PARTITION_FIELDS),
@@ -97,17 +72,17 @@ export function encodeManifest(
 
 /** The live files. */
 export function decodeManifest(bytes: Buffer, path: string): DataFile[] {
-  const entries = FILE.decode(bytes, path).filter(({ status }) => status !== STATUS.deleted);
-  return entries.map(({ snapshot_id, sequence_number, data_file: file }) => {
+  const entries = decodeEntries(bytes, path).filter(({ status }) => status !== STATUS.deleted);
+  return entries.map((file) => {
     const bounds = (column: 0 | 1 | 2, read: (value: Buffer) => number): Bounds => [
       read(file.lower_bounds[column].value),
       read(file.upper_bounds[column].value),
     ];
     return {
-      path: file.file_path.slice(file.file_path.lastIndexOf('data/')),
-      snapshotId: snapshot_id,
-      version: sequence_number,
-      counts: hasCounts(file.counts) ? file.counts : undefined,
+      path: pathInFolder(file),
+      snapshotId: file.snapshot_id,
+      version: file.sequence_number,
+      counts: file.counts.equals(NO_COUNTS) ? undefined : file.counts,
       day: file.partition.timestamp_day,
       rows: file.record_count,
       bytes: file.file_size_in_bytes,
@@ -116,6 +91,12 @@ export function decodeManifest(bytes: Buffer, path: string): DataFile[] {
       timestamps: bounds(2, (value) => Number(value.readBigInt64LE() / 1000n)),
     };
   });
+}
+
+/** The same entries and table schema, in the standard layout and with paths under `location`. */
+export function toStandardManifest(bytes: Buffer, path: string, location: string): Buffer {
+  const entries = decodeEntries(bytes, path).map((one) => ({ ...one, file_path: `${location}/${pathInFolder(one)}` }));
+  return STANDARD_LAYOUT.encode(entries, propertiesOf(bytes, path));
 }
 
 export function intBytes(value: number): Buffer {
@@ -138,24 +119,7 @@ function columnBounds({ shards, offsets, timestamps }: FileStats, side: 0 | 1): 
   ];
 }
 
-function entryType(countsFields: readonly object[], beforeBounds: readonly object[] = []): object {
-  const day = optional(PARTITION_FIELD_ID, 'timestamp_day', { type: 'int', logicalType: 'date' });
-  const dataFile = record('r2', [
-    required(134, 'content', 'int'),
-    required(100, 'file_path', 'string'),
-    ...countsFields,
-    required(102, 'partition', record('r102', [day])),
-    required(103, 'record_count', 'long'),
-    required(104, 'file_size_in_bytes', 'long'),
-    ...beforeBounds,
-    optional(125, 'lower_bounds', intMap(126, 127, 'bytes')),
-    optional(128, 'upper_bounds', intMap(129, 130, 'bytes')),
-  ]);
-  return record('manifest_entry', [
-    required(0, 'status', 'int'),
-    optional(1, 'snapshot_id', 'long'),
-    optional(3, 'sequence_number', 'long'),
-    optional(4, 'file_sequence_number', 'long'),
-    required(2, 'data_file', dataFile),
-  ]);
+/** Identifies a file regardless of where the folder was, and of how its location was written. */
+function pathInFolder({ file_path }: Entry): string {
+  return file_path.slice(file_path.lastIndexOf('data/'));
 }

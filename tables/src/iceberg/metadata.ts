@@ -1,16 +1,17 @@
 import { pathWithRole } from '../folder.ts';
 import type { History } from '../history.ts';
 import type { Snapshot, TableRow } from '../table-row.ts';
-import { PARTITION_FIELD_ID, PARTITION_FIELDS } from './manifest.ts';
+import { uriOf } from './location.ts';
+import { PARTITION_FIELDS } from './manifest.ts';
+import { PARTITION_FIELD_ID } from './manifest-entry.ts';
 
 /**
  * Iceberg's table metadata, in format 2. It uses only fields of the row that change together with the version, so any
  * node may write a version's file again.
  */
-export function tableMetadata(
-  { id, topic, location, columns }: TableRow,
-  { schemas, snapshots }: History,
-): Record<string, unknown> {
+export function tableMetadata(row: TableRow, { schemas, snapshots }: History): Record<string, unknown> {
+  const { id, topic, columns } = row;
+  const location = uriOf(row);
   const current = snapshots.at(-1);
   const schemaId = columns.schema['schema-id'];
   const schemaIds = new Set<number | undefined>(schemas.map((schema) => schema['schema-id']));

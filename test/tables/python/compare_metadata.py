@@ -64,6 +64,6 @@ def describe_entry(schema, entry, numbers):
         "rows": file.record_count,
         "values": {schema.find_column_name(key): count for key, count in file.value_counts.items()},
         "nulls": {schema.find_column_name(key): count for key, count in file.null_value_counts.items()},
-        "lower": [file.lower_bounds[key] for key in bounded] if file.lower_bounds else None,
+        "lower": [file.lower_bounds[key] for key in bounded],
         "upper": [file.upper_bounds[key] for key in bounded],
     }

@@ -13,7 +13,7 @@ from read_pyiceberg import load
 def copy(table, folder):
     """The topic must have one shard."""
     ours = load(table, "catalog")
-    metadata = new_table_metadata(ours.schemas()[0], PartitionSpec(), ours.sort_order(), folder, {})
+    metadata = new_table_metadata(ours.schemas()[0], PartitionSpec(), ours.sort_order(), f"file://{folder}", {})
     theirs = Table(("topics", "copy"), metadata, folder, PyArrowFileIO(), MemoryCatalog("memory"))
     count = 0
     for snapshot in ours.snapshots():

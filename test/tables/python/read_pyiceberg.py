@@ -18,8 +18,19 @@ def planned_files(table, condition):
     return [task.file.file_path for task in load(table, "catalog").scan(condition).plan_files()]
 
 
+def planned_rows(metadata, shards):
+    """For each snapshot: its id, the rows of all its files, and those of the files that may hold each shard."""
+    loaded = StaticTable.from_metadata(metadata)
+    conditions = ["true", *(f"shard = {shard}" for shard in shards)]
+
+    def rows(snapshot, condition):
+        return sum(task.file.record_count for task in loaded.scan(condition, snapshot_id=snapshot).plan_files())
+
+    return [[each.snapshot_id, *(rows(each.snapshot_id, one) for one in conditions)] for each in loaded.snapshots()]
+
+
 def is_hint_current(table):
-    return load(table, "folder").metadata_location == load(table, "catalog").metadata_location
+    return load(table, "catalog").metadata_location.endswith(load(table, "folder").metadata_location)
 
 
 def has_one_schema(table):

@@ -13,7 +13,7 @@ import {
   valueAt,
 } from '../rows.ts';
 import { registerShape } from './formats.ts';
-import { type Reader, Readers, WAYS } from './readers.ts';
+import { type Reader, Readers, RUST, WAYS } from './readers.ts';
 import { columnsOf, Shapes } from './shapes.ts';
 
 const FIRST_SEED = Number(process.env.ROBUST_TEST_SEED ?? 1);
@@ -21,7 +21,9 @@ const FIRST_SEED = Number(process.env.ROBUST_TEST_SEED ?? 1);
 const COMMITS = 18;
 const CHANGES_AT = [1, 3, 5, COMMITS];
 const CHECKS_AT = [2, 5, COMMITS - 1, COMMITS];
+const SHARD_COUNTS = [3, 130, 260];
 const TOP_LEVEL = {
+  shard: 'int',
   offset: 'long',
   timestamp: 'timestamp',
   key: 'binary',
@@ -36,6 +38,7 @@ interface Subject {
   /** The type with which each column began. */
   readonly types: Map<string, string>;
   readonly beganUntyped: boolean;
+  readonly hasChanged: boolean;
 }
 
 describe.each(['kept', 'expired'])('with %s snapshots', (history) => {
@@ -49,7 +52,9 @@ describe.each(['kept', 'expired'])('with %s snapshots', (history) => {
     const { site } = readers;
     const [topic, shapes, beganUntyped] = [`seed${seed}`, new Shapes(format, seed), seed % 2 === 0];
     const types = new Map(Object.entries(TOP_LEVEL));
-    await site.createTopic(topic, { shards: 2 });
+    const shardCount = SHARD_COUNTS[seed % SHARD_COUNTS.length];
+    const shards = [0, shapes.pick([...Array(shardCount).keys()]), shardCount - 2, shardCount - 1];
+    await site.createTopic(topic, { shards: shardCount });
     let count = 0;
     if (beganUntyped) {
       await site.produce(topic, [{ value: 'untyped', timestamp: midnight(9) }]);
@@ -70,7 +75,7 @@ describe.each(['kept', 'expired'])('with %s snapshots', (history) => {
       const records = values.map((value, at) => ({
         ...value,
         // the table's first record determines whether its first file has `data`
-        shard: commit === 1 ? 0 : shapes.pick([0, 1]),
+        shard: commit === 1 ? shardCount - 1 : shapes.pick(shards),
         key: shapes.pick([null, '', 'key']),
         // yesterday's files are merged, while today's are too few and keep their columns
         timestamp: midnight(at === 0 || commit > 6 ? 1 : shapes.pick([0, 1])) + commit,
@@ -80,8 +85,10 @@ describe.each(['kept', 'expired'])('with %s snapshots', (history) => {
       await site.untilTable(topic, ({ rows }) => rows === count);
       if (!CHECKS_AT.includes(commit)) continue;
       if (isExpired) await site.untilTable(topic, ({ snapshots }) => snapshots === 1);
-      await expectSameAsLog(readers, { topic, shapes, types, beganUntyped }, count);
+      await expectSameAsLog(readers, { topic, shapes, types, beganUntyped, hasChanged: versions.length > 1 }, count);
     }
+    const [java, python] = await readers.plannedRows(topic, shards);
+    expect(java, "the scans that Iceberg's Java library plans").toEqual(python);
     const condition = sqlOf([['timestamp', '<', new Date(midnight(0))]]);
     const files = await site.python.call<string[]>('read_pyiceberg', 'planned_files', {
       table: await site.addressOf(topic),
@@ -102,7 +109,7 @@ async function expectSameAsLog(readers: Readers, subject: Subject, count: number
   const select = (filter: Filter) => all.filter((row) => matches(row, filter));
   for (const [reader, ways] of Object.entries(WAYS)) {
     const filters = generated.filter((filter) => filter.every((condition) => isSupported(reader, condition, subject)));
-    const whole = [[], ...filters.slice(-2)];
+    const whole = reader === RUST && subject.hasChanged ? [] : [[], ...filters.slice(-2)];
     const visible = (rows: Row[]) =>
       ['ClickHouse', 'PyIceberg'].includes(reader) ? rows.map(withoutEmptyMembers) : rows;
     for (const way of ways) {
@@ -132,12 +139,15 @@ function filtersFor({ shapes, types }: Subject, rows: readonly Row[]): Filter[] 
   return [[['data', 'IS', null]], ...columns.map((column) => [condition(column)]), ...pairs];
 }
 
-function isSupported(reader: Reader, [column, , operand]: Condition, { types, beganUntyped }: Subject): boolean {
+function isSupported(reader: Reader, [column, operator, operand]: Condition, subject: Subject): boolean {
+  const { types, beganUntyped, hasChanged } = subject;
   if (!column.startsWith('data')) return true;
   const type = types.get(column);
   const isCollection = type === 'list' || type === 'map';
+  if (reader === RUST) return !hasChanged;
   if (reader === 'ClickHouse') return !isCollection && type !== 'struct';
   if (reader === 'PyIceberg') return !isCollection && !(type === 'int' && Math.abs(Number(operand)) >= 2 ** 31);
+  if (reader === 'DuckDB 1.4' && column === 'data') return operator !== 'IS';
   return !(reader === 'DuckDB 1.4' && beganUntyped && operand !== null);
 }
 

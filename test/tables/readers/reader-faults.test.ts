@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import type { TableAddress } from '../python-clients.ts';
 import type { Condition } from '../rows.ts';
 import { registerShape } from './formats.ts';
-import { type Reader, Readers } from './readers.ts';
+import { type Reader, Readers, RUST } from './readers.ts';
 import type { Struct } from './shapes.ts';
 
 const readers = new Readers();
@@ -32,18 +32,23 @@ describe('our metadata avoids that', () => {
     await expect(where('ClickHouse', 'PyIceberg', 'data.f1', '=', 1)).rejects.toThrow('NOT_FOUND_COLUMN_IN_BLOCK');
     expect(await where('ClickHouse', 'ours', 'data.f1', '=', 1)).toEqual([1]);
   });
-
-  test('DuckDB 1.4 finds no null struct', async () => {
-    expect(await where('DuckDB 1.4', 'PyIceberg', 'data', 'IS', null)).toEqual([]);
-    for (const reader of ['DuckDB 1.4', 'Polars'] as const)
-      expect(await where(reader, 'ours', 'data', 'IS', null)).toEqual([0, 3]);
-  });
 });
 
 describe.each(['ours', 'PyIceberg'])('writer: %s', (writer) => {
   test('DuckDB 1.4 fails to compare a field if a file has no `data`', async () => {
     await expect(where('DuckDB 1.4', writer, 'data.f1', '=', 1)).rejects.toThrow('GetChildren on a NULL value');
     expect(await where('DuckDB 1.5', writer, 'data.f1', '=', 1)).toEqual([1]);
+  });
+
+  test('DuckDB 1.4 finds no null struct', async () => {
+    expect(await where('DuckDB 1.4', writer, 'data', 'IS', null)).toEqual([]);
+    for (const reader of ['DuckDB 1.5', 'Polars'] as const)
+      expect(await where(reader, writer, 'data', 'IS', null)).toEqual([0, 3]);
+  });
+
+  test('iceberg-rust cannot read a struct that has gained a field', async () => {
+    await expect(readers.scan(RUST, 'folder', tables[writer], [[]])).rejects.toThrow('Incorrect number of arrays');
+    expect(await where(RUST, writer, 'offset', '>=', 3)).toEqual([3, 4]);
   });
 
   test('ClickHouse has no null structs and lists', async () => {

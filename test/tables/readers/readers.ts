@@ -9,12 +9,14 @@ import { Site, type SiteOptions } from '../site.ts';
 export type Way = 'folder' | 'catalog' | 'attached';
 export type Reader = keyof typeof WAYS;
 
+export const RUST = 'DataFusion with iceberg-rust';
 export const WAYS = {
   PyIceberg: ['catalog'],
   'DuckDB 1.5': ['folder', 'attached'],
   'DuckDB 1.4': ['folder', 'attached'],
   ClickHouse: ['folder', 'attached'],
   Polars: ['catalog'],
+  [RUST]: ['catalog'],
 } as const;
 
 /** A node and all readers, for the tests of one file. */
@@ -38,6 +40,13 @@ export class Readers {
   async offsets(reader: Reader, way: Way, table: TableAddress, filters: readonly Filter[]): Promise<number[][]> {
     const results = await this.#call(reader, 'offsets', { table, way, filters: filters.map(sqlOf) });
     return results.map((rows) => rows.map(({ offset }) => offset).sort((a, b) => a - b));
+  }
+
+  /** `planned_rows` of read_pyiceberg.py, from Iceberg's Java library and from PyIceberg. */
+  async plannedRows(topic: string, shards: readonly number[]): Promise<[java: number[][], python: number[][]]> {
+    const args = { metadata: (await this.site.load(topic))['metadata-location'], shards };
+    const plan = (module: string) => this.#more.call<number[][]>(module, 'planned_rows', args);
+    return [await plan('read_java'), await plan('read_pyiceberg')];
   }
 
   /** Waits for the rows, and for the upkeep that follows a change of columns. */

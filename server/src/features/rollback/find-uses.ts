@@ -9,6 +9,7 @@ import {
   PRESENCE_TOPIC,
   rowsOf,
   settingsOfPolicy,
+  TABLE_ROWS,
 } from '@robustmq/core/internal';
 import type { AddedEngineRows } from '../engines/rows.ts';
 import { ClusterGroups } from '../groups/cluster-groups.ts';
@@ -67,6 +68,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
     [...access.users()].flatMap(({ name, passwordHash }) => (passwordHash === undefined ? [] : `user ${name}`)),
   'rule-exclusions': ({ access }) =>
     [...access.rules()].flatMap((rule) => (hasExclusion(rule) ? `rule ${rule.name} of ${rule.user}` : [])),
+  'standard-manifests': ({ meta }) => standardTables(meta),
   'table-schemas': ({ storage }) => settingsWith('table-schemas', storage),
   tables: ({ storage }) => settingsWith('tables', storage),
 };
@@ -82,6 +84,16 @@ async function consumerProtocolGroups(groups: ReturnType<UseSources['groups']>):
     ...active.map(({ group }) => `group ${group}`),
     ...silent.map((node) => `possibly groups on node ${node}, which did not respond`),
   ];
+}
+
+/** Reads the rows of tables/src/table-row.ts from Meta, because this node may not have loaded that package. */
+async function standardTables(meta: Meta): Promise<string[]> {
+  const uses: string[] = [];
+  for await (const { value } of rowsOf(meta, TABLE_ROWS)) {
+    const { topic, isStandard } = JSON.parse(Buffer.from(value).toString('utf8', 4));
+    if (isStandard) uses.push(`the table of ${topic}`);
+  }
+  return uses;
 }
 
 function settingsWith(feature: Feature, storage: Storage): string[] {

@@ -100,7 +100,16 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
   parts.shutdown.addStorageClient('tables', async () => {
     stopping.abort();
     await opening;
-    await service.tables?.close();
+    try {
+      await service.tables?.catchUp?.({
+        timeoutMs: parts.config.node.drainTimeoutMs,
+        signal: given.common.signal,
+        isCluster: parts.links !== undefined,
+        isVolatile: ({ settings }) => given.engines.instances.get(settings.engine)?.capabilities.durability === 'none',
+      });
+    } finally {
+      await service.tables?.close();
+    }
   });
 
   const hasRows = await hasTables(given.common);

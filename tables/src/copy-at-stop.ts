@@ -1,0 +1,63 @@
+/** Lets tables catch up before their node stops. */
+import { sleep, type Topic } from '@robustmq/core';
+import { AppendFences, NO_TABLE, servicesOf, settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
+import { readLogEnds } from './backlog.ts';
+import type { TableContext } from './context.ts';
+import { lagOf } from './last-copy.ts';
+import type { StopPlan } from './tables.ts';
+import { sourceOf, type Writers } from './writers.ts';
+
+const POLL_INTERVAL_MS = 20;
+const MAX_BACKOFF_MS = 500;
+
+/**
+ * Volatile topics come first. Every node waits for those, even if it owns none of their shards: when all nodes stop at
+ * once, the owner still needs the others for its commit to Meta. Durable topics lose nothing by waiting for the next
+ * start, so they only get what is left of the first half of the time.
+ */
+export async function copyAtStop(
+  context: TableContext,
+  writers: Writers,
+  nodeId: number,
+  { timeoutMs, isCluster, isVolatile, signal }: StopPlan,
+): Promise<void> {
+  const { storage, clock, logger } = context;
+  const startedAt = clock.monotonic();
+  const copyAll = async (topics: readonly Topic[], limitMs: number): Promise<void> => {
+    const timedOut = new AbortController();
+    const limited = { ...context, signal: AbortSignal.any([signal, timedOut.signal]) };
+    const behind = new Set(topics);
+    const copies = topics.map(async (topic) => (await copyRest(limited, writers, topic)) && behind.delete(topic));
+    await settlesWithin(clock, Math.max(0, startedAt + limitMs - clock.monotonic()), Promise.all(copies));
+    timedOut.abort();
+    for (const { name } of behind) logger.warn({ topic: name }, 'the node stops before the table has caught up');
+  };
+  // shards that move to another node would be unavailable meanwhile, and that node continues their table
+  const stopsHere = (topic: Topic): boolean =>
+    !isCluster ||
+    (storage.outlivesNode?.(topic) !== true &&
+      [...Array(topic.shards).keys()].some((shard) => storage.ownerOf(topic, shard).node === nodeId));
+  const topics = [...storage.topics()].filter(({ settings }) => tableSettingsOf(settings) !== undefined);
+  const durable = topics.filter((topic) => !isVolatile(topic) && stopsHere(topic));
+  await copyAll(topics.filter(isVolatile), timeoutMs);
+  await copyAll(durable, timeoutMs / 2);
+}
+
+/** Does not wait for shards whose owners are down. @returns false if it was aborted */
+async function copyRest(context: TableContext, writers: Writers, topic: Topic): Promise<boolean> {
+  const { storage, clock, signal } = context;
+  // the brokers have closed, but the Admin API and other nodes can still append to this node's shards
+  await servicesOf(storage).get(AppendFences)?.fence(topic.id, Number.POSITIVE_INFINITY);
+  const ends = await readLogEnds(context, topic);
+  const table = { topicId: topic.id, store: tableSettingsOf(topic.settings)?.to ?? NO_TABLE };
+  const writer = writers.writerOf(table);
+  while (!signal.aborted) {
+    const source = sourceOf(storage, table);
+    const lag = lagOf(context, table, ends);
+    if (source === undefined || (lag === 0 && !writer.isPublishing)) return true;
+    writer.retryWithin(MAX_BACKOFF_MS);
+    if (lag > 0) writer.copyNow(source);
+    await sleep({ clock }, POLL_INTERVAL_MS);
+  }
+  return false;
+}

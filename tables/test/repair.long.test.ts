@@ -1,0 +1,125 @@
+/** test/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers. */
+import { StorageError } from '@robustmq/core';
+import { nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
+import avro from 'avsc';
+import { expect, test } from 'vitest';
+import { GRACE_MS, openWorld } from './world.ts';
+
+const hang = () => new Promise(() => {});
+const fail = () => Promise.reject(new StorageError('IO_ERROR', 'the store is down'));
+
+test.each([
+  ['/data/tables', 'file:///data/tables/t'],
+  ['/metadata/é 100%20', 'file:///metadata/é 100%20/t'],
+  ['/c#', '/c#/t'],
+  ['s3://lake', 's3://lake/t'],
+])('an idle table in %s is repaired once the last older node is gone', async (url, location) => {
+  const { store, clock, meta, removeOlderNode } = await withLegacyTable(25, url);
+  const before = await readSnapshots(store);
+  const [{ requests }, files] = [store, [...store.files.keys()]];
+  await clock.advance(5000);
+  expect([store.requests, await readUsedFeatures(meta)]).toEqual([requests, { tables: 'a633bc55' }]);
+
+  await removeOlderNode();
+  await clock.advance(5000);
+  expect(await readUsedFeatures(meta)).toHaveProperty('standard-manifests');
+  await expectRepaired(store, before, location);
+  expect(
+    files.filter((name) => !store.files.has(name)),
+    'files of running queries',
+  ).toEqual([]);
+  for (let step = 0; step < 8; step++) {
+    await clock.advance(GRACE_MS / 2);
+    await readSnapshots(store);
+  }
+  expect([store.values('t').length, store.unused('t')]).toEqual([25, []]);
+});
+
+test.each(['crashes', 'loses the store'])('a repair completes if the node %s at any request', async (fault) => {
+  for (let at = 0, isReached = true; isReached; at++) {
+    const { store, clock, start, tables, stop, removeOlderNode } = await withLegacyTable(2);
+    const before = await readSnapshots(store);
+    let requests = 0;
+    store.before = () => requests++ < at || (fault === 'crashes' ? hang() : fail());
+    await removeOlderNode();
+    await clock.advance(5000);
+    isReached = requests > at;
+    expect(store.values('t')).toEqual(['0', '1']);
+    if (fault === 'crashes') await stop(tables);
+    store.before = () => {};
+    if (fault === 'crashes') await start();
+    await clock.advance(15_000);
+    await expectRepaired(store, before);
+    await clock.advance(4 * GRACE_MS);
+    expect([store.values('t'), store.unused('t')]).toEqual([['0', '1'], []]);
+  }
+});
+
+test('new records are copied while the repair fails', async () => {
+  const { store, clock, append, tables, removeOlderNode } = await withLegacyTable(2);
+  const [{ path }] = store.plan('t').manifests;
+  store.before = (_, name) => name.endsWith(path) && fail();
+  await removeOlderNode();
+  await clock.advance(15_000);
+  await append('t', ['2']);
+  await clock.advance(2000);
+  expect([store.values('t'), tables.warnings()]).toMatchObject([['0', '1', '2'], [{ code: 'TABLE_FAILING' }]]);
+});
+
+test('a kept table is repaired, without a past snapshot that has lost a file', async () => {
+  const { store, storage, clock, removeOlderNode } = await withLegacyTable(3);
+  const before = await readSnapshots(store);
+  store.files.delete(`t/${store.plan('t', store.metadata('t').snapshots[1]).list}`);
+  await storage.alterTopic('t', { table: { to: 'none' } });
+  await removeOlderNode();
+  await clock.advance(5000);
+  await expectRepaired(store, before.slice(2));
+});
+
+async function withLegacyTable(commits, url = '/tables') {
+  const world = await openWorld();
+  const { store, clock, meta } = world;
+  store.url = url;
+  await world.create('t');
+  const value = nodeCodec.encode({ session: 's', state: 'down', features: ['tables'] });
+  await meta.commit({ id: 'older', puts: [{ key: 'node/9', value }] });
+  const tables = await world.start();
+  for (let commit = 0; commit < commits; commit++) {
+    await world.append('t', [`${commit}`]);
+    await clock.advance(1000);
+  }
+  await clock.advance(2000);
+  return {
+    ...world,
+    tables,
+    stop: (running) => Promise.all([running.close(), clock.advance(1000)]),
+    removeOlderNode: () => meta.commit({ id: 'removed', deletes: ['node/9'] }),
+  };
+}
+
+async function expectRepaired(store, before, location = 'file:///tables/t') {
+  expect(store.metadata('t').location).toBe(location);
+  const withoutLength = (name, value) => (name === 'block_size_in_bytes' ? undefined : value);
+  expect((await readSnapshots(store)).slice(0, -1)).toEqual(JSON.parse(JSON.stringify(before, withoutLength)));
+}
+
+/** Reads every snapshot by the schemas in its files' headers. All paths must begin with the table's location. */
+async function readSnapshots(store) {
+  const { location, snapshots } = store.metadata('t');
+  const fileAt = (uri) => store.files.get(uri.replace(location, 't'));
+  const decoded = new Map();
+  const read = (uri) => {
+    if (!decoded.has(uri)) decoded.set(uri, new avro.streams.BlockDecoder().end(fileAt(uri)).toArray());
+    return decoded.get(uri);
+  };
+  const all = [];
+  for (const { 'manifest-list': list, ...snapshot } of snapshots) {
+    const manifests = [];
+    for (const { manifest_path, manifest_length, ...manifest } of await read(list)) {
+      expect(fileAt(manifest_path).length).toBe(manifest_length);
+      manifests.push({ ...manifest, entries: await read(manifest_path) });
+    }
+    all.push({ ...snapshot, manifests });
+  }
+  return JSON.parse(JSON.stringify(all).replaceAll(`"${location}/`, '"'));
+}
