@@ -92,6 +92,7 @@ function Bridges(): View {
             since !== undefined && ` for ${duration(now - since)}`,
           ],
           '#Lag': ({ lag }) => lag !== undefined && count(lag),
+          '#Held': ({ held }) => held !== undefined && count(held),
           '#Dropped': ({ dropped }) => dropped !== undefined && count(dropped),
           '#Dead letters': ({ deadLetters = 0, deadLetterTopic }) =>
             deadLetterTopic && link(count(deadLetters), 'dead-letters', deadLetterTopic),

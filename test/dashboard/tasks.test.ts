@@ -136,7 +136,7 @@ test('a group shows its lag, and clients and sessions show their subscriptions',
   await expectText(/shop\s+kafka/, card('Connected'));
   await expectText(`${MARKUP}\toffline for`, card('Persistent MQTT sessions'));
   await expectText(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
-  await expectText(/hub\s+127\S+\s+disconnected for.*ECONNREFUSED/s, card('Bridges to other MQTT brokers'));
+  await expectText(/Held.*hub\s+127\S+\s+disconnected for.*ECONNREFUSED/s, card('Bridges to other MQTT brokers'));
 });
 
 test('a topic moves to another engine under load, and to a less durable one only after confirmation', async () => {

@@ -31,7 +31,7 @@ import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
 import type { Positions, StoredFilter, StoredShardOffset } from './session/records.ts';
 import { RetainedSender } from './session/retained-sender.ts';
-import { resend } from './session/send-again.ts';
+import { type ResendOptions, resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
 import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
 import { SysTopics } from './sys-topics.ts';
@@ -60,6 +60,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Only a bridge sets these. `onRetained` is called when a message from the log is queued with the retain flag. */
   declare needsAck: DeliverySink['needsAck'];
   declare onRetained: ((name: string) => void) | undefined;
+  declare readOwn: ResendOptions['readOwn'];
   readonly #session: Session;
   readonly #services: MqttServices;
   /** By the filter as the client wrote it. */
@@ -287,6 +288,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.resumeFrom = undefined;
     void resend(this.#session, this.#services, {
       inbox: this.inbox,
+      readOwn: this.readOwn,
       room: () => this.#waitForCapacity(() => this.#session.hasRoom()),
       resumed: (except) => {
         this.#resending = except.size === 0 ? undefined : except;

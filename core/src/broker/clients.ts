@@ -85,6 +85,8 @@ export interface BridgeInfo {
   readonly since?: number;
   /** Offsets that it has yet to read and send. */
   readonly lag?: number;
+  /** Messages that wait because the other broker did not authorize them. The lag includes them. */
+  readonly held?: number;
   /** Messages since the node started. */
   readonly sent?: number;
   readonly received?: number;

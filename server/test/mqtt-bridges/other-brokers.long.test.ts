@@ -42,6 +42,7 @@ const OWN_SETTINGS = {
   stranger: { tls: { authorities: pem('stranger-authority') } },
   login,
   closing: { protocolVersion: 'mqttv311', dropRefusedAfterMs: 1000 },
+  strict: { dropRefusedAfterMs: 1000 },
   impatient: { dropRefusedAfterMs: 1000 },
   events: { topics: [{ pattern: '$SYS/brokers/+/clients/seen/#', remotePrefix: 'site/' }] },
 };
@@ -131,7 +132,8 @@ test('nothing is dropped while the other broker can store nothing', async () => 
 });
 
 test('a broker that does not acknowledge gets no more than its receive maximum, and the rest stays in the log', async () => {
-  await here.publish('slow/a', numbered(3000));
+  for (const name of numbered(10)) await here.publish(`slow/${name}`, 'first');
+  await here.publish('slow/a', numbered(2990));
   await site.until('slow', { state: 'connected', lag: 3000 });
   expect(brokers.slow.received('publish')).toHaveLength(3);
 });

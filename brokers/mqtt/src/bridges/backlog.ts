@@ -1,3 +1,4 @@
+import { BRIDGE_HELD_PREFIX } from '@robustmq/broker-common/internal';
 import { type Counter, type Logger, lagFrom, type Shard, type StorageAdapter } from '@robustmq/core';
 import { shardAt } from '../session/persistent-session.ts';
 import type { StoredShardOffset } from '../session/records.ts';
@@ -75,7 +76,8 @@ export class Backlog {
     const found = new Map<Shard, number>();
     for (const place of places) {
       const shard = shardAt(this.#options.storage, place);
-      if (shard !== undefined) found.set(shard, Math.min(place[2], found.get(shard) ?? place[2]));
+      if (shard !== undefined && !shard.topic.name.startsWith(BRIDGE_HELD_PREFIX))
+        found.set(shard, Math.min(place[2], found.get(shard) ?? place[2]));
     }
     return found;
   }

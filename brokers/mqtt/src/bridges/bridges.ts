@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
-import { clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
+import { BRIDGE_HELD_PREFIX, clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   deletionTime,
@@ -119,6 +119,7 @@ export class Bridges {
         isStalled: running.isStalled,
         since: running.since,
         lag: running.lag,
+        held: running.held,
         sent: counters.forwarded.out.value,
         received: counters.forwarded.in.value,
         dropped: counters.dropped,
@@ -197,6 +198,12 @@ export class Bridges {
       labels,
     );
     metrics.gauge(
+      'robust_mqtt_bridge_held',
+      'Messages that a bridge to another MQTT broker holds and retries because they were not authorized',
+      () => bridge.running?.held ?? 0,
+      labels,
+    );
+    metrics.gauge(
       'robust_mqtt_bridge_lag',
       'Offsets that a bridge to another MQTT broker has yet to read and send, on the node that runs it',
       () => bridge.running?.lag ?? 0,
@@ -235,13 +242,14 @@ export class Bridges {
 
   /** Marks a bridge that its node no longer runs, and deletes its session and row if no node takes it in time. */
   async #retire(rows: BridgeRows, name: string, row: StoredRow): Promise<void> {
-    const { clock, logger } = this.#ctx;
+    const { clock, logger, storage } = this.#ctx;
     if (row.removedAt === undefined) {
       if (await this.#isRunBy(row.node, name)) return;
       if (await rows.replace(name, row, { ...row, removedAt: clock.wall() })) this.#loop?.run();
     } else if (deletionTime(clock) - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
       const local = this.#newLocalClient(logger);
       await local.delete(bridgeSessionId(this.#ctx.instance, name)).finally(() => local.session.end('deleted', true));
+      if (storage.topic(BRIDGE_HELD_PREFIX + name) !== undefined) await storage.deleteTopic(BRIDGE_HELD_PREFIX + name);
       if (await rows.replace(name, row, undefined)) this.#loop?.run();
       logger.info({ bridge: name }, 'deleted the position of a bridge that was removed from the configuration');
     }

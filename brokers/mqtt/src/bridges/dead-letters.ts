@@ -33,7 +33,7 @@ const MAX_PENDING_BYTES = 16 * MIB;
 const LETTER_OVERHEAD_BYTES = 1024;
 const RETRY_MS = 1000;
 /** The source of a dead letter that is incomplete or has a reserved name. No topic has this name, so a retry fails. */
-const NO_RETRY = '$SYS';
+export const NO_RETRY = '$SYS';
 
 export interface Refused {
   readonly direction: Direction;
@@ -96,6 +96,12 @@ export class BridgeDeadLetters {
     if (this.#pendingBytes === 0) this.#written.notifyAll();
   }
 
+  /** The dead letter with its payload, whatever its size. */
+  wholeLetter(refused: Refused): RecordToWrite {
+    const { stored, history } = this.#partsOf(refused);
+    return toDeadLetter(stored, history, this.#options.ctx.clock.wall());
+  }
+
   /** Resolves when no dead letter is being written. */
   async idle(): Promise<void> {
     if (this.#pendingBytes > 0) await this.#written.wait();
@@ -128,7 +134,7 @@ export class BridgeDeadLetters {
     return this.#creating;
   }
 
-  async #letterFor({ direction, message, why, place, isUnreadable }: Refused, shard: Shard): Promise<RecordToWrite> {
+  #partsOf({ direction, message, why, place, isUnreadable }: Refused) {
     const { ctx, name } = this.#options;
     const destination = this.#mapping.destination(
       message.topic,
@@ -147,7 +153,13 @@ export class BridgeDeadLetters {
       reason: why.slice(0, 200),
       deliveries: 1,
     };
-    const stored = { headers: [], ...record, offset: history.offset };
+    return { stored: { headers: [], ...record, offset: history.offset }, history };
+  }
+
+  async #letterFor(refused: Refused, shard: Shard): Promise<RecordToWrite> {
+    const { ctx } = this.#options;
+    const { direction, place } = refused;
+    const { stored, history } = this.#partsOf(refused);
     const whole = toDeadLetter(stored, history, ctx.clock.wall());
     if (validateRecord({ shard, record: whole }) === undefined) return whole;
     if (direction === 'in') history.topic = NO_RETRY;

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import { ANONYMOUS, type ClientLog, type LiveFeed, type Message } from '@robustmq/broker-common';
+import { ANONYMOUS, type ClientLog, type LiveFeed, type Message, type ShardOffset } from '@robustmq/broker-common';
 import { type Clock, isStorageError, type Principal, type RobustError, type Shard } from '@robustmq/core';
 import { Condition, isShardLimitError } from '@robustmq/core/internal';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
@@ -8,12 +8,15 @@ import { REASON } from '../codec/reason-codes.ts';
 import { Connection, type ConnectionServices } from '../connection.ts';
 import { isServerOnly, onStored } from '../handlers/publish.ts';
 import type { ResumedSession } from '../session/commands.ts';
+import type { InFlight, Outbound } from '../session/outbox.ts';
 import type { SessionEnd } from '../session/port.ts';
 import type { Positions, StoredShardOffset } from '../session/records.ts';
 import { FAILURE } from '../session/session.ts';
 import { SysTopics } from '../sys-topics.ts';
 import { encodeConnect, encodeSubscribe, encodeUnsubscribe, type MessagePacket } from './client-codec.ts';
 import { keptFilters } from './edited-filters.ts';
+import type { HeldLog } from './held/log.ts';
+import type { HeldMessage } from './held/records.ts';
 import { limitedToMqtt } from './mqtt-only.ts';
 import { setRecent } from './recent.ts';
 import { MAX_MQTT_PACKET_BYTES } from './remote-link.ts';
@@ -70,6 +73,8 @@ export class LocalClient extends Connection {
   isResumed = false;
   /** The {@link pending} positions that the session was resumed with. */
   resumedAt: readonly StoredShardOffset[] = [];
+  /** The held messages that are in flight, by packet id. */
+  readonly retried: Map<number, HeldMessage> = new Map();
   readonly #stream: Duplex;
   readonly #feed: LiveFeed;
   readonly #clock: Clock;
@@ -149,6 +154,40 @@ export class LocalClient extends Connection {
 
   receive(packet: MessagePacket): void {
     this.#push(encodePacket(packet, 5));
+  }
+
+  /** Ends an outgoing message's exchange. For QoS 2, a PUBREC with an error does that in one step. */
+  finish(packetId: number): void {
+    if (this.session.outbox.get(packetId)?.qos === 2)
+      this.receive({ type: 'pubrec', packetId, reason: REASON.unspecifiedError });
+    else this.receive({ type: 'puback', packetId, reason: REASON.success });
+  }
+
+  /** Where an outgoing message is stored. */
+  placeOf(packetId: number): ShardOffset | undefined {
+    const flight = this.session.outbox.get(packetId);
+    return flight?.shard && { shard: flight.shard, offset: flight.offset };
+  }
+
+  /** Resolves to a packet id for a held message. With QoS 2 it is stored first. */
+  async reserve(held: HeldMessage, shard: Shard | undefined): Promise<number> {
+    const flight = this.session.outbox.reserve(held.message.qos === 2 ? 2 : 1, shard, held.offset);
+    this.retried.set(flight.packetId, held);
+    if (flight.qos === 2) await new Promise<void>((resolve) => this.session.sending(flight, resolve));
+    return flight.packetId;
+  }
+
+  /** Lets the session resend the held messages that an earlier connection left in flight. */
+  resendFrom(log: HeldLog): void {
+    const read = async ({ packetId, qos, offset }: InFlight, shard: Shard): Promise<Outbound | undefined> => {
+      const [held] = (await log.read(offset, offset + 1)).held;
+      if (held === undefined || !this.mayRead(held.message.topic)) return undefined;
+      const retain = await log.keepsRetainFlag(held, this.retained);
+      this.retried.set(packetId, held);
+      return { message: held.message, qos, retain, identifiers: [], tail: { shard }, offset };
+    };
+    this.subscriber.readOwn = (flight) =>
+      flight.shard && log.isIn(flight.shard) ? read(flight, flight.shard) : undefined;
   }
 
   /** Sends the messages of QoS 0 that `isWanted` selects with QoS 1, which also keeps them during an outage. */

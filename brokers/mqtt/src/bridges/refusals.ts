@@ -12,12 +12,7 @@ const NAME_TIMEOUT_MS = 60_000;
 /** How long a message may end connections while no other message shows that the other broker works. */
 const CLOSING_TIMEOUT_MS = 300_000;
 const ABOUT_PAYLOAD: readonly Answer[] = [REASON.payloadFormatInvalid, REASON.packetTooLarge];
-const ABOUT_NAME: readonly Answer[] = [
-  REASON.notAuthorized,
-  REASON.topicNameInvalid,
-  REASON.retainNotSupported,
-  REASON.qosNotSupported,
-];
+const ABOUT_NAME: readonly Answer[] = [REASON.topicNameInvalid, REASON.retainNotSupported, REASON.qosNotSupported];
 
 /** A reason code, or the end of the connection while only this message was in flight. */
 export type Answer = number | 'closed';
@@ -55,6 +50,8 @@ interface SuspectName {
 export class Refusals {
   /** A connection failed with messages in flight, so repeated messages are sent one at a time. */
   isProbing = false;
+  /** The packet id of the message on which the other broker disconnected with "not authorized". */
+  denied: number | undefined;
   readonly #limitMs: number | undefined;
   readonly #suspects = new Map<number, Suspect>();
   readonly #names = new Map<string, SuspectName>();
@@ -147,6 +144,7 @@ export class Refusals {
 
   forget(packetId: number): void {
     this.#suspects.delete(packetId);
+    if (this.denied === packetId) this.denied = undefined;
   }
 
   clear(): void {

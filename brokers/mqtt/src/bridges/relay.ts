@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '@robustmq/core';
+import type { Clock, StorageAdapter, Timer } from '@robustmq/core';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Version } from '../codec/packet/connect.ts';
 import { encodePacket } from '../codec/packet/packet.ts';
@@ -11,9 +11,14 @@ import { FAILURE } from '../session/session.ts';
 import { type MessagePacket, reasonText } from './client-codec.ts';
 import type { BridgeCounters, DropReason } from './counters.ts';
 import type { BridgeDeadLetters } from './dead-letters.ts';
+import { HeldIntake } from './held/intake.ts';
+import type { HeldLog } from './held/log.ts';
+import { NOT_AUTHORIZED } from './held/options.ts';
+import { HeldRetries } from './held/retries.ts';
 import { IncomingQueue } from './incoming-queue.ts';
 import { discarded, type LocalClient, TRY_AGAIN } from './local-client.ts';
 import type { LoopMarks } from './loop-marks.ts';
+import { NamePermits } from './name-permits.ts';
 import type { Refusals } from './refusals.ts';
 import { MIN_BYTES_PER_MS, type RemoteLink } from './remote-link.ts';
 import type { RetainedLedger } from './retained-ledger.ts';
@@ -34,12 +39,15 @@ const CLOSES = 'the other broker closes the connection or does not answer';
 /** The parts of a bridge that outlive a connection. */
 export interface RelayOptions {
   readonly clock: Clock;
+  readonly storage: StorageAdapter;
   readonly version: Version;
   readonly maxInflight: number | undefined;
   readonly maxRetryMs: number;
   readonly rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly marks: LoopMarks | undefined;
   readonly refusals: Refusals;
+  readonly held: HeldLog;
+  readonly holdMs: number;
   readonly deadLetters: BridgeDeadLetters;
   readonly counters: BridgeCounters;
   /** Shows a problem that does not end the connection. */
@@ -65,6 +73,12 @@ export class Relay {
   readonly #connack: Connack;
   readonly #queue: IncomingQueue;
   readonly #window: SendWindow;
+  /** MQTT 3.1.1 has no refusals. */
+  readonly #permits: NamePermits | undefined;
+  readonly #intake: HeldIntake;
+  readonly #retries: HeldRetries;
+  /** Packet ids of held messages that the relay itself has released at the other broker. */
+  readonly #withdrawn = new Set<number>();
   /** Packet ids of incoming messages that were dropped, until they are acknowledged. */
   readonly #discarded = new Set<number>();
   /** Packet ids that the relay itself has released in the local session. */
@@ -83,10 +97,12 @@ export class Relay {
       remote: RemoteLink;
       connack: Connack;
       ledger: RetainedLedger;
+      signal: AbortSignal;
       fail: (why: string) => void;
     },
   ) {
-    const { local, connack } = ends;
+    const { local, connack, signal } = ends;
+    const retryMs = Math.min(RETRY_MS, options.maxRetryMs);
     this.#options = options;
     this.#local = local;
     this.#remote = ends.remote;
@@ -94,17 +110,31 @@ export class Relay {
     this.ledger = ends.ledger;
     this.#queue = new IncomingQueue({
       clock: options.clock,
-      retryMs: Math.min(RETRY_MS, options.maxRetryMs),
+      retryMs,
       store: (packet) => local.receive(packet),
       // a refusal here is final, and some brokers close the connection when they are told of one
       acknowledge: (ack) => this.#remote.send({ ...ack, reason: REASON.success }),
       fail: ends.fail,
     });
     const { maxInflight = options.version === 5 ? MAX_WINDOW : MQTT_3_WINDOW } = options;
+    this.#permits = options.version === 5 ? new NamePermits(options.clock) : undefined;
     this.#window = new SendWindow(
       Math.min(maxInflight, connack.properties.receiveMaximum ?? Infinity),
       options.refusals,
+      this.#permits,
     );
+    const holding = { ...options, local, signal, retryMs };
+    this.#intake = new HeldIntake(holding, {
+      returned: (packets) => {
+        this.#window.addFirst(packets.flatMap((packet) => this.#admit(packet) ?? []));
+        this.send();
+      },
+      tooLarge: (packet) => this.#deadLetter(packet, 'refused', NOT_AUTHORIZED),
+    });
+    this.#retries = new HeldRetries(holding, {
+      send: (packet) => this.#outgoing(packet),
+      queuesChanged: () => this.#intake.flush(),
+    });
     // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
     // messages would be taken for duplicates.
     for (const packetId of connack.sessionPresent ? [] : local.session.received) {
@@ -132,7 +162,7 @@ export class Relay {
 
   /** Whether an outgoing message waits for the other broker. */
   get isWaiting(): boolean {
-    return this.#originals.size > 0;
+    return this.#originals.size + this.#intake.size + this.#options.held.queues.count > 0;
   }
 
   isSetAside(packetId: number): boolean {
@@ -142,6 +172,8 @@ export class Relay {
   /** Whether the other broker has left a message unanswered for too long. Call it at intervals. */
   isIgnored(now: number): boolean {
     const packet = this.#local.isBehind ? undefined : this.#window.oldest;
+this.#window.isLate = packet !== undefined && packet === this.#oldest?.packet;
+if (this.#window.isLate) this.send();
     if (packet !== this.#oldest?.packet) this.#oldest = packet && { packet, since: now };
     return now - (this.#oldest?.since ?? now) > ACK_TIMEOUT_MS + (packet?.payload.length ?? 0) / MIN_BYTES_PER_MS;
   }
@@ -149,6 +181,7 @@ export class Relay {
   /** Starts the outgoing messages. Until then, the bridge's own requests may use any free packet id. */
   start(): void {
     this.#isSending = true;
+    void this.#retries.run();
     this.send();
   }
 
@@ -159,8 +192,15 @@ export class Relay {
     while (this.#remote.isWritable) {
       const packet = window.next();
       if (packet === undefined) break;
+      if (this.#isBehindHeld(packet.packetId)) {
+        this.#hold(packet.packetId);
+        continue;
+      }
       this.#remote.send(packet);
-      if (packet.qos > 0) continue;
+      if (packet.qos > 0) {
+        this.#permits?.sent(packet);
+        continue;
+      }
       this.#options.counters.forwarded.out.value++;
       this.#sentQos0At = this.#options.clock.monotonic();
     }
@@ -179,7 +219,7 @@ export class Relay {
   fromRemote(packet: MessagePacket): void {
     if (packet.type === 'publish') this.#incoming(packet);
     else if (packet.type === 'puback' || packet.type === 'pubrec') this.#acknowledged(packet);
-    else {
+    else if (packet.type !== 'pubcomp' || !this.#withdrawn.delete(packet.packetId)) {
       this.#local.receive({ ...packet, reason: REASON.success });
       if (packet.type === 'pubcomp') this.#settled(packet.packetId);
     }
@@ -194,14 +234,14 @@ export class Relay {
   }
 
   /** `isByPeer`: the other broker ended the connection, possibly because of a message. */
-  close(isByPeer: boolean): void {
+  close(isByPeer: boolean, reason?: number): void {
     this.#isSending = false;
     this.#timer?.cancel();
     this.#queue.close();
     if (!isByPeer) return;
     const now = this.#options.clock.monotonic();
     if (now - this.#sentQos0At < QOS_0_BLAME_MS) this.#options.refusals.closedOnQos0(now);
-    if (this.#window.failed(now)) this.hasProgressed = true;
+    if (this.#window.failed(now, reason === REASON.notAuthorized)) this.hasProgressed = true;
   }
 
   #dropIncoming(packet: Publish, reason: DropReason): void {
@@ -216,7 +256,7 @@ export class Relay {
   }
 
   #incoming(packet: Publish): void {
-    const { rules, marks, counters } = this.#options;
+    const { rules, marks, counters, held } = this.#options;
     if (packet.qos > 0) this.arrivals++;
     const topic = rules.in.rename(packet.topic);
     if (topic === undefined) {
@@ -231,9 +271,10 @@ export class Relay {
       this.#dropIncoming(packet, 'loop');
     else {
       // a retained message of ours that waits will replace this one at the other broker
-      const retain =
-        packet.retain &&
-        !(this.ledger?.replay && this.#window.setAside.some((own) => own.retain && own.topic === packet.topic));
+      const isWaiting = (): boolean =>
+        held.queues.of(topic)?.retained !== undefined ||
+        this.#window.setAside.some((own) => own.retain && own.topic === packet.topic);
+      const retain = packet.retain && !(this.ledger?.replay && isWaiting());
       const renamed = { ...packet, topic, retain, properties: { ...packet.properties, ...(user && { user }) } };
       if (packet.qos > 0) this.#queue.add(renamed);
       else {
@@ -261,19 +302,57 @@ export class Relay {
 
   #outgoing(packet: Publish): void {
     const { clock, refusals } = this.#options;
-    const now = clock.monotonic();
+    const { packetId } = packet;
+    if (!packet.dup) refusals.forget(packetId);
+    if (packet.qos > 0) this.lastPacketId = packetId;
+    if (packet.retain && !this.#local.retried.has(packetId)) this.ledger?.sent(packet);
+    const prepared = this.#admit(packet);
+    if (prepared !== undefined && refusals.denied === packetId) this.#hold(packetId, 'closed');
+    else if (prepared !== undefined) this.#window.add(prepared, clock.monotonic());
+    this.send();
+  }
+
+  /** @returns the packet for the window, unless the message ends here */
+  #admit(packet: Publish): Publish | undefined {
+    const { clock, refusals, held } = this.#options;
     const prepared = this.#forRemote(packet);
-    if (!packet.dup) refusals.forget(packet.packetId);
-    if (packet.qos > 0) this.lastPacketId = packet.packetId;
-    if (packet.retain) this.ledger?.sent(packet);
     if (prepared === 'too_large') this.#deadLetter(packet, prepared, "above the other broker's maximum packet size");
     else if (typeof prepared === 'string') this.#dropOutgoing(packet, prepared);
-    else if (prepared.qos > 0 && refusals.isFinal(prepared, now)) this.#deadLetter(packet, 'refused', CLOSES);
+    else if (prepared.qos === 0) return prepared;
+    else if (held.has(packet, this.#local.placeOf(packet.packetId))) this.#local.finish(packet.packetId);
+    else if (refusals.isFinal(prepared, clock.monotonic())) this.#deadLetter(packet, 'refused', CLOSES);
     else {
-      if (prepared.qos > 0) this.#originals.set(packet.packetId, packet);
-      this.#window.add(prepared, now);
+      this.#originals.set(packet.packetId, packet);
+      return prepared;
     }
-    this.send();
+    return undefined;
+  }
+
+  #isBehindHeld(packetId: number): boolean {
+    const original = this.#originals.get(packetId);
+    const retried = this.#local.retried.get(packetId);
+    if (retried !== undefined) return this.#retries.isBlocked(retried);
+    return original !== undefined && this.#intake.holds(original.topic);
+  }
+
+  /** Takes a message out of the window, because it or an earlier one with its name was not authorized. */
+  #hold(packetId: number, refusal?: 'answered' | 'closed'): void {
+    const original = this.#originals.get(packetId);
+    const retried = this.#local.retried.get(packetId);
+    if (original === undefined) return;
+    // an earlier connection may have left the id in use there, and its next message would be taken for a duplicate
+    if (original.dup && this.#window.get(packetId)?.qos === 2) {
+      this.#withdrawn.add(packetId);
+      this.#remote.send({ type: 'pubrel', packetId, reason: REASON.success });
+    }
+    this.#originals.delete(packetId);
+    this.#window.settled(packetId);
+    this.#options.refusals.forget(packetId);
+    if (retried === undefined) this.#intake.add({ ...original, dup: false }, refusal !== undefined);
+    else {
+      if (refusal !== undefined) this.#retries.refused(retried, refusal === 'closed');
+      this.#retries.putBack(packetId);
+    }
   }
 
   #forRemote(packet: Publish): Publish | DropReason {
@@ -302,6 +381,7 @@ export class Relay {
     const { packetId, reason } = ack;
     const sent = this.#window.get(packetId);
     if (sent === undefined) return;
+    this.#permits?.answered(packetId, reason !== REASON.notAuthorized && !this.#isBehindHeld(packetId));
     if (reason >= FAILURE) {
       this.#refused(sent, reason);
       return;
@@ -309,8 +389,10 @@ export class Relay {
     this.#options.counters.forwarded.out.value++;
     this.#window.accepted(sent);
     // with QoS 2, it stays in the window until its PUBCOMP
-    if (ack.type === 'pubrec') this.#local.receive({ ...ack, reason: REASON.success });
-    else {
+    if (ack.type === 'pubrec') {
+      this.#retries.settle(packetId, () => this.#local.receive({ ...ack, reason: REASON.success }));
+      this.send();
+    } else {
       this.#finishLocally(packetId);
       this.#settled(packetId);
     }
@@ -320,14 +402,16 @@ export class Relay {
     const { clock, refusals, report } = this.#options;
     const now = clock.monotonic();
     const original = this.#originals.get(sent.packetId);
-    refusals.refused(sent, reason, now);
-    if (original !== undefined && refusals.isFinal(sent, now)) {
+    const isHeld = reason === REASON.notAuthorized;
+    if (!isHeld) refusals.refused(sent, reason, now);
+    if (!isHeld && original !== undefined && refusals.isFinal(sent, now)) {
       this.#deadLetter(original, reason === REASON.packetTooLarge ? 'too_large' : 'refused', reasonText(reason));
       this.#settled(sent.packetId);
       return;
     }
     report(`the other broker did not accept a message for ${sent.topic.slice(0, 200)}: ${reasonText(reason)}`);
-    this.#window.putAside(sent, now);
+    if (isHeld) this.#hold(sent.packetId, 'answered');
+    else this.#window.putAside(sent, now);
     this.send();
   }
 
@@ -342,13 +426,13 @@ export class Relay {
   #deadLetter(packet: Publish, reason: DropReason, why: string): void {
     const { clock, deadLetters, report } = this.#options;
     const local = this.#local;
-    const { shard, offset = 0 } = local.session.outbox.get(packet.packetId) ?? {};
+    const retried = local.retried.get(packet.packetId);
     const message = toMessage(packet, packet.topic, clock.wall());
     const refused = {
       direction: 'out',
       message,
       why,
-      place: shard && { shard, offset },
+      place: retried === undefined ? local.placeOf(packet.packetId) : this.#retries.placeOf(retried),
       closes: why === CLOSES,
     } as const;
     this.hasProgressed = true;
@@ -362,11 +446,8 @@ export class Relay {
     if (qos > 0) this.#finishLocally(packetId);
   }
 
-  /** Ends a message's exchange in the local session. For QoS 2, a PUBREC with an error does that in one step. */
   #finishLocally(packetId: number): void {
-    if (this.#local.session.outbox.get(packetId)?.qos === 2)
-      this.#local.receive({ type: 'pubrec', packetId, reason: REASON.unspecifiedError });
-    else this.#local.receive({ type: 'puback', packetId, reason: REASON.success });
+    this.#retries.settle(packetId, () => this.#local.finish(packetId));
   }
 }
 

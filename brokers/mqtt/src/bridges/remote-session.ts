@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { type StorageAdapter, sleep, type Timer } from '@robustmq/core';
+import { sleep, type Timer } from '@robustmq/core';
 import { Condition, errorMessage } from '@robustmq/core/internal';
 import type { Connack } from '../codec/packet/connack.ts';
 import { REASON } from '../codec/reason-codes.ts';
@@ -25,7 +25,6 @@ const REPLY_TIMEOUT_MS = 30_000;
 
 export interface RemoteSessionOptions extends RelayOptions {
   readonly settings: BridgeSettings;
-  readonly storage: StorageAdapter;
   readonly clientId: string;
   readonly maxPacketBytes: number;
   /** The subscriptions that the session at the other broker was last known to have. */
@@ -81,12 +80,12 @@ export class RemoteSession {
     return this.#relay;
   }
 
-  close(why: string, isByPeer = false): void {
+  close(why: string, isByPeer = false, reason?: number): void {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort();
     this.#pinged.notifyAll();
     this.#timer?.cancel();
-    this.#relay?.close(isByPeer);
+    this.#relay?.close(isByPeer, reason);
     this.#link.close();
     this.#onEnded?.(why);
   }
@@ -99,7 +98,11 @@ export class RemoteSession {
       awaited.onReply(packet);
     } else if (packet.type === 'disconnect') {
       const advice = packet.reason === REASON.sessionTakenOver ? '. Another client uses its remoteClientId' : '';
-      this.close(`the other broker disconnected the bridge: ${reasonText(packet.reason)}${advice}`, true);
+      this.close(
+        `the other broker disconnected the bridge: ${reasonText(packet.reason)}${advice}`,
+        true,
+        packet.reason,
+      );
     } else if (packet.type === 'pingresp') this.#pinged.notifyAll();
     else if ('packetId' in packet) this.#relay?.fromRemote(packet);
   }
@@ -115,7 +118,8 @@ export class RemoteSession {
     const fail = (why: string): void => this.close(why);
     if (!connack.sessionPresent) this.#options.sessionLost();
     const ledger = new RetainedLedger(this.#options.version);
-    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, ledger, fail });
+    const { signal } = this.#closed;
+    this.#relay = new Relay(this.#options, { local: this.#local, remote: this.#link, connack, ledger, signal, fail });
     const obsolete = [...this.#options.subscribed.keys()].filter((filter) => !rules.in.filters.has(filter));
     if (obsolete.length === 0 || !connack.sessionPresent) this.#subscribe(connack);
     else {

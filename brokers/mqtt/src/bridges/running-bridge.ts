@@ -6,6 +6,7 @@ import type { MqttSettings } from '../settings.ts';
 import { Backlog } from './backlog.ts';
 import type { BridgeCounters } from './counters.ts';
 import { BridgeDeadLetters } from './dead-letters.ts';
+import { HeldLog } from './held/log.ts';
 import type { LocalClient } from './local-client.ts';
 import { type LoopMarks, shortId } from './loop-marks.ts';
 import { Progress } from './progress.ts';
@@ -15,6 +16,8 @@ import type { BridgeRows, StoredRow } from './rows.ts';
 import type { BridgeSettings } from './settings.ts';
 import { type Filters, TopicRules } from './topic-rules.ts';
 
+/** How long a message that is not authorized is held without `dropRefusedAfterMs`. */
+const HOLD_MS = 86_400_000;
 const FIRST_RESTART_DELAY_MS = 1000;
 /** A connection that lasted this long was healthy, and the delay between attempts starts again. */
 const STABLE_MS = 30_000;
@@ -50,6 +53,7 @@ export class RunningBridge {
   readonly #rules: { readonly in: TopicRules; readonly out: TopicRules };
   readonly #refusals: Refusals;
   readonly #deadLetters: BridgeDeadLetters;
+  readonly #held: HeldLog;
   readonly #backlog: Backlog;
   readonly #logLimit: LogLimit;
   readonly #stop = new AbortController();
@@ -69,6 +73,7 @@ export class RunningBridge {
     this.#refusals = new Refusals(settings.dropRefusedAfterMs);
     const report = (problem: string): void => this.#reportAboutMessage(problem);
     this.#deadLetters = new BridgeDeadLetters({ ctx, name: settings.name, counters, report });
+    this.#held = new HeldLog(ctx, settings.name, this.#deadLetters);
     this.#logLimit = new LogLimit(ctx.clock);
     this.since = ctx.clock.wall();
     this.started = new Promise((resolve) => (this.#onStarted = resolve));
@@ -78,7 +83,11 @@ export class RunningBridge {
   }
 
   get lag(): number {
-    return this.#backlog.lag;
+    return this.#backlog.lag + this.held;
+  }
+
+  get held(): number {
+    return this.#held.queues.count;
   }
 
   /** Closes both connections. The session stores its positions as it ends. */
@@ -131,6 +140,8 @@ export class RunningBridge {
       rules: this.#rules,
       marks: settings.loopDetection ? marks : undefined,
       refusals: this.#refusals,
+      held: this.#held,
+      holdMs: settings.dropRefusedAfterMs ?? HOLD_MS,
       deadLetters: this.#deadLetters,
       counters,
       subscribed: new Map(row.subscribed),
@@ -159,12 +170,16 @@ export class RunningBridge {
   async #openLocal(): Promise<LocalClient> {
     if (this.#isOpen && this.#local?.hasEnded === false) return this.#local;
     this.#closeLocal();
+    await this.#held.load();
     this.#stop.signal.throwIfAborted();
     const local = this.#options.newLocalClient();
     this.#local = local;
+    local.resendFrom(this.#held);
     local.raiseQos(({ topic, retain }) => {
       // if this change were lost in an outage, the other broker's older value would replace it here
       if (retain && this.#rules.in.delivers(topic)) return true;
+      // it has to follow the older values that are held
+      if (retain && this.#held.queues.of(topic) !== undefined) return true;
       return this.#refusals.needsAck(() => this.#rules.out.rename(topic) ?? '', this.#options.ctx.clock.monotonic());
     });
     local.onSkipped((shard, from, to) => this.#backlog.countSkipped(shard, from, to));

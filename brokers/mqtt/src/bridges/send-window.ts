@@ -1,27 +1,38 @@
 import type { Publish } from '../codec/packet/publish.ts';
+import type { NamePermits } from './name-permits.ts';
 import type { Refusals } from './refusals.ts';
+import { MAX_WINDOW } from './settings.ts';
+
+/** A name without a permit costs a round trip. Up to this many waiting names keep their order all the same. */
+const MAX_ORDERED_NAMES = 4;
 
 /**
  * Decides which outgoing message is sent next on one connection. It does no I/O. A message that the other broker may
  * yet accept is set aside and tried again later, and the messages after it continue.
  */
 export class SendWindow {
+  /** An answer is overdue, so other names do not wait for it. */
+  isLate = false;
   readonly #size: number;
   readonly #refusals: Refusals;
+  readonly #permits: NamePermits | undefined;
   #waiting: Publish[] = [];
   readonly #setAside: Publish[] = [];
   readonly #inFlight = new Map<number, Publish>();
   /** The retained messages that are not accepted yet, by packet id, in the order of the log. */
   readonly #retained = new Map<number, Publish>();
 
-  constructor(size: number, refusals: Refusals) {
+  constructor(size: number, refusals: Refusals, permits?: NamePermits) {
+    this.#permits = permits;
     this.#size = size;
     this.#refusals = refusals;
   }
 
-  /** Whether a further message would be sent at once. */
+  /** Whether a further message could be sent at once. */
   get hasRoom(): boolean {
-    return this.#waiting.length === 0 && this.#inFlight.size < this.#size;
+    const [first] = this.#waiting;
+    if (this.#inFlight.size >= this.#size) return false;
+    return first === undefined || (this.#waiting.length < MAX_WINDOW && this.#permits?.mustWait(first) === true);
   }
 
   get setAside(): readonly Publish[] {
@@ -43,14 +54,19 @@ export class SendWindow {
     else this.#waiting.push(packet);
   }
 
+  addFirst(packets: readonly Publish[]): void {
+    this.#waiting.unshift(...packets);
+  }
+
   /** Takes the next message to send, if one may be sent now. */
   next(): Publish | undefined {
-    const [packet] = this.#waiting;
+    const at = this.#nextIndex();
+    const packet = this.#waiting[at];
     if (packet === undefined) return undefined;
     const { oldest } = this;
     const isFull = packet.qos > 0 && this.#inFlight.size >= this.#size;
     if (oldest !== undefined && (isFull || this.#goesAlone(oldest) || this.#goesAlone(packet))) return undefined;
-    this.#waiting.shift();
+    this.#waiting.splice(at, 1);
     if (packet.qos > 0) this.#inFlight.set(packet.packetId, packet);
     else if (packet.retain) this.#supersedeBefore(packet, [...this.#setAside, ...this.#inFlight.values()]);
     return packet.retain && this.#refusals.isSuperseded(packet) ? { ...packet, retain: false } : packet;
@@ -86,14 +102,23 @@ export class SendWindow {
   }
 
   /** The other side ended the connection. @returns whether that counts against a message that holds others back */
-  failed(now: number): boolean {
+  failed(now: number, isDenied = false): boolean {
     const { oldest } = this;
     if (oldest === undefined) return false;
     this.#refusals.isProbing = true;
     if (this.#inFlight.size > 1) return false;
+    if (isDenied) {
+      this.#refusals.denied = oldest.packetId;
+      return true;
+    }
     const wasSetAside = this.#refusals.mayClose(oldest);
     this.#refusals.refused(oldest, 'closed', now);
     return !wasSetAside;
+  }
+
+  #nextIndex(): number {
+    const at = this.#waiting.findIndex((packet) => !this.#permits?.mustWait(packet));
+    return at <= 0 || this.isLate || new Set(this.#waiting.map(({ topic }) => topic)).size > MAX_ORDERED_NAMES ? at : -1;
   }
 
   #supersedeBefore(packet: Publish, others: Iterable<Publish>): void {

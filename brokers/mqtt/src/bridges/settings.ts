@@ -166,7 +166,7 @@ export const bridgesSchema: JsonSchema = {
         type: 'integer',
         minimum: 1000,
         description:
-          'Retry an outgoing message that the other broker refuses for this long before it becomes a dead letter. If unset, the kind of refusal decides.',
+          'Retry an outgoing message that the other broker refuses for this long before it becomes a dead letter. If unset, the kind of refusal decides: 24 hours if it is not authorized.',
       },
       tryPrivate: {
         type: 'boolean',

@@ -164,6 +164,14 @@ export class Outbox {
     this.#inFlight = withEntry(this.#inFlight, flight.packetId, { ...flight, counts: false });
   }
 
+  /** Takes a packet id for a message that the caller sends itself. It does not count against the window. */
+  reserve(qos: 1 | 2, shard: Shard | undefined, offset: number): InFlight {
+    const packetId = this.#freeId();
+    const flight = { packetId, qos, state: 'sent', shard, offset, group: undefined, retained: undefined } as const;
+    this.restore(flight);
+    return { ...flight, counts: false };
+  }
+
   /** Resends a message that an earlier connection had in flight, under the same id. */
   again(outbound: Outbound, packetId: number): void {
     this.#push(outbound, packetId);

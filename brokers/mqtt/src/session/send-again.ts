@@ -13,6 +13,8 @@ const READ_WAIT_MS = 400;
 
 export interface ResendOptions {
   readonly inbox: Inbox;
+  /** Reads a message that does not come from a subscription. Returns undefined at once for any other. */
+  readonly readOwn?: ((flight: InFlight) => Promise<Outbound | undefined> | undefined) | undefined;
   /** Resolves when the queue has capacity, or the connection has ended. */
   room(): Promise<unknown>;
   /**
@@ -29,11 +31,11 @@ export interface ResendOptions {
 export async function resend(
   session: Session,
   { clock, logger, retained, storage }: Pick<MqttServices, 'clock' | 'logger' | 'retained' | 'storage'>,
-  { inbox, room: waitForCapacity, resumed }: ResendOptions,
+  { inbox, readOwn, room: waitForCapacity, resumed }: ResendOptions,
 ): Promise<void> {
   const { outbox, port } = session;
   const find = async (flight: InFlight): Promise<Outbound | undefined> => {
-    const found = await readInFlight(flight, inbox, retained);
+    const found = await (readOwn?.(flight) ?? readInFlight(flight, inbox, retained));
     return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
   };
   const lateInstances = new Set<string>();

@@ -35,7 +35,6 @@ test.each([
   [0x80, undefined],
   [0x83, undefined],
   [0x97, undefined],
-  [0x87, 3_600_000],
   [0x90, 3_600_000],
   ['close', 3_600_000],
 ])(
@@ -60,7 +59,7 @@ test.each([
     expect(broker.clients.bridges()[0].lastError.message).toMatch(
       code === 'close' ? /closed|ECONN|EPIPE/ : /did not accept/,
     );
-    if (code === 0x87) await expect.poll(() => broker.clients.bridges()[0].lag).toBeGreaterThan(0);
+    if (code === 0x90) await expect.poll(() => broker.clients.bridges()[0].lag).toBeGreaterThan(0);
     isRefusing = false;
     await expect.poll(() => hub.accepted).toContain('kept');
     expect(broker.clients.bridges()).toMatchObject([{ dropped: 0 }]);

@@ -42,7 +42,6 @@ async function open(script, own = {}, direction = 'out') {
 }
 
 test.each([
-  [0x87, 'mqttv50'],
   [0x90, 'mqttv50'],
   [0x95, 'mqttv50'],
   ['close', 'mqttv50'],
@@ -97,7 +96,7 @@ test('a message that gets no answer is sent again on a new connection', async ()
 });
 
 test('a refused message stays in the log until its dead letter is stored', async () => {
-  const { storage, client, info, letters } = await open(refusing(0x87));
+  const { storage, client, info, letters } = await open(refusing(0x90));
   const create = vi.spyOn(storage, 'createTopic');
   await client.publish('yes', 'fine');
   create.mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
@@ -148,7 +147,7 @@ test('a retained message that was set aside does not replace a later one', async
   await expect.poll(() => hub.accepted).toContain('old');
 });
 
-test.each([0x87, 'close'])(
+test.each([0x90, 'close'])(
   'each connection resends the retained messages, and one refused with %s is kept once',
   async (answer) => {
     const { hub, client, retain, letters, info } = await open(refusing(answer));

@@ -1,0 +1,205 @@
+import type { ShardOffset } from '@robustmq/broker-common';
+import { sleep, trustedTime } from '@robustmq/core';
+import { Condition, errorMessage } from '@robustmq/core/internal';
+import type { Publish } from '../../codec/packet/publish.ts';
+import { toPublish } from '../../session/message-packets.ts';
+import { shardAt } from '../../session/persistent-session.ts';
+import { type HoldOptions, NOT_AUTHORIZED } from './options.ts';
+import type { HeldQueue } from './queues.ts';
+import type { HeldMessage } from './records.ts';
+
+/** Stretches the delay between attempts when many names are held. */
+const RETRY_MS_PER_NAME = 1;
+
+export interface RetryEvents {
+  send(packet: Publish): void;
+  queuesChanged(): void;
+}
+
+/**
+ * Retries the held messages on one connection: the oldest of each name, and the rest once that is accepted. Their
+ * packet ids belong to the local session, which completes a QoS 2 exchange after a crash.
+ */
+export class HeldRetries {
+  readonly #options: HoldOptions;
+  readonly #events: RetryEvents;
+  readonly #answered = new Condition();
+  /** The settlements for the next append. */
+  #unwritten: { readonly all: HeldMessage[]; readonly written: Promise<void> } | undefined;
+  #written: Promise<void> = Promise.resolve();
+
+  constructor(options: HoldOptions, events: RetryEvents) {
+    this.#options = options;
+    this.#events = events;
+  }
+
+  /** Runs until the connection ends. */
+  async run(): Promise<void> {
+    const { clock, signal, local, held, retryMs, report } = this.#options;
+    const isResending = (): boolean =>
+      [...local.session.outbox.inFlight()].some(({ shard, state }) => held.isIn(shard) && state === 'sent');
+    const isDue = ({ answer }: HeldQueue): boolean => typeof answer !== 'object' || answer.retryAt <= clock.monotonic();
+    while (isResending() && !signal.aborted) await sleep(this.#options, retryMs);
+    while (!signal.aborted) {
+      try {
+        await this.#retry(held.queues.all().filter(isDue));
+        await held.trim();
+        if (held.queues.all().some(({ answer }) => answer === 'accepted')) continue;
+      } catch (error) {
+        if (signal.aborted) return;
+        report(`held messages cannot be read now: ${errorMessage(error)}`);
+        await held.load().catch(() => {}); // the topic may have been deleted
+      }
+      this.#events.queuesChanged();
+      await sleep(this.#options, retryMs);
+    }
+  }
+
+  /** Whether an earlier message of its queue was refused. */
+  isBlocked({ key, offset }: HeldMessage): boolean {
+    const queue = this.#options.held.queues.holding(key, offset);
+    return typeof queue?.answer === 'object' && offset > queue.from;
+  }
+
+  /** `closes`: the other broker ends the connection to refuse it, so each attempt interrupts all names. */
+  refused(one: HeldMessage, closes: boolean): void {
+    const { clock, held, retryMs, maxRetryMs } = this.#options;
+    const queue = held.queues.holding(one.key, one.offset);
+    if (queue === undefined || this.isBlocked(one)) return;
+    const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
+    const spreadMs = held.queues.size * (closes ? maxRetryMs : RETRY_MS_PER_NAME);
+    queue.answer = { at: trustedTime(clock), delayMs, retryAt: clock.monotonic() + Math.max(delayMs, spreadMs) };
+  }
+
+  /** Ends an attempt. The message stays held. */
+  putBack(packetId: number): void {
+    this.#options.local.finish(packetId);
+    this.#ended(packetId);
+  }
+
+  /** A message was accepted or dropped. Calls `then` once it is not held, which is at once for most. */
+  settle(packetId: number, then: () => void): void {
+    const one = this.#options.local.retried.get(packetId);
+    if (one === undefined) then();
+    else {
+      this.#open(one);
+      void this.#store(one).then(() => {
+        if (this.#options.signal.aborted) return;
+        then();
+        this.#ended(packetId);
+      });
+    }
+  }
+
+  placeOf({ source }: HeldMessage): ShardOffset | undefined {
+    const shard = source && shardAt(this.#options.storage, source);
+    return source && shard && { shard, offset: source[2] };
+  }
+
+  /** Reads the log once for all these queues, and skips the parts that only refused ones need. */
+  async #retry(due: HeldQueue[]): Promise<void> {
+    const { held, signal } = this.#options;
+    const { end } = held;
+    const ahead = due.sort((a, b) => b.from - a.from);
+    const active = new Set<HeldQueue | undefined>();
+    for (let from = ahead.at(-1)?.from ?? end; from < end; ) {
+      const { held: found, next } = await held.read(from, end);
+      signal.throwIfAborted();
+      while ((ahead.at(-1)?.from ?? end) < next) active.add(ahead.pop());
+      const byQueue = Map.groupBy(found, ({ key, offset }) => held.queues.holding(key, offset));
+      const attempts = [...byQueue].map(async ([queue, messages]) => {
+        if (queue !== undefined && active.has(queue) && !(await this.#advance(queue, messages))) active.delete(queue);
+      });
+      await Promise.allSettled(attempts);
+      await Promise.all(attempts);
+      signal.throwIfAborted();
+      this.#events.queuesChanged();
+      from = active.size > 0 ? next : (ahead.at(-1)?.from ?? end);
+    }
+    for (const queue of active) if (queue !== undefined && queue.last < end) held.queues.remove(queue);
+  }
+
+  /** Passes on the queue's oldest messages. @returns whether to continue with later ones */
+  async #advance(queue: HeldQueue, messages: HeldMessage[]): Promise<boolean> {
+    const { holdMs, signal } = this.#options;
+    for (let [first] = messages; first !== undefined; [first] = messages) {
+      signal.throwIfAborted();
+      queue.from = first.offset;
+      const { answer } = queue;
+      // only a refusal ends the time, so that an outage of the other broker does not
+      const deadline = typeof answer === 'object' ? answer.at - holdMs : -Infinity;
+      const inTime = messages.findIndex(({ message }) => message.timestamp > deadline);
+      if (inTime !== 0) await Promise.all(messages.splice(0, inTime < 0 ? Infinity : inTime).map(this.#giveUp, this));
+      else {
+        await this.#send(messages.splice(0, answer === 'accepted' ? Infinity : 1));
+        if (queue.answer !== 'accepted') return false;
+      }
+    }
+    return queue.count > 0;
+  }
+
+  async #giveUp(one: HeldMessage): Promise<void> {
+    const { deadLetters, counters, local } = this.#options;
+    const { message } = one;
+    await deadLetters.keep({ direction: 'out', message, why: NOT_AUTHORIZED, place: this.placeOf(one) }, local);
+    if (local.hasEnded) return;
+    counters.drop('out', 'refused', message.topic, NOT_AUTHORIZED);
+    await this.#store(one);
+  }
+
+  /** Resolves when each is settled or put back. */
+  async #send(messages: readonly HeldMessage[]): Promise<void> {
+    const { clock, local, held, signal } = this.#options;
+    const { shard } = held;
+    const retains = await Promise.all(messages.map((one) => held.keepsRetainFlag(one, local.retained)));
+    signal.throwIfAborted();
+    const reserved = messages.map(async (one, at) => {
+      const { message } = one;
+      const outbound = { message, qos: message.qos, retain: retains[at] === true, identifiers: [] };
+      const packet = toPublish(outbound, 0, 5, trustedTime(clock));
+      if (packet !== undefined && local.mayRead(message.topic))
+        return [{ ...packet, packetId: await local.reserve(one, shard) }];
+      this.#open(one);
+      await this.#store(one);
+      return [];
+    });
+    const packets = (await Promise.all(reserved)).flat();
+    signal.throwIfAborted();
+    for (const packet of packets) this.#events.send(packet);
+    await this.#answered.until(() => !packets.some(({ packetId }) => local.retried.has(packetId)));
+  }
+
+  #open(one: HeldMessage): void {
+    const queue = this.#options.held.queues.holding(one.key, one.offset);
+    if (queue !== undefined && !this.isBlocked(one)) queue.answer = 'accepted';
+  }
+
+  #ended(packetId: number): void {
+    this.#options.local.retried.delete(packetId);
+    this.#answered.notifyAll();
+  }
+
+  /** Resolves when the settlement is durable, or the connection has ended. */
+  #store(one: HeldMessage): Promise<void> {
+    if (this.#unwritten === undefined) {
+      const all: HeldMessage[] = [];
+      this.#written = this.#written.then(() => this.#write(all));
+      this.#unwritten = { all, written: this.#written };
+    }
+    this.#unwritten.all.push(one);
+    return this.#unwritten.written;
+  }
+
+  async #write(all: readonly HeldMessage[]): Promise<void> {
+    const { held, signal, retryMs, report } = this.#options;
+    this.#unwritten = undefined;
+    const settled = all.map(({ key, offset }) => [key, offset, held.queues.holding(key, offset)?.from ?? 0] as const);
+    while (!signal.aborted)
+      try {
+        return await held.settle(settled);
+      } catch (error) {
+        report(`the delivery of a held message cannot be stored: ${errorMessage(error)}`);
+        await sleep(this.#options, retryMs);
+      }
+  }
+}
