@@ -1,5 +1,6 @@
 import {
   type AvroType,
+  avroOutline,
   avroTypeOf,
   branchName,
   decodeAvro,
@@ -13,8 +14,10 @@ export function avroReader(source: Source): ValueReader {
   const type = avroTypeOf(source);
   const [shaped, bare] = [asRoot(shapeOf(type)), asRoot('binary')];
   // if the whole schema is "bytes", Confluent's serializers send the payload without a length prefix
-  return (payload, isFramed) =>
+  const read: ValueReader = (payload, isFramed) =>
     isFramed && type.kind === 'bytes' ? bare(payload) : shaped(decodeAvro(type, payload, true));
+  read.outline = () => avroOutline(type);
+  return read;
 }
 
 function shapeOf(type: AvroType): LazyShape {

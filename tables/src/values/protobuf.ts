@@ -51,7 +51,7 @@ export function protobufReader(source: Source): ValueReader {
   const schema = protobufFormat.compile(source);
   const messages = withWellKnown(schema.messages);
   const roots = new Map<string, (value: DecodedValue) => ShapedValue>();
-  return (payload, isFramed) => {
+  const read: ValueReader = (payload, isFramed) => {
     const name = rootMessage(schema.file, new PayloadReader(payload), isFramed);
     let shaped = roots.get(name);
     if (shaped === undefined) {
@@ -63,6 +63,8 @@ export function protobufReader(source: Source): ValueReader {
     }
     return shaped(protobufFormat.decode(schema, payload, isFramed));
   };
+  read.outline = () => protobufFormat.outline?.(schema);
+  return read;
 }
 
 function asNamedRoot(shape: LazyShape, name: string): (value: DecodedValue) => ShapedValue {

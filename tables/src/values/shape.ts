@@ -33,7 +33,11 @@ export interface ShapedValue {
 }
 
 /** A compiled schema. `isFramed`: a schema id preceded the payload. @throws if the payload does not decode */
-export type ValueReader = (payload: Uint8Array, isFramed: boolean) => ShapedValue;
+export interface ValueReader {
+  (payload: Uint8Array, isFramed: boolean): ShapedValue;
+  /** For `VersionHistory`. */
+  outline?(): readonly string[] | undefined;
+}
 
 export const MAX_FIELDS = 1000;
 const MAX_DEPTH = 12;

@@ -15,6 +15,7 @@ export type ValueVersion = SubjectVersion & {
   readonly importedGuid?: string | undefined;
   readonly key?: number | undefined;
   readonly type: Source['type'];
+  readonly characters: number;
   /** In a record that a mirror copied, the same id may stand for another schema. */
   readonly isLocalId?: boolean;
 };
@@ -60,7 +61,7 @@ export async function lookUpSubject(
   const versions = all.map((version) => {
     const { guid, importedGuid, key, type }: SchemaRow = catalog.schema(version.id);
     const isLocalId = source !== undefined && !registry.ids.isConfirmed(version.id, source);
-    return { ...version, guid, importedGuid, key, type, isLocalId };
+    return { ...version, guid, importedGuid, key, type, characters: catalog.sizeOf(version.id), isLocalId };
   });
   return {
     subject: {

@@ -1,9 +1,9 @@
 import {
   frameOf,
-  isSameReading,
   plainVersionsOf,
   SCHEMA_LIMITS,
   type Source,
+  VersionHistory,
 } from '@robustmq/broker-common/internal/schemas';
 import type { RecordHeader } from '@robustmq/core/batch';
 import type { Cell } from '../parquet/file-writer.ts';
@@ -41,6 +41,7 @@ type LoadSource = (id: number) => Promise<Source | undefined>;
 
 /** The text and the levels of one row's `data`. */
 const MAX_DATA_BYTES = 4 * 1024 * 1024;
+const MAX_JSON_VERSIONS = 16;
 /** Errors quote user input. */
 const MAX_ERROR_LENGTH = 600;
 /** Marks a dead letter or its retry, whose value was written long before it was appended. */
@@ -58,6 +59,9 @@ export class ValueDecoder {
   readonly #plainVersions: readonly ValueVersion[];
   readonly #doubt: string | undefined;
   readonly #inForce: VersionInForce | undefined;
+  /** The cache keys of `#plainVersions`. */
+  readonly #needed: ReadonlySet<number>;
+  #history: VersionHistory | undefined;
   #bindings = new WeakMap<StructShape, Binding>();
 
   constructor(subject: ValueSubject, columns: TableColumns, load: LoadSource, inForce?: VersionInForce) {
@@ -68,8 +72,9 @@ export class ValueDecoder {
     for (const version of subject.versions)
       for (const name of [version.id, version.guid, version.importedGuid ?? version.guid])
         this.#versions.set(name, version);
-    const { versions, doubt } = plainVersionsOf(subject);
+    const { versions, doubt } = plainVersionsOf(subject, (id) => this.#versions.get(id)?.characters ?? 0);
     this.#plainVersions = versions.flatMap(({ id }) => this.#versions.get(id) ?? []);
+    this.#needed = new Set(this.#plainVersions.map(({ id, key = id }) => key));
     const followsLostSchema = inForce?.followsLostSchema ?? subject.lostSchemas > 0;
     this.#doubt = followsLostSchema ? `the topic had a schema that ${subject.name} does not have` : doubt;
   }
@@ -106,14 +111,17 @@ export class ValueDecoder {
   }
 
   async #compile({ id, key = id }: ValueVersion): Promise<void> {
-    readers.add(key, await this.#load(id));
+    readers.add(key, await this.#load(id), this.#needed);
   }
 
   /** With the newest version that fits. Returns the reason if none does. */
   #readPlain(bytes: Uint8Array, origin: ValueOrigin): Reading | string {
     let partial: Reading | undefined;
     let error: string | undefined;
+    let jsonVersions = 0;
     for (const version of this.#plainVersions) {
+      // each attempt parses the value, and an undeclared property would otherwise cost one for every version
+      if (version.type === 'JSON' && ++jsonVersions > MAX_JSON_VERSIONS) continue;
       const reading = this.#read(version, bytes, false);
       if (typeof reading === 'string') error ??= reading;
       else if (version.type !== 'JSON') return partial ?? reading;
@@ -137,14 +145,14 @@ export class ValueDecoder {
   #doubtAbout({ version, value }: Reading, bytes: Uint8Array): string | undefined {
     const { type } = version;
     if (type !== 'JSON' && this.#doubt !== undefined) return this.#doubt;
-    for (const rival of this.#plainVersions) {
-      // JSON describes itself, so all JSON schemas read it alike
-      if (rival === version || (type === 'JSON' && rival.type === type)) continue;
-      const other = readIfFits(rival, bytes);
-      if (other !== undefined && !isSameReading(value, other.value, type === 'PROTOBUF' && rival.type === type))
-        return `versions ${rival.version} and ${version.version} of ${this.#subject.name} read it differently`;
-    }
-    return undefined;
+    this.#history ??= new VersionHistory(
+      this.#plainVersions.map((one) => {
+        const read = readerOf(one);
+        return { ...one, read: (payload) => read(payload, false).value, outline: () => read.outline?.() };
+      }),
+    );
+    const rival = this.#history.rivalOf({ version: version.version, value }, bytes);
+    return rival && `versions ${rival.version} and ${version.version} of ${this.#subject.name} read it differently`;
   }
 
   #wasInForce({ guid }: ValueVersion, { shard, offset, headers }: ValueOrigin): boolean {
@@ -187,15 +195,6 @@ function readerOf({ id, key = id }: ValueVersion): ValueReader {
   const read = readers.get(key);
   if (read === undefined) throw new Error(`schema ${id} is not compiled`);
   return read;
-}
-
-function readIfFits(version: ValueVersion, bytes: Uint8Array): ShapedValue | undefined {
-  const read = readerOf(version);
-  try {
-    return read(bytes, false);
-  } catch {
-    return undefined;
-  }
 }
 
 function undecoded(error: string): TypedValue {

@@ -29,7 +29,7 @@ async function erase({ name }, version) {
 test.each([
   ['other types', 'AVRO', FLOATS, DOUBLE, OLD],
   ['swapped fields', 'AVRO', record({ a: 'int', b: 'int' }), record({ b: 'int', a: 'int' }), [2, 4]],
-  ['a reused number', 'PROTOBUF', message('int32 a = 1;'), message('int32 b = 1;'), [8, 1]],
+  ['a reused number', 'PROTOBUF', message('int32 a = 1;'), message('int32 b = 1; int32 a = 2;'), [8, 1]],
   ['another type', 'PROTOBUF', message('int32 a = 1;'), message('bool a = 1;'), [8, 7]],
 ])('versions that disagree flag the row: %s in %s', async (_, type, first, second, bytes) => {
   const events = await withVersions(type, first, second);
@@ -101,7 +101,7 @@ test('a table notices that its subject was deleted and registered again', async 
 
 test.each([
   [14, 'versions 1 and 16'],
-  [15, 'more than 16 versions'],
+  [15, 'versions 1 and 17'],
 ])('an old version still counts after %i others', async (length, reason) => {
   const others = Array.from({ length }, (_, at) => record({ [`f${at}`]: 'boolean' }));
   expect(await (await withVersions('AVRO', FLOATS, ...others, DOUBLE)).write(OLD)).toEqual([flagged(OLD, reason)]);

@@ -189,6 +189,15 @@ export class SchemaCatalog {
     references.forEach(add);
     return { type, schema, imports };
   }
+
+  /** @internal The characters of a schema and of all that it refers to. */
+  sizeOf(id: number): number {
+    const schemas = new Set([this.find(id)]);
+    for (const one of schemas)
+      for (const { subject, version } of one?.references ?? [])
+        schemas.add(this.find(this.findVersion(subject, version)?.id ?? 0));
+    return [...schemas].reduce((sum, one) => sum + (one?.schema.length ?? 0), 0);
+  }
 }
 
 export function versionsIn(subject: Subject | undefined, { deleted = false }: Scope = {}): readonly SubjectVersion[] {

@@ -28,6 +28,11 @@ export interface Format<Compiled> {
   findMismatch(schema: Compiled, payload: Uint8Array, isFramed: boolean): string | undefined;
   /** @throws {@link PayloadMismatch} or an Error if the payload cannot be read with the schema */
   decode(schema: Compiled, payload: Uint8Array, isFramed: boolean): DecodedValue;
+  /**
+   * One or more lines that describe how a payload without a schema id is read. If one schema has all lines of another,
+   * they agree on every payload that fits both.
+   */
+  outline?(schema: Compiled): readonly string[] | undefined;
   /** Why the reader's schema cannot read everything written with the writer's. Empty if they are compatible. */
   conflicts(schemas: { readonly reader: Compiled; readonly writer: Compiled }): string[];
   /** Converts the schema to the given notation. Only for a schema type that has two notations. */

@@ -25,8 +25,9 @@ export interface PrintedPayload {
 }
 
 export interface ComparedPayload extends PrintedPayload {
-  /** The first rival that reads the payload differently. */
-  readonly rival?: PrintedPayload & { readonly key: number };
+  /** The first of the run's `versions` that fits, and one that reads the payload differently. */
+  readonly version?: number;
+  readonly rival?: PrintedPayload & { readonly version: number };
 }
 
 /** Consecutive payloads that are read in the same way. */
@@ -34,8 +35,8 @@ export interface PayloadRun {
   count: number;
   readonly key: number;
   readonly isFramed: boolean;
-  /** The keys of other schemas that may have written them. */
-  readonly rivals?: readonly number[];
+  /** All versions that may have written them, in the order of preference. The first has `key`. */
+  readonly versions?: readonly { readonly key: number; readonly version: number }[];
 }
 
 export interface Results {

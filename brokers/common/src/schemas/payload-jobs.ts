@@ -9,10 +9,15 @@ export interface Interpretation {
   readonly isFramed: boolean;
   readonly subject: string;
   readonly version: number;
-  /** Other versions that may have written a payload without a schema id. */
-  readonly rivals?: readonly Pick<Interpretation, 'schema' | 'version'>[];
+  /** All versions that may have written a payload without a schema id, beginning with this one. */
+  readonly versions?: readonly Candidate[];
   /** Why yet another version may have written it. */
   readonly doubt?: string | undefined;
+}
+
+export interface Candidate extends Pick<Interpretation, 'schema' | 'subject' | 'version'> {
+  /** Its version in the topic's subject. The reader may see it only under another one. */
+  readonly order: number;
 }
 
 /** Limits of one job. A single payload may be larger. */
@@ -44,21 +49,30 @@ export function pack(readings: readonly Interpretation[]): {
   const schemas = new Set<StoredSchema>();
   const lengths = new Uint32Array(readings.length);
   const runs: PayloadRun[] = [];
+  // payloads share their list, which is then sent and prepared once
+  const lists = new Map<Interpretation['versions'], PayloadRun['versions']>();
   let at = 0;
   let index = 0;
-  for (const { schema, bytes: payload, isFramed, rivals } of readings) {
+  for (const { schema, bytes: payload, isFramed, versions } of readings) {
     bytes.set(payload, at);
     at += payload.length;
     lengths[index++] = payload.length;
+    if (versions !== undefined && !lists.has(versions)) {
+      for (const one of versions) schemas.add(one.schema);
+      lists.set(
+        versions,
+        versions.map((one) => ({ key: workerKeyOf(one.schema), version: one.order })),
+      );
+    }
+    const list = versions && lists.get(versions);
     const last = runs.at(-1);
     const key = workerKeyOf(schema);
-    if (last?.key === key && last.isFramed === isFramed && !last.rivals && !rivals) {
+    if (last?.key === key && last.isFramed === isFramed && last.versions === list) {
       last.count++;
       continue;
     }
     schemas.add(schema);
-    for (const rival of rivals ?? []) schemas.add(rival.schema);
-    runs.push({ count: 1, key, isFramed, ...(rivals && { rivals: rivals.map((one) => workerKeyOf(one.schema)) }) });
+    runs.push({ count: 1, key, isFramed, ...(list && { versions: list }) });
   }
   return {
     packed: { bytes, lengths, runs },

@@ -3,9 +3,9 @@ import { errorMessage, settlesWithin } from '@robustmq/core/internal';
 import type { SchemaCatalog } from './catalog.ts';
 import { type Frame, frameOf, type Side } from './framing.ts';
 import type { ComparedPayload, PrintedPayload } from './jobs.ts';
-import { type Interpretation, jobsOf, pack } from './payload-jobs.ts';
+import { type Candidate, type Interpretation, jobsOf, pack } from './payload-jobs.ts';
 import { plainVersionsOf } from './plain-versions.ts';
-import { SCHEMA_LIMITS, type SchemaType, type StoredSchema, workerKeyOf } from './schema.ts';
+import { SCHEMA_LIMITS, type SchemaType, type StoredSchema } from './schema.ts';
 import { SourceIds } from './source-ids.ts';
 import type { SchemaStore } from './store.ts';
 import { SchemaThread } from './thread.ts';
@@ -49,6 +49,15 @@ type Found = Omit<Interpretation, 'bytes' | 'isFramed'>;
 
 type Find = (id: Frame['id'], preferred: string | undefined, framed?: EncodedPayload) => Promise<Found | string>;
 
+/** The versions for the payloads without a schema id, and why others are missing. */
+interface Plain {
+  readonly versions: readonly Candidate[];
+  readonly doubt: string | undefined;
+  readonly reasons: readonly string[];
+}
+
+/** A job gets its time limit once more for each this many schemas, because a payload may be tried with all of them. */
+const SCHEMAS_PER_LIMIT = 50;
 const CATCH_UP_MS = 1000;
 /** How long one request waits for the registries of sources. */
 const SOURCES_MS = 3000;
@@ -110,15 +119,21 @@ export class RecordDecoder {
       known.set(key, found);
       return found;
     };
+    const bySubject = new Map<string, Plain>();
     const attempts: Attempt[] = [];
     for (const payload of payloads) {
-      attempts.push(await this.#attemptFor(payload, options.topic, find));
+      attempts.push(await this.#attemptFor(payload, options.topic, find, bySubject));
       await pace.turn();
     }
     return attempts;
   }
 
-  async #attemptFor(payload: EncodedPayload, topic: Topic | undefined, find: Find): Promise<Attempt> {
+  async #attemptFor(
+    payload: EncodedPayload,
+    topic: Topic | undefined,
+    find: Find,
+    bySubject: Map<string, Plain>,
+  ): Promise<Attempt> {
     const { side, bytes, headers } = payload;
     const subject = topic && subjectOf(topic, side);
     const framing = topic?.settings.schemaFraming;
@@ -135,17 +150,11 @@ export class RecordDecoder {
     const plain: Interpretation[] = [];
     // a schema id in a header is never a coincidence
     if (subject !== undefined && frame?.isInHeader !== true) {
-      const { versions, doubt } = plainVersionsOf(this.#store.subjects.get(subject) ?? { name: subject, versions: [] });
-      if (versions.length === 0) reasons.push(`the subject ${subject} has no schema`);
-      const all: Interpretation[] = [];
-      for (const { id } of versions) all.push(...interpret(await find(id, subject), bytes, false));
-      const hidden = all.length < versions.length ? `you may not use every version of ${subject}` : undefined;
-      for (const [at, reading] of all.entries()) {
-        // JSON describes itself, so all JSON schemas read it alike
-        const isJson = reading.schema.type === 'JSON';
-        const rivals = all.slice(at + 1).filter(({ schema }) => !isJson || schema.type !== 'JSON');
-        plain.push({ ...reading, rivals, doubt: isJson ? undefined : (doubt ?? hidden) });
-      }
+      const found = bySubject.get(subject) ?? (await this.#plainOf(subject, find));
+      bySubject.set(subject, found);
+      const { versions, doubt } = found;
+      reasons.push(...found.reasons);
+      if (versions[0] !== undefined) plain.push(...interpret({ ...versions[0], versions, doubt }, bytes, false));
     }
     // plain Avro can begin with bytes that look like a schema id, so prefer what the topic's check would accept
     const isFramedFirst = framing === 'confluent' || (framing !== 'plain' && framed[0]?.subject === subject);
@@ -154,6 +163,19 @@ export class RecordDecoder {
       readings: isFramedFirst ? [...framed, ...plain] : [...plain, ...framed],
       result: error === undefined ? undefined : { error },
     };
+  }
+
+  async #plainOf(name: string, find: Find): Promise<Plain> {
+    const subject = this.#store.subjects.get(name) ?? { name, versions: [] };
+    const { versions, doubt } = plainVersionsOf(subject, (id) => this.#catalog.sizeOf(id));
+    const all: (Candidate | string)[] = versions.length === 0 ? [`the subject ${name} has no schema`] : [];
+    for (const { id, version } of versions) {
+      const found = await find(id, name);
+      all.push(typeof found === 'string' ? found : { ...found, order: version });
+    }
+    const reasons = all.filter((one) => typeof one === 'string');
+    const hidden = reasons.length > 0 ? `you may not use every version of ${name}` : undefined;
+    return { versions: all.filter((one) => typeof one !== 'string'), doubt: doubt ?? hidden, reasons };
   }
 
   /** The schema under a subject that the reader may describe, or the reason why there is none. */
@@ -210,7 +232,12 @@ export class RecordDecoder {
     const job = { kind: 'decode', ...packed, maxCharacters: options.maxCharacters } as const;
     const keyed = schemas.map((schema) => this.#catalog.keyed(schema));
     try {
-      const results = await this.#thread.run(job, keyed, limitMs, options.client);
+      const results = await this.#thread.run(
+        job,
+        keyed,
+        limitMs * Math.ceil(keyed.length / SCHEMAS_PER_LIMIT),
+        options.client,
+      );
       return readings.map((reading, at) => outcomeOf(reading, results[at] ?? ''));
     } catch (error) {
       return fail(errorMessage(error));
@@ -219,15 +246,19 @@ export class RecordDecoder {
 }
 
 function outcomeOf(reading: Interpretation, decoded: ComparedPayload | string): Outcome {
-  const { schema, subject, version, rivals, doubt } = reading;
   if (typeof decoded === 'string')
-    return { result: { error: `it does not fit version ${version} of ${subject}: ${decoded}` }, isFinal: false };
-  const { rival, ...printed } = decoded;
+    return {
+      result: { error: `it does not fit version ${reading.version} of ${reading.subject}: ${decoded}` },
+      isFinal: false,
+    };
+  const { rival, version: fitting, ...printed } = decoded;
+  const numbered = (wanted: number | undefined) => reading.versions?.find(({ order }) => order === wanted);
+  const { schema, subject, version } = numbered(fitting) ?? reading;
+  const doubt = schema.type === 'JSON' ? undefined : reading.doubt;
   const reason = rival === undefined ? doubt : `the versions of ${subject} disagree`;
   if (reason === undefined) return { result: { type: schema.type, subject, version, ...printed }, isFinal: true };
   const quote = ({ json, isTruncated }: PrintedPayload): string => (isTruncated ? `${json}…` : json);
   let error = `it has no schema id, and ${reason}: version ${version} reads ${quote(printed)}`;
-  if (rival !== undefined)
-    error += `, and version ${rivals?.find((one) => workerKeyOf(one.schema) === rival.key)?.version} reads ${quote(rival)}`;
+  if (rival !== undefined) error += `, and version ${numbered(rival.version)?.version} reads ${quote(rival)}`;
   return { result: { error }, isFinal: true };
 }

@@ -4,6 +4,7 @@
  */
 import { type Clock, type Logger, type StorageAdapter, sleep, type Topic } from '@robustmq/core';
 import { Backoff, settlesWithin } from '@robustmq/core/internal';
+import { PLAIN_LIMITS } from './plain-versions.ts';
 
 interface Options {
   readonly storage: Pick<StorageAdapter, 'topicById' | 'alterTopic'>;
@@ -13,7 +14,7 @@ interface Options {
 }
 
 const ANNOTATION = 'robust.usedSchemas';
-const MAX_SCHEMAS = 32;
+const MAX_SCHEMAS = PLAIN_LIMITS.versions;
 /** Producers continue while Meta is unavailable. */
 const WAIT_MS = 1000;
 const FIRST_RETRY_MS = 50;
@@ -22,7 +23,8 @@ const MAX_RETRY_MS = 30_000;
 /** How many schemas that have accepted values of the topic are not among `guids`. A full list may omit one more. */
 export function countLostSchemas(topic: Topic, guids: readonly string[]): number {
   const used = usedBy(topic);
-  return used.filter((guid) => !guids.includes(guid)).length + Number(used.length >= MAX_SCHEMAS);
+  const known = new Set(guids);
+  return used.filter((guid) => !known.has(guid)).length + Number(used.length >= MAX_SCHEMAS);
 }
 
 export class UsedSchemas {

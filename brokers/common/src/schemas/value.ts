@@ -21,3 +21,20 @@ export type LogicalValue =
   | { readonly kind: 'timestamp'; readonly nanos: bigint; readonly isLocal: boolean }
   | { readonly kind: 'date'; readonly days: number }
   | { readonly kind: 'duration'; readonly nanos: bigint };
+
+export interface DeclaredField {
+  readonly name: string;
+  readonly type?: unknown;
+  readonly number?: number;
+  readonly aliases?: readonly string[];
+}
+
+/** An Avro record or a Protobuf message. Its declarations tell a renamed field from a different one. */
+export class DecodedRecord extends Map<string, DecodedValue> {
+  readonly declared: readonly DeclaredField[];
+
+  constructor(declared: readonly DeclaredField[]) {
+    super();
+    this.declared = declared;
+  }
+}

@@ -5,10 +5,9 @@ import { ask, type JobRequest, onRequest, respond, startStep } from '@robustmq/c
 import { printJson } from './decoded.ts';
 import type { Format, Source } from './format.ts';
 import { JobQueue } from './job-queue.ts';
-import type { ClientJob, Job, PackedPayloads, PayloadRun, Recall, Results } from './jobs.ts';
-import { isSameReading } from './plain-versions.ts';
+import type { ClientJob, ComparedPayload, Job, PackedPayloads, PayloadRun, Recall, Results } from './jobs.ts';
 import type { SchemaType } from './schema.ts';
-import type { DecodedValue } from './value.ts';
+import { type ComparedVersion, VersionHistory, type VersionReading } from './version-history.ts';
 
 interface LoadedSchema {
   readonly type: SchemaType;
@@ -59,7 +58,8 @@ function receive(request: JobRequest<ClientJob> | Recall): void {
 }
 
 async function serve({ id, job: { job, limitMs } }: JobRequest<ClientJob>): Promise<void> {
-  for (const key of keysOf(job)) {
+  const keys = new Set(keysOf(job));
+  for (const key of keys) {
     const compiled = schemas.get(key) ?? (await compile(id, key));
     schemas.delete(key);
     if (compiled !== undefined) schemas.set(key, compiled);
@@ -70,13 +70,17 @@ async function serve({ id, job: { job, limitMs } }: JobRequest<ClientJob>): Prom
   } catch (error) {
     respond({ id, error: messageOf(error) });
   }
-  if (schemas.size > keptSchemas || cachedCharacters > MAX_CACHED_CHARACTERS) evict();
+  evict(Math.max(keptSchemas, keys.size));
 }
 
 function keysOf(job: Job): Iterable<number> {
-  if (job.kind === 'decode') return new Set(job.runs.flatMap(({ key, rivals = [] }) => [key, ...rivals]));
-  if (job.kind === 'check') return new Set(job.runs.map(({ key }) => key));
+  if (job.kind === 'decode') return [...job.runs, ...[...listsOf(job)].flat()].map(({ key }) => key);
+  if (job.kind === 'check') return job.runs.map(({ key }) => key);
   return job.kind === 'conflicts' ? [job.reader, job.writer] : [job.key];
+}
+
+function listsOf({ runs }: PackedPayloads): Set<NonNullable<PayloadRun['versions']>> {
+  return new Set(runs.map(({ versions }) => versions).filter((list) => list !== undefined));
 }
 
 async function compile(id: number, key: number): Promise<CompileResult | undefined> {
@@ -93,9 +97,9 @@ async function compile(id: number, key: number): Promise<CompileResult | undefin
   }
 }
 
-function evict(): void {
+function evict(kept: number): void {
   for (const [key, { characters }] of schemas) {
-    if (schemas.size <= keptSchemas && cachedCharacters <= MAX_CACHED_CHARACTERS) return;
+    if (schemas.size <= kept && cachedCharacters <= MAX_CACHED_CHARACTERS) return;
     schemas.delete(key);
     cachedCharacters -= characters;
   }
@@ -126,29 +130,52 @@ function run(job: Job): Results[Job['kind']] {
         if (reason !== undefined) mismatches.set(index, messageOf(reason));
       return mismatches;
     }
-    case 'decode':
-      return mapPayloads(job, ({ type, format, schema }, payload, { isFramed, rivals = [] }) => {
-        const value = format.decode(schema, payload, isFramed);
-        const printed = printJson(value, job.maxCharacters);
-        for (const key of rivals) {
-          const other = decodeIfFits(key, payload);
-          if (other === undefined) continue;
-          const isProtobuf = type === 'PROTOBUF' && getLoaded(key).type === type;
-          if (!isSameReading(value, other, isProtobuf))
-            return { ...printed, rival: { key, ...printJson(other, job.maxCharacters) } };
-        }
-        return printed;
+    case 'decode': {
+      const decoders = new Map([...listsOf(job)].map((list) => [list, plainDecoder(list, job.maxCharacters)]));
+      return mapPayloads(job, ({ format, schema }, payload, { isFramed, versions }) => {
+        const decode = versions && decoders.get(versions);
+        return decode?.(payload) ?? printJson(format.decode(schema, payload, isFramed), job.maxCharacters);
       });
+    }
   }
 }
 
-function decodeIfFits(key: number, payload: Uint8Array): DecodedValue | undefined {
-  const { format, schema } = getLoaded(key);
-  try {
-    return format.decode(schema, payload, false);
-  } catch {
-    return undefined;
-  }
+/** Decodes with the first version that fits. If none does, it throws the reason of the first. */
+function plainDecoder(
+  list: NonNullable<PayloadRun['versions']>,
+  maxCharacters: number,
+): (payload: Uint8Array) => ComparedPayload {
+  let versions: ComparedVersion[] | undefined;
+  let history: VersionHistory | undefined;
+  return (payload) => {
+    versions ??= list.map(({ key, version }) => {
+      const { type, format, schema } = getLoaded(key);
+      return {
+        version,
+        type,
+        read: (bytes) => format.decode(schema, bytes, false),
+        outline: () => format.outline?.(schema),
+      };
+    });
+    history ??= new VersionHistory(versions);
+    const reading = firstReading(versions, payload);
+    const rival = history.rivalOf(reading, payload);
+    const print = ({ version, value }: VersionReading) => ({ version, ...printJson(value, maxCharacters) });
+    return { ...print(reading), ...(rival && { rival: print(rival) }) };
+  };
+}
+
+function firstReading(versions: readonly ComparedVersion[], payload: Uint8Array): VersionReading {
+  let reason: unknown;
+  let mayBeJson = true;
+  for (const { version, type, read } of versions)
+    try {
+      if (mayBeJson || type !== 'JSON') return { version, value: read(payload) };
+    } catch (thrown) {
+      reason ??= thrown;
+      mayBeJson &&= type !== 'JSON';
+    }
+  throw reason;
 }
 
 /** If `handle` throws, the message becomes the payload's result. */

@@ -22,9 +22,16 @@ test('while Meta is down, producers wait only once, and the schema is recorded a
   expect([used.add(topic, 'a'), clock.pending]).toEqual([undefined, 0]);
 });
 
+test('a topic that has used hundreds of versions of its subject has lost none', async () => {
+  const { topic, used } = open();
+  const guids = Array.from({ length: 300 }, (_, at) => `${100 + at}`);
+  for (const guid of guids) await used.add(topic, guid);
+  expect(countLostSchemas(topic, guids)).toBe(0);
+});
+
 test('a full list stops growing, and counts as incomplete', async () => {
   const { topic, alterTopic, used } = open();
-  const guids = Array.from({ length: 40 }, (_, at) => `${100 + at}`);
+  const guids = Array.from({ length: 1010 }, (_, at) => `${1000 + at}`);
   for (const guid of guids) await used.add(topic, guid);
-  expect([alterTopic.mock.calls.length, countLostSchemas(topic, guids)]).toEqual([32, 1]);
+  expect([alterTopic.mock.calls.length, countLostSchemas(topic, guids)]).toEqual([1000, 1]);
 });

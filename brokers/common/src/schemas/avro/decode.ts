@@ -1,7 +1,7 @@
 /** Decodes Avro's binary encoding. */
 import { PayloadReader } from '../bytes.ts';
 import { decimalOf, ValueBudget } from '../decoded.ts';
-import type { DecodedValue } from '../value.ts';
+import { DecodedRecord, type DecodedValue } from '../value.ts';
 import { checkAvro } from './payload.ts';
 import type { AvroType, LogicalType } from './types.ts';
 
@@ -60,7 +60,7 @@ export function decodeAvro(root: AvroType, payload: Uint8Array, namesBranches = 
       case 'map':
         return new Map(readBlocks(() => [readText(), read(type.of)] as const));
       case 'record': {
-        const fields = new Map<string, DecodedValue>();
+        const fields = new DecodedRecord(type.fields);
         for (const field of type.fields) fields.set(field.name, read(field.type));
         return fields;
       }

@@ -2,6 +2,7 @@ import type { Format } from '../format.ts';
 import { jsonForms, parseJson } from '../json-text.ts';
 import { avroConflicts } from './conflicts.ts';
 import { decodeAvro } from './decode.ts';
+import { avroOutline } from './outline.ts';
 import { checkAvro } from './payload.ts';
 import { type AvroType, avroTypeOf } from './types.ts';
 
@@ -22,6 +23,8 @@ export const format: Format<{ readonly text: string; readonly type: AvroType }> 
   },
 
   decode: ({ type }, payload, isFramed) => (isFramed && type.kind === 'bytes' ? payload : decodeAvro(type, payload)),
+
+  outline: ({ type }) => avroOutline(type),
 
   conflicts: ({ reader, writer }) => avroConflicts(reader.type, writer.type),
 };

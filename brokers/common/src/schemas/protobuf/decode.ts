@@ -1,7 +1,7 @@
 /** Decodes Protobuf's encoding. Fields keep the names and the order of the schema. */
 import { PayloadReader } from '../bytes.ts';
 import { ValueBudget } from '../decoded.ts';
-import type { DecodedValue } from '../value.ts';
+import { DecodedRecord, type DecodedValue } from '../value.ts';
 import { type FieldDescriptor, type FileDescriptor, LABEL, TYPES } from './descriptor.ts';
 import type { LinkedMessage, Messages } from './link.ts';
 import { checkMessage, rootMessage, WIRE, wireOf } from './payload.ts';
@@ -36,7 +36,7 @@ export function decodeProtobuf(
     const message = messages.get(name);
     if (message === undefined) return bytes;
     const found = occurrencesIn(message, new PayloadReader(bytes), budget);
-    const fields = new Map<string, DecodedValue>();
+    const fields = new DecodedRecord(message.descriptor.field);
     for (const field of message.descriptor.field) {
       budget.spend();
       const value = readField(message, field, found[field.number] ?? [], depth + 1);
@@ -76,7 +76,9 @@ export function decodeProtobuf(
     const [url, bytes] = [any.get('type_url'), any.get('value')];
     if (typeof url !== 'string' || !(bytes instanceof Uint8Array)) return any;
     const value = checkAndRead(`.${url.slice(url.lastIndexOf('/') + 1)}`, bytes, depth);
-    return new Map([['@type', url], ...(value instanceof Map ? value : [['value', value] as const])]);
+    const unpacked = new DecodedRecord(value instanceof DecodedRecord ? value.declared : []).set('@type', url);
+    for (const [name, member] of value instanceof Map ? value : [['value', value] as const]) unpacked.set(name, member);
+    return unpacked;
   }
 
   function mapOf(entries: readonly DecodedValue[]): DecodedValue {

@@ -4,6 +4,7 @@ import { decodeProtobuf } from './decode.ts';
 import { decodeDescriptor, encodeDescriptor, type FileDescriptor } from './descriptor.ts';
 import { isSerialized } from './is-serialized.ts';
 import { link } from './link.ts';
+import { protobufOutline } from './outline.ts';
 import { parseProto, tokensOf } from './parse.ts';
 import { checkProtobuf } from './payload.ts';
 import { printProto } from './print.ts';
@@ -26,6 +27,8 @@ export const format: Format<LinkedFile & { readonly given: string }> = {
   },
 
   decode: ({ file, messages }, payload, isFramed) => decodeProtobuf(file, messages, payload, isFramed),
+
+  outline: protobufOutline,
 
   conflicts: ({ reader, writer }) => protobufConflicts(reader, writer),
 
