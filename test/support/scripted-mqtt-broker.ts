@@ -8,7 +8,12 @@ import { generate, parser } from 'mqtt-packet';
  * `'ignore'`. `connack` returns fields of the CONNACK. With `hasQos2`, it answers QoS 2 with a PUBREC, and detects
  * duplicates across connections.
  */
-export async function scriptedBroker({ tls = undefined, connack = () => ({}), onPublish = () => 0, hasQos2 = false } = {}) {
+export async function scriptedBroker({
+  tls = undefined,
+  connack = () => ({}),
+  onPublish = () => 0,
+  hasQos2 = false,
+} = {}) {
   const sockets = new Set();
   const unreleased = new Set();
   const broker = { packets: [], accepted: [], send: undefined, socket: undefined };
@@ -29,16 +34,18 @@ export async function scriptedBroker({ tls = undefined, connack = () => ({}), on
       }
       if (cmd === 'subscribe') send({ cmd: 'suback', messageId, granted: packet.subscriptions.map(grant) });
       if (cmd === 'pingreq') send({ cmd: 'pingresp' });
-      if (cmd === 'pubrel' && hasQos2) send({ cmd: 'pubcomp', messageId, reasonCode: unreleased.delete(messageId) ? 0 : 0x92 });
+      if (cmd === 'pubrel' && hasQos2)
+        send({ cmd: 'pubcomp', messageId, reasonCode: unreleased.delete(messageId) ? 0 : 0x92 });
       if (cmd !== 'publish') return;
- const isQos2 = hasQos2 && packet.qos === 2;
+      const isQos2 = hasQos2 && packet.qos === 2;
       const reasonCode = onPublish(`${packet.payload}`);
       if (reasonCode === 0 && !(isQos2 && unreleased.has(messageId))) broker.accepted.push(`${packet.payload}`);
-if (reasonCode === 0 && isQos2) unreleased.add(messageId);
+      if (reasonCode === 0 && isQos2) unreleased.add(messageId);
       if (reasonCode === 'close') socket.end();
       // mosquitto sends this code, which MQTT does not allow in a PUBACK
       else if (reasonCode === 0x95) socket.write(Uint8Array.of(0x40, 3, messageId >> 8, messageId & 0xff, reasonCode));
-      else if (reasonCode !== 'ignore' && packet.qos > 0) send({ cmd: isQos2 ? 'pubrec' : 'puback', messageId, reasonCode });
+      else if (reasonCode !== 'ignore' && packet.qos > 0)
+        send({ cmd: isQos2 ? 'pubrec' : 'puback', messageId, reasonCode });
     });
     socket.on('error', () => {}).on('data', (chunk) => reader.parse(chunk));
   };

@@ -61,6 +61,13 @@ afterAll(async () => {
   for (const broker of Object.values(brokers)) broker.close();
 });
 
+// first, because this bridge is stalled 30 s after the start
+test('a refused subscription is reported, and outgoing messages still flow', async () => {
+  await here.publish('denied/a', 'x');
+  const lastError = { message: 'the other broker refused the subscription to denied/#' };
+  await site.until('denied', { state: 'connected', sent: 1, lastError });
+});
+
 test('a bridge logs in with a client certificate and a password, and verifies the other broker', async () => {
   await here.publish('secure/a', 'hello');
   await expect.poll(() => brokers.secure.accepted).toEqual(['hello']);
@@ -174,12 +181,6 @@ test('a packet id of a session that the other broker has lost does not hide a ne
   await expect
     .poll(() => here.got.filter((one) => one.startsWith('forget')))
     .toEqual(['forgetful/a old', 'forgetful/a new']);
-});
-
-test('a refused subscription is reported, and outgoing messages still flow', async () => {
-  await here.publish('denied/a', 'x');
-  const lastError = { message: 'the other broker refused the subscription to denied/#' };
-  await site.until('denied', { state: 'connected', sent: 1, lastError });
 });
 
 test("a client cannot take over a bridge's session", async () => {

@@ -172,8 +172,8 @@ export class Relay {
   /** Whether the other broker has left a message unanswered for too long. Call it at intervals. */
   isIgnored(now: number): boolean {
     const packet = this.#local.isBehind ? undefined : this.#window.oldest;
-this.#window.isLate = packet !== undefined && packet === this.#oldest?.packet;
-if (this.#window.isLate) this.send();
+    this.#window.isLate = packet !== undefined && packet === this.#oldest?.packet;
+    if (this.#window.isLate) this.send();
     if (packet !== this.#oldest?.packet) this.#oldest = packet && { packet, since: now };
     return now - (this.#oldest?.since ?? now) > ACK_TIMEOUT_MS + (packet?.payload.length ?? 0) / MIN_BYTES_PER_MS;
   }

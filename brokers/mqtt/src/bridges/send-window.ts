@@ -118,7 +118,9 @@ export class SendWindow {
 
   #nextIndex(): number {
     const at = this.#waiting.findIndex((packet) => !this.#permits?.mustWait(packet));
-    return at <= 0 || this.isLate || new Set(this.#waiting.map(({ topic }) => topic)).size > MAX_ORDERED_NAMES ? at : -1;
+    return at <= 0 || this.isLate || new Set(this.#waiting.map(({ topic }) => topic)).size > MAX_ORDERED_NAMES
+      ? at
+      : -1;
   }
 
   #supersedeBefore(packet: Publish, others: Iterable<Publish>): void {

@@ -71,7 +71,8 @@ describe.each([1, 2])('with QoS %i', (qos) => {
     await site.publish('ok', texts('ok', 10), qos);
     await site.arrives('ok', 10);
     await site.until({ held: 800, lag: 800, dropped: 0 });
-    for (const shard of site.storage.shards(site.storage.topic('mqtt'))) await shard.trim((await shard.offsets()).committed);
+    for (const shard of site.storage.shards(site.storage.topic('mqtt')))
+      await shard.trim((await shard.offsets()).committed);
     site.answer = (text) => (text.startsWith('a') ? DENIED : 0);
     await site.arrives('b', 400);
     await site.until({ held: 400 });
@@ -100,7 +101,9 @@ describe.each([1, 2])('with QoS %i', (qos) => {
     await site.until({ held: 550 });
     site.answer = () => (site.got('a').length < 200 ? 0 : DENIED);
     await site.until({ held: 400 });
-    await expect.poll(() => site.hub.received('publish').filter(({ payload }) => `${payload}` === 'a200').length).toBeGreaterThan(2);
+    await expect
+      .poll(() => site.hub.received('publish').filter(({ payload }) => `${payload}` === 'a200').length)
+      .toBeGreaterThan(2);
     site.permit();
     await site.arrives('a', 600);
   });
@@ -138,7 +141,8 @@ describe.each([1, 2])('with QoS %i', (qos) => {
 
 test('thousands of held names hold back no other', async () => {
   const site = await open();
-  for (const round of numbered(4)) await Promise.all(numbered(500).map((n) => site.publish(`${round}/${n}`, `a${round}/${n}`)));
+  for (const round of numbered(4))
+    await Promise.all(numbered(500).map((n) => site.publish(`${round}/${n}`, `a${round}/${n}`)));
   await site.publish('ok', 'ok0');
   await site.arrives('ok', 1);
   await site.until({ held: 2000 });
@@ -150,21 +154,24 @@ test('thousands of held names hold back no other', async () => {
 test.each([
   [undefined, 24],
   [4 * HOUR_MS, 4],
-])('with dropRefusedAfterMs %s each message is held for %i hours, across a restart', async (dropRefusedAfterMs, hours) => {
-  const site = await open({ dropRefusedAfterMs });
-  await site.publish('a', texts('old', 3));
-  await site.until({ held: 3, lag: 3 });
-  site.skip((hours - 1) * HOUR_MS);
-  await site.restart();
-  await site.publish('a', 'a0');
-  await site.retried();
-  await site.until({ held: 4, deadLetters: 0 });
-  site.skip(HOUR_MS);
-  await site.until({ held: 1, deadLetters: 3, dropped: 3 });
-  expect(await site.values(DEAD)).toEqual(texts('old', 3));
-  site.permit();
-  await expect.poll(() => site.hub.accepted).toEqual(['a0']);
-});
+])(
+  'with dropRefusedAfterMs %s each message is held for %i hours, across a restart',
+  async (dropRefusedAfterMs, hours) => {
+    const site = await open({ dropRefusedAfterMs });
+    await site.publish('a', texts('old', 3));
+    await site.until({ held: 3, lag: 3 });
+    site.skip((hours - 1) * HOUR_MS);
+    await site.restart();
+    await site.publish('a', 'a0');
+    await site.retried();
+    await site.until({ held: 4, deadLetters: 0 });
+    site.skip(HOUR_MS);
+    await site.until({ held: 1, deadLetters: 3, dropped: 3 });
+    expect(await site.values(DEAD)).toEqual(texts('old', 3));
+    site.permit();
+    await expect.poll(() => site.hub.accepted).toEqual(['a0']);
+  },
+);
 
 test('the held log does not grow over three months of refusals', async () => {
   const site = await open();

@@ -60,7 +60,7 @@ export class HeldIntake {
         if (queue === undefined) return refused.has(topic) ? 'due' : 'free';
         return queue.answer === 'accepted' && all.length < MAX_WAITING ? 'waiting' : 'due';
       });
-const [free = [], due = []] = [groups.get('free'), groups.get('due')];
+      const [free = [], due = []] = [groups.get('free'), groups.get('due')];
       if (free.length + due.length === 0) break;
       for (const packet of free) this.#waiting.delete(packet);
       if (free.length > 0) this.#events.returned(free);

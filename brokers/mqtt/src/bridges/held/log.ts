@@ -91,7 +91,7 @@ export class HeldLog {
   async keepsRetainFlag({ key, message }: HeldMessage, retained: MqttServices['retained']): Promise<boolean> {
     if (!message.retain) return false;
     let current: Message | undefined;
-for await (const [found] of retained.find(message.topic)) current ??= found;
+    for await (const [found] of retained.find(message.topic)) current ??= found;
     return checksumOf(current) === (key === SHARED_KEY ? checksumOf(message) : this.queues.of(message.topic)?.retained);
   }
 
