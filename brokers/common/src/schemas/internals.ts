@@ -9,6 +9,7 @@ import type { SourceIds } from './source-ids.ts';
 export interface InternalCatalog extends SchemaCatalog {
   registryMode(subject?: string): RegistryMode;
   ownMode(subject?: string): RegistryMode | undefined;
+  sizeOf(id: number): number;
 }
 
 export interface InternalRegistry extends SchemaRegistry {
