@@ -32,8 +32,8 @@ const MQTT_3_WINDOW = 20;
 const RETRY_MS = 1000;
 /** A message without an answer keeps its place in the window, and MQTT allows a resend only on a new connection. */
 const ACK_TIMEOUT_MS = 120_000;
-/** A message of QoS 0 may be the cause if the connection ends within this time. */
-const QOS_0_BLAME_MS = 2000;
+/** A message of QoS 0, or one that was not authorized, may be the cause if the connection ends within this time. */
+const BLAME_MS = 2000;
 const CLOSES = 'the other broker closes the connection or does not answer';
 
 /** The parts of a bridge that outlive a connection. */
@@ -87,6 +87,8 @@ export class Relay {
   readonly #originals = new Map<number, Publish>();
   #oldest: { readonly packet: Publish; readonly since: number } | undefined;
   #sentQos0At = Number.NEGATIVE_INFINITY;
+  /** When the latest answer came, if it was "not authorized". */
+  #deniedAt: number | undefined;
   #isSending = false;
   #timer: Timer | undefined;
 
@@ -240,7 +242,14 @@ export class Relay {
     this.#queue.close();
     if (!isByPeer) return;
     const now = this.#options.clock.monotonic();
-    if (now - this.#sentQos0At < QOS_0_BLAME_MS) this.#options.refusals.closedOnQos0(now);
+    // mosquitto 2.0.11 closes the connection after it has refused a message of QoS 2
+    const followsDenial = now - (this.#deniedAt ?? -Infinity) < BLAME_MS;
+    if (followsDenial || reason === REASON.notAuthorized) this.#retries.pause();
+    if (followsDenial) {
+      this.hasProgressed = true;
+      return;
+    }
+    if (now - this.#sentQos0At < BLAME_MS) this.#options.refusals.closedOnQos0(now);
     if (this.#window.failed(now, reason === REASON.notAuthorized)) this.hasProgressed = true;
   }
 
@@ -307,7 +316,7 @@ export class Relay {
     if (packet.qos > 0) this.lastPacketId = packetId;
     if (packet.retain && !this.#local.retried.has(packetId)) this.ledger?.sent(packet);
     const prepared = this.#admit(packet);
-    if (prepared !== undefined && refusals.denied === packetId) this.#hold(packetId, 'closed');
+    if (prepared !== undefined && refusals.denied === packetId) this.#hold(packetId, true);
     else if (prepared !== undefined) this.#window.add(prepared, clock.monotonic());
     this.send();
   }
@@ -336,7 +345,7 @@ export class Relay {
   }
 
   /** Takes a message out of the window, because it or an earlier one with its name was not authorized. */
-  #hold(packetId: number, refusal?: 'answered' | 'closed'): void {
+  #hold(packetId: number, isRefused = false): void {
     const original = this.#originals.get(packetId);
     const retried = this.#local.retried.get(packetId);
     if (original === undefined) return;
@@ -348,9 +357,9 @@ export class Relay {
     this.#originals.delete(packetId);
     this.#window.settled(packetId);
     this.#options.refusals.forget(packetId);
-    if (retried === undefined) this.#intake.add({ ...original, dup: false }, refusal !== undefined);
+    if (retried === undefined) this.#intake.add({ ...original, dup: false }, isRefused);
     else {
-      if (refusal !== undefined) this.#retries.refused(retried, refusal === 'closed');
+      if (isRefused) this.#retries.refused(retried);
       this.#retries.putBack(packetId);
     }
   }
@@ -381,6 +390,7 @@ export class Relay {
     const { packetId, reason } = ack;
     const sent = this.#window.get(packetId);
     if (sent === undefined) return;
+    this.#deniedAt = reason === REASON.notAuthorized ? this.#options.clock.monotonic() : undefined;
     this.#permits?.answered(packetId, reason !== REASON.notAuthorized && !this.#isBehindHeld(packetId));
     if (reason >= FAILURE) {
       this.#refused(sent, reason);
@@ -410,7 +420,7 @@ export class Relay {
       return;
     }
     report(`the other broker did not accept a message for ${sent.topic.slice(0, 200)}: ${reasonText(reason)}`);
-    if (isHeld) this.#hold(sent.packetId, 'answered');
+    if (isHeld) this.#hold(sent.packetId, true);
     else this.#window.putAside(sent, now);
     this.send();
   }

@@ -22,7 +22,7 @@ const FIRST_RESTART_DELAY_MS = 1000;
 /** A connection that lasted this long was healthy, and the delay between attempts starts again. */
 const STABLE_MS = 30_000;
 const MEASURE_INTERVAL_MS = 1000;
-/** How long the end of a connection waits for its dead letters, which the next one would write again. */
+/** How long the end of a connection waits for dead letters and held messages, which the next one would write again. */
 const DEAD_LETTER_TIMEOUT_MS = 2000;
 /** Stretches the interval for a bridge that reads many shards. */
 const MEASURE_MS_PER_SHARD = 10;
@@ -153,7 +153,7 @@ export class RunningBridge {
     const why = await remote.ended;
     if (remote.relay === undefined) return why;
     local.setWritable(false);
-    await settlesWithin(ctx.clock, DEAD_LETTER_TIMEOUT_MS, this.#deadLetters.idle());
+    await settlesWithin(ctx.clock, DEAD_LETTER_TIMEOUT_MS, Promise.all([this.#deadLetters.idle(), this.#held.idle()]));
     await this.#sleep(0); // lets the session read the last acknowledgements
     this.#closeLocal();
     return why;

@@ -122,7 +122,7 @@ describe.each([1, 2])('with QoS %i', (qos) => {
   });
 
   test('a DISCONNECT with "not authorized" holds the name too', async () => {
-    const site = await open({ maxRestartDelayMs: 100 });
+    const site = await open();
     site.answer = () => {
       site.hub.send({ cmd: 'disconnect', reasonCode: DENIED });
       return 'close';
@@ -137,6 +137,21 @@ describe.each([1, 2])('with QoS %i', (qos) => {
     site.permit();
     await site.arrives('a', 20);
   });
+});
+
+test('a broker that closes the connection after each refusal gets the other names, and later all', async () => {
+  const site = await open({ maxRestartDelayMs: 50 });
+  site.answer = () => {
+    site.hub.send({ cmd: 'pubrec', messageId: site.hub.packets.at(-1).messageId, reasonCode: DENIED });
+    return 'close';
+  };
+  const began = performance.now();
+  for (const name of ['a', 'b', 'ok']) await site.publish(name, texts(name, 300), 2);
+  await site.arrives('ok', 300);
+  await site.retried();
+  expect(site.hub.received('connect').length).toBeLessThan(6 + (performance.now() - began) / 1000);
+  site.permit();
+  for (const name of ['a', 'b']) await site.arrives(name, 300);
 });
 
 test('thousands of held names hold back no other', async () => {

@@ -42,6 +42,11 @@ export class HeldLog {
     return this.#lock.run(() => this.#catchUp());
   }
 
+  /** Resolves when the appends that have begun are done. */
+  idle(): Promise<void> {
+    return this.#lock.run(async () => {});
+  }
+
   isIn(shard: Shard | undefined): boolean {
     return shard?.topic.name === this.#topicName;
   }

@@ -34,6 +34,8 @@ export type Settlement = readonly [key: string, offset: number, from: number];
 export class HeldQueues {
   /** Of messages. */
   count = 0;
+  /** Set if the other broker ends the connection on a refusal: the monotonic time until which no name is retried. */
+  pausedUntil: number | undefined;
   readonly #queues = new Map<string, HeldQueue>();
 
   get size(): number {

@@ -10,6 +10,8 @@ import type { HeldMessage } from './records.ts';
 
 /** Stretches the delay between attempts when many names are held. */
 const RETRY_MS_PER_NAME = 1;
+/** The pause after a refusal that ended the connection, as a multiple of the first delay. */
+const PAUSE_FACTOR = 20;
 
 export interface RetryEvents {
   send(packet: Publish): void;
@@ -35,16 +37,16 @@ export class HeldRetries {
 
   /** Runs until the connection ends. */
   async run(): Promise<void> {
-    const { clock, signal, local, held, retryMs, report } = this.#options;
+    const { signal, local, held, retryMs, report } = this.#options;
     const isResending = (): boolean =>
       [...local.session.outbox.inFlight()].some(({ shard, state }) => held.isIn(shard) && state === 'sent');
-    const isDue = ({ answer }: HeldQueue): boolean => typeof answer !== 'object' || answer.retryAt <= clock.monotonic();
     while (isResending() && !signal.aborted) await sleep(this.#options, retryMs);
     while (!signal.aborted) {
       try {
-        await this.#retry(held.queues.all().filter(isDue));
+        const due = this.#due();
+        await this.#retry(due);
         await held.trim();
-        if (held.queues.all().some(({ answer }) => answer === 'accepted')) continue;
+        if (due.some(({ answer }) => answer === 'accepted')) continue;
       } catch (error) {
         if (signal.aborted) return;
         report(`held messages cannot be read now: ${errorMessage(error)}`);
@@ -61,13 +63,19 @@ export class HeldRetries {
     return typeof queue?.answer === 'object' && offset > queue.from;
   }
 
-  /** `closes`: the other broker ends the connection to refuse it, so each attempt interrupts all names. */
-  refused(one: HeldMessage, closes: boolean): void {
+  /** The other broker has ended the connection on a refusal, so each attempt interrupts all names. */
+  pause(): void {
+    const { clock, held, retryMs } = this.#options;
+    const now = clock.monotonic();
+    if ((held.queues.pausedUntil ?? now) <= now) held.queues.pausedUntil = now + PAUSE_FACTOR * retryMs;
+  }
+
+  refused(one: HeldMessage): void {
     const { clock, held, retryMs, maxRetryMs } = this.#options;
     const queue = held.queues.holding(one.key, one.offset);
     if (queue === undefined || this.isBlocked(one)) return;
     const delayMs = typeof queue.answer === 'object' ? Math.min(2 * queue.answer.delayMs, maxRetryMs) : retryMs;
-    const spreadMs = held.queues.size * (closes ? maxRetryMs : RETRY_MS_PER_NAME);
+    const spreadMs = held.queues.size * RETRY_MS_PER_NAME;
     queue.answer = { at: trustedTime(clock), delayMs, retryAt: clock.monotonic() + Math.max(delayMs, spreadMs) };
   }
 
@@ -96,11 +104,25 @@ export class HeldRetries {
     return source && shard && { shard, offset: source[2] };
   }
 
+  /** If refusals end the connection, the names take turns. */
+  #due(): HeldQueue[] {
+    const { queues } = this.#options.held;
+    const now = this.#options.clock.monotonic();
+    const retryAt = ({ answer }: HeldQueue): number => (typeof answer === 'object' ? answer.retryAt : 0);
+    const due = queues.all().filter((queue) => retryAt(queue) <= now);
+    if (queues.pausedUntil === undefined) return due;
+    const open = due.filter(({ answer }) => answer === 'accepted');
+    if (now < queues.pausedUntil) return open;
+    if (queues.size === 0) queues.pausedUntil = undefined;
+    const [next] = due.filter(({ answer }) => answer !== 'accepted').sort((a, b) => retryAt(a) - retryAt(b));
+    return next === undefined ? open : [...open, next];
+  }
+
   /** Reads the log once for all these queues, and skips the parts that only refused ones need. */
   async #retry(due: HeldQueue[]): Promise<void> {
     const { held, signal } = this.#options;
     const { end } = held;
-    const ahead = due.sort((a, b) => b.from - a.from);
+    const ahead = due.toSorted((a, b) => b.from - a.from);
     const active = new Set<HeldQueue | undefined>();
     for (let from = ahead.at(-1)?.from ?? end; from < end; ) {
       const { held: found, next } = await held.read(from, end);
