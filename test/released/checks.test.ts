@@ -9,20 +9,28 @@ const TIMEOUT_MS = 300_000;
 
 /** The releases that bring their own check. `freePort` returns only ports below `firstPort`. */
 const RELEASES = [
-  { release: 'a633bc55', firstPort: 25_300 },
-  { release: '015ad3f6', firstPort: 25_100 },
+  { release: 'c070b21f', firstPort: 25_700, partCount: 6 },
+  { release: 'a633bc55', firstPort: 25_300, partCount: 4 },
+  { release: '015ad3f6', firstPort: 25_100, partCount: 4 },
 ];
-/** The slowest come first, because vitest runs five tests at a time. */
+/** A release has the first `partCount` of these. The slowest come first, because vitest runs five tests at a time. */
 const PARTS = [
   { part: 'cluster', promise: 'the data of three nodes opens intact' },
   { part: 'single', promise: 'the data of a single node opens intact' },
   { part: 'snapshot', promise: 'a snapshot is restored intact' },
   { part: 'surface', promise: 'no export, command, flag, setting, route or metric has been removed' },
+  { part: 'bucket', promise: 'archived topics are restored from their stores alone' },
+  { part: 'testing', promise: 'a program that uses robustmq/testing runs' },
 ];
 const PORTS_PER_PART = 40;
 
 const checks = PARTS.flatMap(({ part, promise }, index) =>
-  RELEASES.map(({ release, firstPort }) => ({ release, part, promise, firstPort: firstPort + index * PORTS_PER_PART })),
+  RELEASES.filter(({ partCount }) => index < partCount).map(({ release, firstPort }) => ({
+    release,
+    part,
+    promise,
+    firstPort: firstPort + index * PORTS_PER_PART,
+  })),
 );
 
 test.concurrent.for(checks)(

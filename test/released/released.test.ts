@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, globSync, readdirSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -77,9 +77,12 @@ test.each(cases)(
   },
 );
 
-test.each(releasesWith('engine'))('an engine written for %s preserves a topic across kill -9', async (release) => {
-  const use = join(import.meta.dirname, release, 'engine/src/index.ts');
+const engines = globSync('*/engine*', { cwd: import.meta.dirname }).sort();
+
+test.each(engines)('the released %s preserves a topic across kill -9', async (engine) => {
+  const use = join(import.meta.dirname, engine, 'src/index.ts');
   const sets = [`engines.old.use=${use}`, 'defaults.engine=old'];
+  if (engine.endsWith('object-store')) sets.push(`engines.old.dir=${join(work, 'objects')}`);
   const first = await start(undefined, sets);
   const client = await connectAsync(`mqtt://127.0.0.1:${first.ports.mqtt}`, { reconnectPeriod: 0 });
   const names = ['1', '2', '3', '4', '5'];

@@ -120,9 +120,13 @@ export class Rollback {
   }
 }
 
+/** The commits of the releases that have a version of their own. */
+const COMMITS: Partial<Record<Release, string>> = { '0.1.1': 'c070b21f' };
+
 /** A commit may be given by its first seven digits, or in full. */
 function releaseNamed(name: string): Release {
-  const found = RELEASES.find((known) => known === name || (name.length >= 7 && known.startsWith(name.slice(0, 8))));
+  const isNamed = (commit: string): boolean => name.length >= 7 && commit.startsWith(name.slice(0, 8));
+  const found = RELEASES.find((known) => known === name || isNamed(COMMITS[known] ?? known));
   if (found !== undefined) return found;
   const why = name.startsWith('12e6491')
     ? 'a rollback to 12e6491 cannot be checked: it has no clusters, users or transactions'
