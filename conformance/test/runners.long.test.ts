@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { conformance } from '@robustmq/conformance';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +10,7 @@ describe('with vitest', () => {
 
 // cli/cli.long.test.ts covers the command line
 it('the suite runs under node:test, which reports each check as a separate test', { timeout: 120_000 }, async () => {
-  const file = new URL('node-test/memory.ts', import.meta.url).pathname;
+  const file = fileURLToPath(new URL('node-test/memory.ts', import.meta.url));
   const { code, stdout } = await runNode(['--test', '--test-reporter=tap', file]);
   expect(code, stdout).toBe(0);
   expect(Number(/^# pass (\d+)$/m.exec(stdout)?.[1])).toBeGreaterThan(90);

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 import { Access } from '@robustmq/broker-common';
 import { MemoryShare, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -11,7 +12,7 @@ import { AmqpBroker } from '../src/broker.ts';
 import { HEADER, SETTINGS } from './v091/peer.ts';
 import { ScriptedHost } from './v091/scripted-host.ts';
 
-const pem = (name) => new URL(`../../../test/certificates/${name}.pem`, import.meta.url).pathname;
+const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
 
 /** Starts the broker over a scripted virtual host, with the user alice. */
 async function start(anonymous = 'refused', listener = {}) {

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -8,7 +9,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { startBroker } from './start-broker.ts';
 
 const pem = (name) => new URL(`../../../test/certificates/${name}.pem`, import.meta.url);
-const tls = { certificate: pem('server').pathname, key: pem('server-key').pathname };
+const tls = { certificate: fileURLToPath(pem('server')), key: fileURLToPath(pem('server-key')) };
 
 async function brokerWithUsers(settings = {}, listener = {}, externals = []) {
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
@@ -77,7 +78,7 @@ describe('an MQTT client', () => {
     ];
     const { connect } = await brokerWithUsers(
       { external: 'none', rules },
-      { tls: { ...tls, clientAuthorities: pem('authority').pathname } },
+      { tls: { ...tls, clientAuthorities: fileURLToPath(pem('authority')) } },
     );
     const certificateLogin = {
       cert: await readFile(pem('client')),

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { command } from '../../src/cli/main.ts';
 import { fileServer } from '../remote-files.ts';
@@ -113,7 +114,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     const service = await fileServer();
     try {
       await folder.write('settings.yaml', `host: '{host}'\nport: '{port}'\ndir: ${folder.dir}/{world}\n`);
-      const engine = new URL('../http-engine.ts', import.meta.url).pathname;
+      const engine = fileURLToPath(new URL('../http-engine.ts', import.meta.url));
       const where = ['--config', 'settings.yaml', '--service', `127.0.0.1:${service.port}`];
       const args = [BIN, engine, ...where, '--only', '1,32,161,213,240', '--json'];
       const { code, stdout, stderr } = await runNode(args, { cwd: folder.dir });

@@ -1,13 +1,14 @@
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 
 export interface TempFolder extends AsyncDisposable {
   readonly dir: string;
   write(name: string, text: string): Promise<void>;
 }
 
-const MODULES = new URL('../../../node_modules', import.meta.url).pathname;
+const MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 
 /**
  * Creates a folder outside the repository whose node_modules links to the repository's. With `installed`, node_modules

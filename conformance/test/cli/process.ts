@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 
 export interface ProcessResult {
   readonly code: number | null;
@@ -8,7 +9,7 @@ export interface ProcessResult {
   readonly stderr: string;
 }
 
-export const BIN: string = new URL('../../bin/robust-conformance.js', import.meta.url).pathname;
+export const BIN: string = fileURLToPath(new URL('../../bin/robust-conformance.js', import.meta.url));
 
 /** Runs the current Node binary with `args` until it exits. */
 export async function runNode(

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
@@ -7,9 +8,13 @@ test('everything acknowledged before a kill is intact and in order, with no extr
   const dir = await temporaryDirectory();
   const acknowledged = new Map<string, number>();
   for (let round = 0; round < 3; round++) {
-    const child = spawn(process.execPath, [new URL('./crash-child.ts', import.meta.url).pathname, dir, `${round}`], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
+    const child = spawn(
+      process.execPath,
+      [fileURLToPath(new URL('./crash-child.ts', import.meta.url)), dir, `${round}`],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
     let text = '';
     let lines = 0;
     const enough = 400 + round * 900;

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync, truncateSync, unlinkSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { StorageEngine } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
@@ -189,7 +190,7 @@ test('a directory of a newer release is refused, and a wiped one gets a new inca
 
 test('a directory in use is refused to another instance and to another process, and free again after kill -9', async () => {
   const dir = await temporaryDirectory();
-  const child = spawn(process.execPath, [new URL('./crash-child.ts', import.meta.url).pathname, dir, '0'], {
+  const child = spawn(process.execPath, [fileURLToPath(new URL('./crash-child.ts', import.meta.url)), dir, '0'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   await once(child.stdout, 'data');

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -62,7 +63,7 @@ describe('SASL', () => {
   );
 
   test('works over TLS, and advertises the host name in the certificate', async () => {
-    const files = { certificate: pem('server').pathname, key: pem('server-key').pathname };
+    const files = { certificate: fileURLToPath(pem('server')), key: fileURLToPath(pem('server-key')) };
     const { topicsOf, port } = await brokerWithUsers({ listeners: [{ host: '127.0.0.1', port: 0, tls: files }] });
     const ssl = { ca: [await readFile(pem('authority'))] };
     expect(await topicsOf(alice('scram-sha-256'), { brokers: [`localhost:${port}`], ssl })).toEqual(['orders']);

@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -6,7 +7,7 @@ import { SourceClient } from '../../../src/mirror/client/source-client.ts';
 import { runBroker } from '../../support/run-broker.ts';
 
 const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
-const pem = (name) => new URL(`../../../../../test/certificates/${name}.pem`, import.meta.url).pathname;
+const pem = (name) => fileURLToPath(new URL(`../../../../../test/certificates/${name}.pem`, import.meta.url));
 
 /** Starts a broker. @returns a function that connects with given settings, and returns the cluster id or the error */
 async function sourceWith(settings, context = {}) {
