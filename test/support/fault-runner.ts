@@ -19,6 +19,12 @@ export interface FaultSteps {
   during(id: number, fault: Fault): Promise<void>;
 }
 
+export function faultFlags(): { readonly rounds: string; readonly seed: string; readonly only?: string } {
+  const text = { type: 'string' } as const;
+  const options = { rounds: { ...text, default: '1' }, seed: { ...text, default: String(defaultSeed) }, only: text };
+  return parseArgs({ options }).values;
+}
+
 /**
  * Shared by the three-node crash scripts: `--rounds` and `--seed`, a cluster on the journal, the faults and the report.
  */
@@ -40,9 +46,7 @@ export class FaultRunner {
   }
 
   private constructor(options: ClusterOptions) {
-    const { values: flags } = parseArgs({
-      options: { rounds: { type: 'string', default: '1' }, seed: { type: 'string', default: String(defaultSeed) } },
-    });
+    const flags = faultFlags();
     this.#folder = options.folder;
     this.#seed = Number(flags.seed);
     this.#rounds = Number(flags.rounds);
