@@ -20,7 +20,6 @@ export function runConformanceOn(start: () => Promise<HdfsServer>): void {
     describe,
     it,
     engine,
-    // when CI runs against a container, it skips the long checks that it already ran against a local process
     quick: process.env.ROBUST_CONFORMANCE_QUICK === 'all',
     service: async () => {
       if (server === undefined) throw new Error('HDFS has not started');
