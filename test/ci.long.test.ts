@@ -1,19 +1,19 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { dirname, join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { UNAVAILABLE } from './chaos/namespaces.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
 test.each([
-  ['runs', { installer: 0, suite: 0 }, 0, /2 passed, 0 failed\n$/],
-  ['cannot run on this machine', { installer: 0, suite: UNAVAILABLE }, 1, /could not run.*1 passed, 1 failed\n$/s],
-  ['cannot be installed', { installer: 1, suite: 0 }, 1, /Failed: three-hosts.*1 passed, 1 failed\n$/s],
-])('CI reports a step that %s', (_, exitCodes, status, output) => {
-  const result = runThreeHosts(exitCodes);
+  ['runs', {}, 0, /2 passed, 0 failed\n$/],
+  ['cannot run on this machine', { ON_released: `exit ${UNAVAILABLE}` }, 1, /could not run.*1 passed, 1 failed\n$/s],
+  ['cannot be installed', { ON_INSTALL: 'false' }, 1, /Failed: released.*1 passed, 1 failed\n$/s],
+])('CI reports a step that %s', (_, env, status, output) => {
+  const result = checkout().run(['--short', 'check', 'released'], env);
   expect(result.stdout).toMatch(output);
   expect(result.status).toBe(status);
 });
@@ -24,18 +24,88 @@ test('the workflow runs the suites as root, which some of them need', () => {
   expect(commands).toEqual([expect.stringMatching(/^sudo /), expect.stringMatching(/^sudo /)]);
 });
 
-/** Runs `check` and `three-hosts` in a copy of the CI runner, with scripts in place of npm and the installer. */
-function runThreeHosts(exitCodes: { readonly installer: number; readonly suite: number }) {
-  const copy = mkdtempSync(join(tmpdir(), 'robust-ci-'));
-  onTestFinished(() => rmSync(copy, { recursive: true }));
-  for (const path of ['package.json', 'tools']) cpSync(join(ROOT, path), join(copy, path), { recursive: true });
-  mkdirSync(join(copy, 'bin'));
-  const script = (path: string, text: string) => writeFileSync(join(copy, path), `#!/bin/sh\n${text}`, { mode: 0o755 });
-  script('bin/npm', `case "$*" in *three-hosts) exit ${exitCodes.suite} ;; esac`);
-  script('tools/install/commands.sh', `exit ${exitCodes.installer}`);
-  return spawnSync(process.execPath, ['tools/ci.ts', '--short', 'check', 'three-hosts'], {
-    cwd: copy,
-    env: { ...process.env, PATH: `${join(copy, 'bin')}:${process.env.PATH}` },
-    encoding: 'utf8',
+describe('test:all', () => {
+  const STEPS = ['--jobs', '1', 'year', 'raft-core', 'fsync'];
+
+  test('repeats a step only if its inputs, its settings or the requested seed have changed', () => {
+    const { run, write } = checkout();
+    expect(run(['--status', ...STEPS])).toMatchObject({ status: 3, ran: [] });
+    expect(run(STEPS)).toMatchObject({ status: 0, ran: ['year', 'raft-core', 'fsync'] });
+    write('CHANGELOG.md', 'more');
+    const stdout = expect.stringMatching(/Not repeated: 3 steps.*\n0 passed, 0 failed\n$/s);
+    expect(run(STEPS)).toMatchObject({ status: 0, ran: [], stdout });
+    expect(run(['--status', ...STEPS]).status).toBe(0);
+    write('server/src/new.ts', '');
+    expect(run(['--status', ...STEPS]).stdout).toMatch(/fsync .* inputs changed\nOwed: 1 of 3/);
+    expect(run(STEPS).ran).toEqual(['fsync']);
+    expect(run(['year'], { ROBUSTMQ_SEED: '7' }).ran).toEqual(['year']);
+    expect(run(['year'], { KAFKA: 'apache' }).ran).toEqual(['year']);
   });
+
+  test('runs a failed step first, with the same seed', () => {
+    const { run, write } = checkout();
+    const first = run(STEPS, { ON_fsync: 'exit 1' });
+    expect(first).toMatchObject({ status: 1, seed: expect.any(String) });
+    write('package-lock.json', '{}');
+    expect(run(STEPS)).toMatchObject({ status: 0, ran: ['fsync', 'year', 'raft-core'], seed: first.seed });
+  });
+
+  test('continues after kill -9', () => {
+    const { run } = checkout();
+    const first = run(STEPS, { ON_fsync: 'kill -9 $RUNNER' });
+    expect(first.signal).toBe('SIGKILL');
+    expect(run(STEPS)).toMatchObject({ status: 0, ran: ['fsync'], seed: first.seed });
+  });
+
+  test('ends a step at --minutes, counts it as neither passed nor failed, and continues later', () => {
+    const { run } = checkout();
+    const stdout = expect.stringMatching(/Owed: 2 of 2.*\n0 passed, 0 failed\n$/s);
+    expect(run(['--minutes', '0.03', 'year', 'fsync'], { ON_fsync: 'sleep 600' })).toMatchObject({ status: 3, stdout });
+    expect(run(['--minutes', '2', 'year', 'fsync'])).toMatchObject({ status: 3, ran: ['fsync'] });
+    expect(run(['--minutes', '2', 'year', 'fsync'])).toMatchObject({ status: 0, ran: ['year'] });
+  });
+
+  test('still owes a step whose input changed while it ran, even if the change is undone', () => {
+    const { run, write } = checkout();
+    write('core/a.ts', '');
+    expect(run(['year'], { ON_year: 'echo changed >core/a.ts' }).status).toBe(3);
+    write('core/a.ts', '');
+    expect(run(['year']).ran).toEqual(['year']);
+  });
+
+  test('does not shorten CI', () => {
+    const { run } = checkout();
+    for (const flags of [[], ['--short'], ['--short']]) expect(run([...flags, 'check']).ran).toEqual(['check']);
+  });
+
+  test.each(['--minutes=soon', '--shard=3/2', '--jobs=0', '--unknown', 'nothing'])('refuses %s', (word) => {
+    expect(checkout().run([word])).toMatchObject({ status: 2, ran: [], stderr: expect.stringContaining('--status') });
+  });
+});
+
+/** A copy of the runner with scripts in place of npm and the installers. A suite runs the command in `ON_SUITE`. */
+function checkout() {
+  const copy = mkdtempSync(join(tmpdir(), 'robust ci é-'));
+  onTestFinished(() => rmSync(copy, { recursive: true }));
+  for (const path of ['package.json', '.gitignore', 'tools', 'test/support/reference-files.ts'])
+    cpSync(join(ROOT, path), join(copy, path), { recursive: true });
+  const write = (path: string, text: string) => {
+    mkdirSync(dirname(join(copy, path)), { recursive: true });
+    writeFileSync(join(copy, path), text, { mode: 0o755 });
+  };
+  write('bin/npm', '#!/bin/sh\necho $4 $ROBUSTMQ_SEED >>.cache/ran; eval "$(printenv ON_$4)"');
+  for (const name of ['commands', 'raft-core']) write(`tools/install/${name}.sh`, '#!/bin/sh\n$ON_INSTALL');
+  write('tools/suites/times.json', '{ "all": { "year": [600, 600], "fsync": [10, 10] } }');
+  spawnSync('git', ['init'], { cwd: copy });
+  const run = (words: readonly string[], env = {}) => {
+    write('.cache/ran', '');
+    const result = spawnSync('sh', ['-c', 'RUNNER=$$ exec "$0" tools/ci.ts "$@"', process.execPath, ...words], {
+      cwd: copy,
+      env: { PATH: `${join(copy, 'bin')}:${process.env.PATH}`, ...env },
+      encoding: 'utf8',
+    });
+    const log = readFileSync(join(copy, '.cache/ran'), 'utf8');
+    return { ...result, ran: log.match(/^\S+/gm) ?? [], seed: / (\d+)/.exec(log)?.[1] };
+  };
+  return { run, write };
 }

@@ -3,9 +3,9 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { installCommand } from '../tools/install/install.ts';
 import { ISOLATED } from '../tools/suites/isolated.ts';
-import { LOCAL_FILE_CONFORMANCE, PACKAGES, SUITES } from '../tools/suites/parts.ts';
-import { ALL, CI, FIRST, type Step } from '../tools/suites/plans.ts';
-import { schedule } from '../tools/suites/schedule.ts';
+import { SUITES } from '../tools/suites/parts.ts';
+import { ALL, CI, FIRST, nameOf, type Step } from '../tools/suites/plans.ts';
+import { schedule, shardOf } from '../tools/suites/schedule.ts';
 import { tally } from '../tools/suites/tally.ts';
 
 test('test:all runs every suite', () => {
@@ -19,16 +19,20 @@ test('test:all runs every suite', () => {
     // parts of `native`
     'disaster',
     's3-archive',
+    // parts of `crash-cluster`
+    'crash-amqp',
+    'crash-delayed',
+    'crash-rocketmq',
   ];
   const planned = new Set([FIRST, ...ALL].map(({ suite }) => suite));
   expect([...planned, ...exceptions].sort()).toEqual(Object.keys(SUITES).sort());
 });
 
-test('the plans name suites, installers and files that exist', () => {
+test('the plans name suites and installers that exist, and each step once', () => {
   expect(CI.filter(({ suite }) => !(suite in SUITES))).toEqual([]);
-  const needs = [...Object.values(SUITES), ...Object.values(PACKAGES)].flatMap(({ needs = [] }) => needs);
+  const needs = [...Object.values(SUITES), ...ALL, ...CI].flatMap(({ needs = [] }) => needs);
   expect(needs.filter((need) => !existsSync(installCommand(need)[0]))).toEqual([]);
-  expect(existsSync(LOCAL_FILE_CONFORMANCE)).toBe(true);
+  for (const plan of [CI, ALL]) expect(new Set(plan.map(nameOf)).size).toBe(plan.length);
 });
 
 test('long tests that mock modules or measure the process are listed in isolated.ts', () => {
@@ -39,11 +43,11 @@ test('long tests that mock modules or measure the process are listed in isolated
 });
 
 describe('scheduling', () => {
-  /** Starts a plan in two lanes. Each installation and run lasts until the test finishes it. */
+  /** Starts a plan in two lanes. Each step lasts until the test finishes it. */
   async function start(steps: readonly Step[]) {
     const active = new Map<string, () => void>();
     const begin = (name: string) => new Promise<void>((resolve) => active.set(name, resolve));
-    void schedule(steps, 2, { install: ({ suite }) => begin(`install ${suite}`), run: ({ suite }) => begin(suite) });
+    void schedule(steps, 2, ({ suite }) => begin(suite));
     await setImmediate();
     return async (...finished: string[]): Promise<string[]> => {
       for (const name of finished) {
@@ -56,20 +60,26 @@ describe('scheduling', () => {
   }
   const step = (suite: string): Step => ({ suite, minutes: 1 });
 
-  test('installers run one at a time during the first step, and nothing runs beside a step marked alone', async () => {
+  test('steps start in order, and nothing runs beside a step marked alone', async () => {
     const alone: Step = { ...step('long'), alone: true };
     const activeAfter = await start([FIRST, step('tables'), step('quic'), alone, step('quick')]);
-    expect(await activeAfter()).toEqual(['check', 'install tables']);
-    expect(await activeAfter('check', 'install tables')).toEqual(['install quic']);
-    expect(await activeAfter('install quic')).toEqual(['long']);
-    expect(await activeAfter('long')).toEqual(['quic', 'tables']);
-    expect(await activeAfter('quic')).toEqual(['quick', 'tables']);
+    expect(await activeAfter()).toEqual(['check']);
+    expect(await activeAfter('check')).toEqual(['quic', 'tables']);
+    expect(await activeAfter('quic')).toEqual(['tables']);
+    expect(await activeAfter('tables')).toEqual(['long']);
+    expect(await activeAfter('long')).toEqual(['quick']);
+  });
+
+  test.each([1, 3, 99])('%i shards each begin with the build, and together have every other step once', (count) => {
+    const shards = Array.from({ length: count }, (_, at) => shardOf([FIRST, ...ALL], at + 1, count));
+    expect(shards.map(([first]) => first)).toEqual(Array(count).fill(FIRST));
+    expect(shards.flatMap((steps) => steps.slice(1).map(nameOf)).sort()).toEqual(ALL.map(nameOf).sort());
   });
 
   test.each([1, 2, 5])('every step runs exactly once in %i lanes', async (jobs) => {
     const ran: Step[] = [];
     const run = async (each: Step) => void ran.push(await setImmediate(each));
-    await schedule([FIRST, ...CI], jobs, { install: () => setImmediate(), run });
+    await schedule([FIRST, ...CI], jobs, run);
     expect(ran.map((each) => [FIRST, ...CI].indexOf(each)).sort((a, b) => a - b)).toEqual(
       [FIRST, ...CI].map((_, at) => at),
     );

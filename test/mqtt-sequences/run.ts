@@ -9,14 +9,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { KNOWN_DIFFERENCES } from '../../brokers/mqtt/test/sequences/known-differences.ts';
-import { BROKER_LIMITS, loadSequences, suiteFolder } from '../../brokers/mqtt/test/sequences/load.ts';
+import { BROKER_LIMITS, loadSequences } from '../../brokers/mqtt/test/sequences/load.ts';
 import { play } from '../../brokers/mqtt/test/sequences/run.ts';
 import { install } from '../../tools/install/install.ts';
 import { dialQuic, QUIC_LISTENER, useQuicLibrary } from '../quic/quic-client.ts';
+import { referencePath } from '../support/reference-files.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 const { values, positionals } = parseArgs({ options: { quic: { type: 'boolean' } }, allowPositionals: true });
-const folder = positionals[0] ?? suiteFolder();
+const folder = positionals[0] ?? referencePath('ROBUSTMQ_MQTT_SEQUENCES');
 const sequences = folder !== undefined && existsSync(folder) ? loadSequences(folder) : [];
 if (sequences.length === 0) {
   console.error(`There are no packet sequences in ${folder ?? 'ROBUSTMQ_MQTT_SEQUENCES'}: name a folder of them.`);

@@ -1,11 +1,18 @@
-/** What CI and `npm run test:all` run. Steps start in this order, so the long ones come first. */
-import { LOCAL_FILE_CONFORMANCE } from './parts.ts';
+/** What CI and `npm run test:all` run. Steps start in this order. */
+import { LOCAL_ENGINES, NODE, PACKAGES, PRODUCT, STORAGE, SUITES_TEST, UPGRADE_SCRIPTS } from './parts.ts';
 
 export interface Step {
   /** A key of `SUITES` in parts.ts. */
   readonly suite: string;
   /** Distinguishes two steps of the same suite. */
   readonly label?: string;
+  /** Patterns of the suite's test files that the step runs, without those that match `except`. */
+  readonly files?: readonly string[];
+  readonly except?: readonly string[];
+  /** In addition to the suite's inputs. */
+  readonly inputs?: readonly string[];
+  /** Instead of the suite's needs. */
+  readonly needs?: readonly string[];
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** The step counts as hung after this time, excluding installation. Two-core machines differ twofold in speed. */
@@ -20,30 +27,14 @@ export interface Step {
 }
 
 /** Runs before the other steps of either plan: other suites use what `tsc -b` builds. */
-export const FIRST: Step = { suite: 'check', minutes: 8 };
-
-/**
- * The long tests that CI skips. The `conformance` step already runs local-file's conformance checks, and more. The
- * tests in conformance/test cover the conformance suite itself, not the broker, and take a third of the long tier's
- * time.
- */
-const NOT_IN_CI = [LOCAL_FILE_CONFORMANCE, 'conformance/test/**'];
-
-/** This test keeps three nodes and two cores busy for half a minute, so it has its own step. */
-const ACCESS_TABLE = 'test/access/';
+export const FIRST: Step = { suite: 'check', alone: true, minutes: 8 };
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
-  {
-    suite: 'long',
-    alone: true,
-    minutes: 60,
-    env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') },
-  },
   { suite: 'conformance', flags: ['--short'], alone: true, minutes: 40 },
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'quick', maySkip: true, minutes: 16 },
-  { suite: 'long', label: 'access-table', flags: [ACCESS_TABLE], alone: true, minutes: 16 },
+  { suite: 'long', label: 'access-table', files: ['test/access/*.long.test.ts'], alone: true, minutes: 16 },
   { suite: 'differential', flags: ['--modes', 'original,kill', '--original', '4.2', '--scenarios', '30'], minutes: 20 },
   { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables', minutes: 20 },
@@ -59,40 +50,84 @@ export const CI: readonly Step[] = [
 
 const FULL_RUN_ENV = { ROBUST_TEST_WHOLE: '1' };
 
+const CONFORMANCE_INPUTS: Readonly<Record<string, readonly string[]>> = {
+  memory: PACKAGES.memory,
+  'local-file': PACKAGES['local-file'],
+  template: ['create-robust-engine'],
+  level: ['examples', 'engines/key-value'],
+  sqlite: ['examples', 'engines/key-value'],
+  journal: STORAGE,
+  'journal-tcp': STORAGE,
+  'journal-broker': STORAGE,
+};
+const NODE_ON_STORES = [...NODE, 'bench', 'test/native', 'test/crash'];
+const HDFS_FILES = 'test/native/hdfs*.test.ts';
+
 export const ALL: readonly Step[] = [
-  { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
+  { suite: 'quick', maySkip: true, alone: true, minutes: 16, env: FULL_RUN_ENV },
+  { suite: 'suites', minutes: 3 },
+  long('core', 'core', STORAGE),
+  long('meta', '{meta,meta/raft-core,proto}', ['meta', 'proto']),
+  // without local-file's conformance test, whose checks are all in `conformance-local-file`
+  long('local', 'engines/{memory,segment-store}', [...LOCAL_ENGINES, 'conformance']),
+  long('journal', 'engines/journal', [...NODE, 'conformance']),
+  long('objects', 'engines/{objects,s3,azure,hdfs}', ['engines', 'conformance', 'docs']),
+  long('common', 'brokers/common', ['brokers/common', 'docs']),
+  long('kafka', 'brokers/kafka', [...NODE, 'test/differential']),
+  long('mqtt', 'brokers/mqtt', NODE),
+  long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp']),
+  long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq']),
+  long('tables', 'tables', ['brokers/common', 'engines/memory', 'tables']),
+  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash']),
+  long('suite', '{conformance,create-robust-engine}', [...PRODUCT, 'docs']),
   {
-    suite: 'long',
-    alone: true,
-    minutes: 80,
-    env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE },
+    ...long('product', '', [
+      ...PRODUCT,
+      'docs',
+      'docker',
+      'bench',
+      '.github',
+      'test/access',
+      'test/chaos',
+      'test/crash',
+      'test/packed',
+    ]),
+    files: ['{test,bench}/**/*.long.test.ts'],
+    except: [SUITES_TEST],
   },
-  { suite: 'conformance', flags: ['--short'], alone: true, minutes: 60 },
+  ...Object.keys(CONFORMANCE_INPUTS).map(conformance),
+  { suite: 'applications', alone: true, minutes: 25 },
+  { suite: 'chaos', flags: ['--minutes', '4'], alone: true, minutes: 20 },
+  native('s3', ['engines/s3/test/native/*.test.ts'], PACKAGES.s3, ['s3-servers']),
+  native('azure', ['engines/azure/test/native/*.test.ts'], PACKAGES.azure, ['azurite']),
+  native('etcd', ['meta/test/native/*.test.ts'], ['meta', 'proto'], ['commands etcd']),
+  native('hdfs', ['engines/hdfs/test/native/*.test.ts', HDFS_FILES], [...NODE_ON_STORES, ...PACKAGES.hdfs]),
+  { ...native('nodes', ['test/native/*.test.ts'], [...NODE_ON_STORES, ...PRODUCT, 'docs']), except: [HDFS_FILES] },
   { suite: 'packed', minutes: 80 },
   { suite: 'year', minutes: 45 },
   { suite: 'installs', minutes: 40 },
   // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
-  { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
-  { suite: 'applications', alone: true, minutes: 25 },
-  { suite: 'chaos', flags: ['--minutes', '4'], alone: true, minutes: 20 },
+  {
+    suite: 'containers',
+    files: ['{engines/*/,}test/containers/*.test.ts'],
+    minutes: 30,
+    env: { ROBUST_CONFORMANCE_QUICK: 'all' },
+  },
   { suite: 'matrix', minutes: 32 },
   { suite: 'postgres', minutes: 25 },
   { suite: 'kafka-clients', minutes: 24 },
   { suite: 'librdkafka', flags: ['--quick'], minutes: 10 },
   { suite: 'mutants', flags: ['--quick', '--some', '50', '--sample', '4'], minutes: 15 },
-  { suite: 'quick', maySkip: true, minutes: 16, env: FULL_RUN_ENV },
   { suite: 'differential', minutes: 30 },
   { suite: 'amqp-fuzz', minutes: 15 },
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 40 },
+  { suite: 'sim', label: 'sim-mutants', flags: ['--mutants', '--from', '1'], minutes: 90 },
   { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables-spark', minutes: 25 },
   { suite: 'table-readers', minutes: 25 },
-  { suite: 'upgrade', minutes: 60 },
+  ...UPGRADE_SCRIPTS.map((name) => ({ suite: 'upgrade', label: `upgrade-${name}`, flags: [name], minutes: 20 })),
   { suite: 'helm', minutes: 20 },
   { suite: 'three-hosts', minutes: 16 },
-  { suite: 'crash-amqp', minutes: 10 },
-  { suite: 'crash-delayed', minutes: 10 },
-  { suite: 'crash-rocketmq', minutes: 10 },
   { suite: 'crash-tiers', minutes: 10 },
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
@@ -114,10 +149,11 @@ export const ALL: readonly Step[] = [
   { suite: 'dashboard', minutes: 20 },
   { suite: 'interop', minutes: 10 },
   { suite: 'examples', minutes: 10 },
+  { suite: 'example-tests', minutes: 5 },
   { suite: 'released', minutes: 16 },
   { suite: 'paho-go', minutes: 16 },
   { suite: 'raft-core', minutes: 8 },
-  { suite: 'key-value', minutes: 4 },
+  { suite: 'key-value', files: ['engines/key-value/test/**/*.long.test.ts'], minutes: 4 },
   { suite: 's3-mutants', minutes: 8 },
   { suite: 's3-model', flags: ['--seeds', '10000', '--seconds', '15'], minutes: 3 },
   { suite: 'hdfs-model', flags: ['--seeds', '10000', '--seconds', '10'], minutes: 3 },
@@ -126,3 +162,29 @@ export const ALL: readonly Step[] = [
   { suite: 'publishing', alone: true, minutes: 12 },
   { suite: 'fsync', minutes: 4 },
 ];
+
+export function nameOf({ label, suite }: Step): string {
+  return label ?? suite;
+}
+
+function long(name: string, folders: string, inputs: readonly string[]): Step {
+  const files = [`${folders}/test/**/*.long.test.ts`];
+  return { suite: 'long', label: `long-${name}`, files, inputs, alone: true, minutes: 40, env: FULL_RUN_ENV };
+}
+
+function conformance(engine: string): Step {
+  const flags = ['--short', '--engine', engine];
+  return {
+    suite: 'conformance',
+    label: `conformance-${engine}`,
+    flags,
+    inputs: CONFORMANCE_INPUTS[engine],
+    alone: true,
+    minutes: 15,
+  };
+}
+
+function native(name: string, files: readonly string[], inputs: readonly string[], needs?: readonly string[]): Step {
+  const env = { ROBUST_CONFORMANCE_QUICK: 'again' };
+  return { suite: 'native', label: `native-${name}`, files, inputs, ...(needs && { needs }), minutes: 40, env };
+}

@@ -5,8 +5,9 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installCommand } from '../install/install.ts';
+import { filesOf, ROOT } from './inputs.ts';
 import { SUITES } from './parts.ts';
-import type { Step } from './plans.ts';
+import { nameOf, type Step } from './plans.ts';
 import { noteOn, type Tally, TIMED_OUT, tally } from './tally.ts';
 
 export interface StepResult extends Tally {
@@ -14,51 +15,76 @@ export interface StepResult extends Tally {
   readonly seconds: number;
   /** The CPU time of all processes that the step started and waited for. */
   readonly cpuSeconds: number;
+  readonly fileTimes: readonly (readonly [file: string, seconds: readonly [wall: number, cpu: number]])[];
+  /** The deadline came before the step's end, so it has neither passed nor failed. */
+  readonly isStopped: boolean;
   readonly note: string;
   readonly output: string;
 }
 
 export const LOGS = '.cache/logs';
 
-const ROOT = join(import.meta.dirname, '../..');
 const INSTALL_MINUTES = 40;
+/** In place of an exit code. */
+const STOPPED = -1;
 /** A bash script that runs a command, and writes its CPU time to the file `$0`. */
 const TIMED = '"$@"; code=$?; times >"$0"; exit $code';
 
 /** The process groups of running steps. */
 const groups = new Set<number>();
-const failedInstalls = new Map<Step, number>();
+/** The exit code of each step's installers. */
+const installs = new Map<Step, Promise<number>>();
 
 process.on('exit', () => groups.forEach(killGroup));
 
-/** If an installer fails, {@link runStep} reports the step as failed. */
-export async function installStep(step: Step): Promise<void> {
-  const log = await freshFile(step, 'install.log');
-  let exitCode = 0;
-  for (const need of SUITES[step.suite].needs ?? [])
-    exitCode ||= await execute(installCommand(need), log, INSTALL_MINUTES);
-  if (exitCode !== 0) failedInstalls.set(step, exitCode);
+/** Installers share caches, so they run one at a time. If one fails, {@link runStep} reports the step as failed. */
+export async function installStep(step: Step, deadlineMs: number): Promise<number> {
+  const needs = step.needs ?? SUITES[step.suite].needs ?? [];
+  if (needs.length === 0) return 0;
+  const install = async (): Promise<number> => {
+    const log = await freshFile(step, 'install.log');
+    let exitCode = 0;
+    for (const need of needs) exitCode ||= await execute(installCommand(need), log, INSTALL_MINUTES, deadlineMs);
+    return exitCode;
+  };
+  const installed = installs.get(step) ?? Promise.all(installs.values()).then(install);
+  installs.set(step, installed);
+  return await installed;
 }
 
-export async function runStep(step: Step): Promise<StepResult> {
+/** @param deadlineMs counted from the start of this process */
+export async function runStep(step: Step, deadlineMs: number): Promise<StepResult> {
+  const installCode = await installStep(step, deadlineMs);
   const log = await freshFile(step, 'log');
   const reportFile = await freshFile(step, 'json');
   const timesFile = await freshFile(step, 'times');
+  const fileTimesFile = await freshFile(step, 'file-times');
   const reporters = SUITES[step.suite].run.includes('vitest run')
     ? ['--reporter=default', '--reporter=json', `--outputFile.json=${reportFile}`]
     : [];
-  const command = ['npm', 'test', '--silent', '--', step.suite, ...(step.flags ?? []), ...reporters];
+  const command = ['npm', 'test', '--silent', '--', step.suite, ...filesOf(step), ...(step.flags ?? []), ...reporters];
+  const env = { ...step.env, ROBUST_INSTALLED: step.suite, ROBUST_TEST_TIMES: fileTimesFile };
   const began = performance.now();
   const exitCode =
-    failedInstalls.get(step) ??
-    (await execute(['bash', '-c', TIMED, timesFile, ...command], log, step.minutes, step.env));
+    installCode || (await execute(['bash', '-c', TIMED, timesFile, ...command], log, step.minutes, deadlineMs, env));
 
   const seconds = Math.round((performance.now() - began) / 1000);
-  const output = await readFile(failedInstalls.has(step) ? fileOf(step, 'install.log') : log, 'utf8');
-  const report = existsSync(reportFile) ? JSON.parse(await readFile(reportFile, 'utf8')) : undefined;
-  const cpuSeconds = existsSync(timesFile) ? sumOfTimes(await readFile(timesFile, 'utf8')) : 0;
-  const counts = tally({ exitCode, output, report, maySkip: step.maySkip });
-  return { name: nameOf(step), seconds, cpuSeconds, output, note: noteOn(exitCode), ...counts };
+  const isStopped = exitCode === STOPPED;
+  const output = await textOf(installCode === 0 ? log : fileOf(step, 'install.log'));
+  const report = isStopped ? '' : await textOf(reportFile);
+  const cpuSeconds = sumOfTimes(await textOf(timesFile));
+  const fileTimes = ((await textOf(fileTimesFile)).match(/.+\n/g) ?? []).map((line) => JSON.parse(line));
+  const counts = tally({
+    exitCode,
+    output,
+    report: report === '' ? undefined : JSON.parse(report),
+    maySkip: step.maySkip,
+  });
+  return { name: nameOf(step), seconds, cpuSeconds, fileTimes, isStopped, output, note: noteOn(exitCode), ...counts };
+}
+
+async function textOf(file: string): Promise<string> {
+  return existsSync(file) ? await readFile(file, 'utf8') : '';
 }
 
 async function freshFile(step: Step, extension: string): Promise<string> {
@@ -72,16 +98,16 @@ function fileOf(step: Step, extension: string): string {
   return join(ROOT, LOGS, `${nameOf(step)}.${extension}`);
 }
 
-function nameOf({ label, suite }: Step): string {
-  return label ?? suite;
-}
-
 async function execute(
   [command, ...words]: readonly string[],
   log: string,
   minutes: number,
+  deadlineMs: number,
   env: Step['env'] = {},
 ): Promise<number> {
+  const remainingMs = Math.ceil(deadlineMs - performance.now());
+  if (remainingMs <= 0) return STOPPED;
+  const limitMs = Math.min(minutes * 60_000, remainingMs);
   await using file = await open(log, 'a');
   const child = spawn(command, words, {
     cwd: ROOT,
@@ -92,9 +118,9 @@ async function execute(
   await once(child, 'spawn');
   const group = Number(child.pid);
   groups.add(group);
-  const exitCode = await once(child, 'exit', { signal: AbortSignal.timeout(minutes * 60_000) }).then(
+  const exitCode = await once(child, 'exit', { signal: AbortSignal.timeout(limitMs) }).then(
     ([code]) => code ?? 1,
-    () => TIMED_OUT,
+    () => (limitMs === remainingMs ? STOPPED : TIMED_OUT),
   );
   // also kills any servers that a failed suite left running
   killGroup(group);

@@ -1,25 +1,32 @@
-/** Decides when each step of a plan is installed and run. */
-import { SUITES } from './parts.ts';
+/** Decides where and when each step of a plan runs. */
 import { FIRST, type Step } from './plans.ts';
+import { expectedSeconds } from './times.ts';
 
-export interface StepRunner {
-  install(step: Step): Promise<void>;
-  run(step: Step): Promise<void>;
+/** Starts the steps in order, up to `jobs` at a time. Nothing runs beside a step that is marked `alone`. */
+export async function schedule(
+  steps: readonly Step[],
+  jobs: number,
+  run: (step: Step) => Promise<void>,
+): Promise<void> {
+  const running = new Set<Promise<void>>();
+  for (const step of steps) {
+    while (running.size >= (step.alone ? 1 : jobs)) await Promise.race(running);
+    const task: Promise<void> = run(step).finally(() => running.delete(task));
+    running.add(task);
+    if (step.alone) await task;
+  }
+  await Promise.all(running);
 }
 
-/**
- * Installs the prerequisites of all steps during the first one; installers share caches, so they run one at a time.
- * Then runs the steps that need the whole machine, and then the others in `jobs` lanes.
- */
-export async function schedule(steps: readonly Step[], jobs: number, runner: StepRunner): Promise<void> {
-  const install = async (): Promise<void> => {
-    for (const step of steps) if (SUITES[step.suite].needs !== undefined) await runner.install(step);
-  };
-  const lane = async (queue: Step[]): Promise<void> => {
-    for (let step = queue.shift(); step !== undefined; step = queue.shift()) await runner.run(step);
-  };
-  await Promise.all([install(), lane(steps.filter((step) => step === FIRST))]);
-  await lane(steps.filter(({ alone }) => alone));
-  const others = steps.filter((step) => step !== FIRST && !step.alone);
-  await Promise.all(Array.from({ length: jobs }, () => lane(others)));
+/** One of `count` parts of similar length, counted from 1. Every machine computes the same parts. */
+export function shardOf(steps: readonly Step[], index: number, count: number): readonly Step[] {
+  const cost = (step: Step): number => expectedSeconds(step) * (step.alone ? 2 : 1);
+  const totals: number[] = Array(count).fill(0);
+  const chosen = new Set([FIRST]);
+  for (const step of steps.filter((each) => each !== FIRST).sort((a, b) => cost(b) - cost(a))) {
+    const shortest = totals.indexOf(Math.min(...totals));
+    totals[shortest] += cost(step);
+    if (shortest === index - 1) chosen.add(step);
+  }
+  return steps.filter((step) => chosen.has(step));
 }

@@ -1,14 +1,13 @@
 import { beforeAll, describe, expect, test } from 'vitest';
+import { referencePath } from '../../../test/support/reference-files.ts';
 import { KNOWN_DIFFERENCES } from './sequences/known-differences.ts';
-import { BROKER_LIMITS, loadSequences, suiteFolder } from './sequences/load.ts';
+import { BROKER_LIMITS, loadSequences } from './sequences/load.ts';
 import { play } from './sequences/run.ts';
 import { startBroker } from './start-broker.ts';
 
-const folder = suiteFolder();
+const folder = referencePath('ROBUSTMQ_MQTT_SEQUENCES');
 const sequences = folder === undefined ? [] : loadSequences(folder);
 const PARALLEL_BROKERS = 12;
-
-if (sequences.length === 0) console.warn('SKIPPED: no packet sequences; set ROBUSTMQ_MQTT_SEQUENCES to their folder');
 
 describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite', () => {
   const problems = new Map<string, string | undefined>();

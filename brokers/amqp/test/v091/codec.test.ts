@@ -1,5 +1,6 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { referencePath } from '../../../../test/support/reference-files.ts';
 import type { FieldTable, Properties } from '../../src/model/message.ts';
 import { decodeTable, encodeTable, MAX_DEPTH } from '../../src/v091/codec/field-table.ts';
 import { Framer } from '../../src/v091/codec/framer.ts';
@@ -9,10 +10,9 @@ import { Writer } from '../../src/v091/codec/writer.ts';
 import { framesOf, PUBLISH } from './peer.ts';
 import { EVERY_PROPERTY } from './samples.ts';
 
-/** From the Debian package amqp-specs. */
-const XML = '/usr/share/amqp/specs/0-9-1-rabbit/amqp0-9-1.stripped.extended.xml';
+const XML = referencePath('ROBUSTMQ_AMQP_SPEC');
 
-test.skipIf(!existsSync(XML))('the method table matches the specification', () => {
+test.skipIf(XML === undefined)('the method table matches the specification', () => {
   const xml = readFileSync(XML, 'utf8');
   const elements = (name: string, text: string): Record<string, string | undefined>[] =>
     [...text.matchAll(new RegExp(`<${name}\\s([^>]*?)(?:/>|>(.*?)</${name}>)`, 'gs'))].map(

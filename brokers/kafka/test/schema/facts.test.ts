@@ -1,16 +1,12 @@
-/**
- * Compares the schema tables, field by field, with Kafka's own message definitions if a copy is available: at
- * `ROBUSTMQ_KAFKA_SCHEMAS=/path/to/clients/src/main/resources/common/message`, or at `../shared/kafka-messages` next to
- * the repository.
- */
-import { existsSync, readFileSync } from 'node:fs';
+/** Compares the schema tables, field by field, with Kafka's own message definitions if a copy is available. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { referencePath } from '../../../../test/support/reference-files.ts';
 import { apis } from '../../src/api/registry.ts';
 import { type Fields, type FieldType, fieldOf, inRange, type MessageTable } from '../../src/schema/table.ts';
 
-const defaultDirectory = join(import.meta.dirname, '../../../../../shared/kafka-messages');
-const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(defaultDirectory) ? defaultDirectory : undefined);
+const schemas = referencePath('ROBUSTMQ_KAFKA_SCHEMAS');
 
 /** Old message versions with a field that Kafka's definitions no longer include. They are not compared. */
 const VERSIONS_WITH_REMOVED_FIELDS: ReadonlySet<string> = new Set([

@@ -1,16 +1,9 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Sequence, Step } from './run.ts';
 
 /** The broker limits that the CONNACKs in the sequences expect. */
 export const BROKER_LIMITS = { topicAliasMaximum: 10, maxPacketBytes: 2_000_000, receiveMaximum: 20 } as const;
-
-/** Returns the folder with the Mosquitto suite's sequences, if it exists. */
-export function suiteFolder(): string | undefined {
-  const folder =
-    process.env.ROBUSTMQ_MQTT_SEQUENCES ?? join(import.meta.dirname, '../../../../../shared/mqtt-sequences');
-  return existsSync(folder) ? folder : undefined;
-}
 
 interface Group {
   readonly group: string;
