@@ -101,7 +101,7 @@ test("the README's commands work in a clone with npm-12 on Node 22", async () =>
   await project.run('npm ci');
   const program = `node ${join(import.meta.dirname, 'user/command.mjs')} bin/robust-server`;
   expect(await project.run(program, { START_COMMAND: 'npm --silent start --' })).toBe(OK);
-  expect(await project.run('npm test -- test/launcher.node.test.ts')).toContain('passed');
+  expect(await project.run('npm test -- test/launcher.long.test.ts')).toContain('passed');
 });
 
 test.each([

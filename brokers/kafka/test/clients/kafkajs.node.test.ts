@@ -1,5 +1,5 @@
 import type { StorageAdapter } from '@robustmq/core';
-import { CompressionTypes, ConfigSource, Kafka, logLevel } from 'kafkajs';
+import kafkajs, { CompressionTypes, Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type RunningBroker, runBrokerOver, STORAGES } from '../support/run-broker.ts';
 import { kafkajsFetch } from './kafkajs-fetch.ts';
@@ -95,7 +95,7 @@ describe.each(STORAGES)('kafkajs 2.2, unmodified, over $over', ({ open }) => {
     expect(byTime.find(({ partition }) => partition === 1)?.offset).toBe('0');
     const configs = await admin.describeConfigs({ includeSynonyms: false, resources: [{ type: 2, name: 'js-admin' }] });
     const retention = configs.resources[0]?.configEntries.find(({ configName }) => configName === 'retention.ms');
-    expect(retention).toMatchObject({ configValue: '1000', configSource: ConfigSource.TOPIC_CONFIG });
+    expect(retention).toMatchObject({ configValue: '1000', configSource: kafkajs.ConfigSource.TOPIC_CONFIG });
     expect(await admin.describeCluster()).toMatchObject({ clusterId: 'test-cluster', controller: 1 });
     await admin.deleteTopics({ topics: ['js-admin'] });
     expect(await admin.listTopics()).not.toContain('js-admin');
