@@ -5,8 +5,6 @@ export interface HttpRoute {
   /** Relative to `/api/`. `{name}` matches one path segment. */
   readonly path: string;
   readonly summary: string;
-  /** The handler changes nothing if the body has `validateOnly`. Without this, the node refuses such a request. */
-  readonly supportsValidateOnly?: boolean;
   /** The client is already authenticated. The handler must check its permissions. */
   handle(request: HttpRequest): Promise<HttpResponse>;
 }

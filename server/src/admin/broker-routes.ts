@@ -31,11 +31,13 @@ export function brokerRoutes(parent: FastifyInstance, table: RouteTable): void {
         const { client: principal, query } = request;
         const path = pathOf(request.originalUrl);
         const target = { method: request.method, path };
-        const route = (wantsBuiltIn(request.raw) ? undefined : table.plugInRoute(target)) ?? table.builtInRoute(target);
+        const plugInRoute = wantsBuiltIn(request.raw) ? undefined : table.plugInRoute(target);
+        const route = plugInRoute ?? table.builtInRoute(target);
         if (route === 'unknown') throw notReady();
         if (route === undefined || principal === undefined) return notFound(request, reply);
         const given = parse(request.body);
-        refuseUndeclaredDryRun(request, given, route.supportsValidateOnly === true);
+        // a plug-in defines its own fields, and may have a dry run
+        if (plugInRoute === undefined) refuseUndeclaredDryRun(request, given, false);
         const params = paramsIn(route.path, path.split('/'));
         const {
           status,

@@ -9,9 +9,8 @@ const BUILT_IN = { 'robust-route': 'built-in' };
 async function withRoutes(...lines: string[]) {
   const site = new Site();
   const routes = lines.map((line) => {
-    const [method, path, flag] = line.split(' ');
-    const handle = async ({ params }) => ({ status: 200, body: { own: params } });
-    return { method, path, summary: 'own', handle, ...(flag && { [flag]: true }) };
+    const [method, path] = line.split(' ');
+    return { method, path, summary: 'own', handle: async ({ params }) => ({ status: 200, body: { own: params } }) };
   });
   site.install(
     'robust-broker-board',
@@ -53,11 +52,10 @@ test('a plug-in keeps its routes and metrics where later built-ins overlap, and 
   expect(await (await send('GET', '/metrics')).text()).toMatch(/^robust_disk_used_ratio 0.25$/m);
 });
 
-test("validateOnly reaches only those of a plug-in's routes that declare it", async () => {
-  const { node } = await withRoutes('DELETE /api/boards', 'PUT /api/boards supportsValidateOnly');
-  const statusOf = async (method) =>
-    (await fetch(`${urlOf(node)}/api/boards`, { method, body: '{"validateOnly":true}' })).status;
-  expect([await statusOf('DELETE'), await statusOf('PUT')]).toEqual([400, 200]);
+test("validateOnly reaches a plug-in's route, and is refused by the built-in one", async () => {
+  const { send, own } = await withRoutes('DELETE /api/users/{id}');
+  expect(await own('DELETE', '/api/users/7?validateOnly=true')).toEqual({ id: '7' });
+  expect((await send('DELETE', '/api/users/7?validateOnly=true', BUILT_IN)).status).toBe(400);
 });
 
 test('reserved routes stay with the built-ins', async () => {
