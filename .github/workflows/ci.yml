@@ -18,7 +18,7 @@ jobs:
   test:
     name: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || 'test:all' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
         with:
