@@ -46,6 +46,7 @@ describe('test:all', () => {
     const { run, write } = checkout();
     const first = run(STEPS, { ON_fsync: 'exit 1' });
     expect(first).toMatchObject({ status: 1, seed: expect.any(String) });
+    expect(run(['fsync'], { ROBUSTMQ_SEED: '5', ON_fsync: 'exit 1' }).seed).toBe(first.seed);
     write('package-lock.json', '{}');
     expect(run(STEPS)).toMatchObject({ status: 0, ran: ['fsync', 'year', 'raft-core'], seed: first.seed });
   });

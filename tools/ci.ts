@@ -52,8 +52,7 @@ async function runAll(): Promise<void> {
 }
 
 async function runOwed(): Promise<void> {
-  const seed = keepSeed(requestedSeed);
-  process.env.ROBUSTMQ_SEED = seed;
+  const seed = requestedSeed ?? keepSeed();
   const owed = owedAmong(steps, requestedSeed);
   const stored = steps.filter((step) => !owed.has(step)).map((step) => lastRunOf(step)?.passed ?? 0);
   console.log(`Replay with ROBUSTMQ_SEED=${seed}`);
@@ -69,16 +68,20 @@ async function runOwed(): Promise<void> {
   if (owedAmong([FIRST, ...ALL], requestedSeed).size === 0) forgetSeed();
 }
 
-async function runAndSave(step: Step, seed: string): Promise<void> {
+async function runAndSave(step: Step, seedOfRun: string): Promise<void> {
+  const last = lastRunOf(step);
+  // a failure cannot be escaped with another seed
+  const seed = last?.outcome === 'failed' ? last.seed : seedOfRun;
+  if (seed !== seedOfRun) console.log(`${nameOf(step)} repeats ROBUSTMQ_SEED=${seed}, with which it failed.`);
   const hash = readInputs()(step);
-  const result = await runStep(step, deadlineMs);
+  const result = await runStep({ ...step, env: { ...step.env, ROBUSTMQ_SEED: seed } }, deadlineMs);
   const { passed, failed, seconds, isStopped } = result;
   if (!isStopped) report(result);
   // A pass proves nothing about inputs that changed while the step ran.
   if (failed === 0)
     saveRun(step, { outcome: 'passed', hash: readInputs()(step) === hash ? hash : '', seed, passed, seconds });
   else {
-    const outcome = isStopped && lastRunOf(step)?.outcome !== 'failed' ? 'stopped' : 'failed';
+    const outcome = isStopped && last?.outcome !== 'failed' ? 'stopped' : 'failed';
     saveRun(step, { outcome, hash, seed, passed, seconds: Math.max(secondsOf(step), seconds * (isStopped ? 1.5 : 1)) });
   }
 }

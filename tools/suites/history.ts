@@ -64,9 +64,9 @@ export function readInputs(): (step: Step) => string {
   };
 }
 
-/** The seed stays the same until {@link forgetSeed}, so that a failure cannot be escaped by running again. */
-export function keepSeed(requested?: string): string {
-  const seed = requested ?? read<string>('seed') ?? String(randomInt(2 ** 31));
+/** The seed stays the same until {@link forgetSeed}. */
+export function keepSeed(): string {
+  const seed = read<string>('seed') ?? String(randomInt(2 ** 31));
   write('seed', seed);
   return seed;
 }
