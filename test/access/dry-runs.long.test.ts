@@ -57,8 +57,9 @@ test('every changing route honors validateOnly or refuses it, and nothing change
     for (const value of [true, 'true'])
       expect(await withValue(value), route).toMatch(WITH_DRY_RUN.includes(route) ? /^200 / : refusal);
     for (const value of ['please', {}]) expect(await withValue(value), route).toMatch(refusal);
-    for (const query of ['validateOnly', 'validateOnly=true', 'validate_only=1'])
+    for (const query of ['validateOnly', 'validateOnly=true', 'validate_only=1', 'dryRun=All'])
       expect(await send(method, `${path}${path.includes('?') ? '&' : '?'}${query}`, body), route).toMatch(refusal);
+    expect(await send(method, path, { ...body, dryRun: true }), route).toMatch(/^400 /);
     for (const type of ['text/plain', 'application/x-www-form-urlencoded', ''])
       expect(await withValue(true, { type }), `${route} as ${type}`).toMatch(/^(400|415) /);
     expect(await row.effect?.(attempt), `the effect of ${route}`).toBeFalsy();

@@ -25,8 +25,8 @@ export interface RequestChecks {
   validate?(body: unknown): unknown;
 }
 
-const DRY_RUN_FIELD = /^validate[-_]?only$/i;
-const DRY_RUN_TEXT = /validate[-_]?only(?!"?\s*[:=]\s*false)/i;
+const DRY_RUN_FIELD = /^(validate[-_]?only|dry[-_]?run)$/i;
+const DRY_RUN_TEXT = /(validate[-_]?only|dry[-_]?run)(?!"?\s*[:=]\s*false)/i;
 
 export function checkRequests(app: FastifyInstance): void {
   app.addHook<NamedRoute>('preHandler', async (request) => {
@@ -49,8 +49,11 @@ export function refuseUndeclaredDryRun(request: FastifyRequest, body: unknown, i
   if (!isChanging(request)) return;
   if (!asksForDryRun(request.query) && (isDeclared || !asksForDryRun(body))) return;
   throw isDeclared
-    ? invalidRequest('validateOnly is not a query parameter', 'Nothing was changed. Send it in the JSON body')
-    : invalidRequest('this route does not support validateOnly', 'Nothing was changed. Omit it to make the change');
+    ? invalidRequest('a dry run needs validateOnly in the JSON body', 'Nothing was changed. Omit the query parameter')
+    : invalidRequest(
+        'this route has no dry run, and does not support validateOnly',
+        'Nothing was changed. Omit it to make the change',
+      );
 }
 
 function asksForDryRun(fields: unknown): boolean {
