@@ -77,6 +77,9 @@ describe('in the configuration', () => {
     ['access.adminPassword', withPassword('${P:?required}'), {}],
     ['access.adminPassword', withPassword('${P}'), { env: { P: '${OTHER}' } }],
     ['access.adminPassword', withPassword('$ADMIN_PASSWORD'), {}],
+    ['access.adminPassword', withPassword('$ODD'), { env: { ODD: 'pencil' } }],
+    ['access.adminPassword', withPassword('mq-$(ADMIN_PASSWORD)'), {}],
+    ['access.adminPassword', withPassword('${ADMIN_PASSWORD'), {}],
     ['access.adminPassword', '', { sets: ['access.adminPassword=hunter2${P}'] }],
     ['access.adminPassword', '', { env: { ROBUST_ACCESS__ADMIN_PASSWORD: '$(FROM_KUBERNETES)' } }],
     [
@@ -105,6 +108,7 @@ describe('in the configuration', () => {
 describe('already stored', () => {
   test.each([
     ['${ODD}', withPassword('${ODD}'), { ODD: 'pencil' }],
+    ['$ODD', withPassword('${ODD}'), { ODD: 'pencil' }],
     ['pen${B}', withPassword('${A}${B}'), { A: 'pen', B: 'cil' }],
     ['${ODD}', withPassword('${ODD}'), { ROBUST_ACCESS__ADMIN_PASSWORD: 'pencil' }],
     ['${ADMIN_PASSWORD}', withPassword('pencil'), {}],
@@ -126,6 +130,12 @@ describe('already stored', () => {
     expect((await (await api(node, '${ODD}')).json()).hint).toContain('access.adminPassword');
     expect(log.join()).toContain('access.adminPassword');
     expect((await api(await start(withPassword('pencil')), 'pencil')).status).toBe(200);
+  });
+
+  test.each(['k9${Qz}w7Lp-e4T', '${9f!k#2Lq8z}'])('the random password %s outlives its setting', async (password) => {
+    const { start } = machine();
+    await start(withPassword('${P}'), { env: { P: password } });
+    expect((await api(await start(WITHOUT_PASSWORD), password)).status).toBe(200);
   });
 
   test('a real password survives a guessed reference and a restart, and cannot be changed to a reference', async () => {

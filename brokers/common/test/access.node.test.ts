@@ -27,6 +27,16 @@ async function openAccess(settings = {}, meta = new MemoryMeta(), clock = system
 const login = (user, password, more) => ({ protocol: 'mqtt', host: '127.0.0.1', user, password, ...more });
 
 describe('users', () => {
+  test.each([
+    [`\${ADMIN_PASSWORD}`, undefined],
+    [`\${BILLING_APP_PASSWORD}`, undefined],
+    ['pencil', 'billing-app'],
+  ])('who prove the stored password %s by SCRAM log in as %s', async (password, name) => {
+    const access = await openAccess();
+    await access.setScramKeys('billing-app', 'SCRAM-SHA-512', await scramKeys('SCRAM-SHA-512', password));
+    expect((await access.proved(login('billing-app'), true))?.name).toBe(name);
+  });
+
   test('are not required until one exists or the settings require them', async () => {
     const open = await openAccess();
     expect(await open.login(login('out-of-habit', 'x'))).toMatchObject({ name: 'anonymous' });

@@ -74,6 +74,7 @@ function credentialsIn(url: string): string[] {
 }
 
 function problemOf(draft: Draft, path: Path, secrets: readonly string[]): Problem | undefined {
+  if (secrets.length > 0 && draft.unbraced.some((one) => pointer(one) === pointer(path))) return NOT_EXPANDED;
   if (!secrets.some(hasReference)) return undefined;
   const expansion = draft.expansions.find((one) => pointer(one.path) === pointer(path));
   if (expansion === undefined) return NOT_EXPANDED;

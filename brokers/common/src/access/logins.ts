@@ -98,7 +98,10 @@ export class Logins {
   }
 
   async proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
-    const principal = await this.#completeLogin(login, isRight);
+    const { user = '' } = login;
+    const before = this.#store.user(user);
+    const isValid = isRight && !(before && (await this.revocations.revokeIfGuessed(user, before)));
+    const principal = await this.#completeLogin(login, isValid && isPasswordUnchanged(this.#store.user(user), before));
     this.#auditLogin(login, principal);
     return principal;
   }

@@ -1,3 +1,4 @@
+import { hasReference } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
 import type { AccessStore } from './access-store.ts';
 import type { UserRow } from './rows.ts';
@@ -8,6 +9,7 @@ import { isUnexpandedPassword } from './unexpanded-password.ts';
 export class PasswordRevocations {
   readonly #store: AccessStore;
   readonly #options: AccessOptions;
+  readonly #guesses = new WeakMap<UserRow, Promise<string | undefined>>();
 
   constructor(store: AccessStore, options: AccessOptions) {
     this.#store = store;
@@ -28,17 +30,33 @@ export class PasswordRevocations {
     return true;
   }
 
+  /** For a login that proves its password without sending it. Tries likely references, once for each stored password. */
+  async revokeIfGuessed(user: string, row: UserRow): Promise<boolean> {
+    const guess = this.#guesses.get(row) ?? findPassword(row, likelyReferences(user));
+    this.#guesses.set(row, guess);
+    return this.revokeIfUnexpanded(user, row, await guess);
+  }
+
   /** Revokes the password of `admin` if it is one of the candidates. */
   async checkAdmin(candidates: readonly string[]): Promise<void> {
     const row = this.#store.user('admin');
     if (row === undefined) return;
-    const { adminPassword } = this.#options.settings;
-    const texts = [...new Set(candidates)].filter((text) => isUnexpandedPassword('admin', text, adminPassword));
-    // Kafka's tools may have changed only one of the mechanisms
-    for (const [mechanism, keys] of Object.entries(row.keys)) {
-      if (!isScramMechanism(mechanism) || (adminPassword && (await fits(mechanism, keys, adminPassword)))) continue;
-      const matches = await Promise.all(texts.map((text) => fits(mechanism, keys, text)));
-      if (matches.includes(true)) return this.#store.revokePassword('admin', row);
-    }
+    const texts = [...new Set(candidates)].filter((text) => hasReference(text) || /^\$\w+$/.test(text));
+    if ((await findPassword(row, texts, this.#options.settings.adminPassword)) !== undefined)
+      await this.#store.revokePassword('admin', row);
   }
+}
+
+function likelyReferences(user: string): string[] {
+  const prefixes = ['', 'ADMIN_', 'KAFKA_', `${user.toUpperCase().replaceAll(/\W/g, '_')}_`];
+  return prefixes.map((prefix) => `\${${prefix}PASSWORD}`);
+}
+
+/** Tries each mechanism, because Kafka's tools may have changed only one. Skips those that have the `intended` password. */
+async function findPassword(row: UserRow, texts: readonly string[], intended?: string): Promise<string | undefined> {
+  for (const [mechanism, keys] of Object.entries(row.keys)) {
+    if (!isScramMechanism(mechanism) || (intended && (await fits(mechanism, keys, intended)))) continue;
+    for (const text of texts) if (await fits(mechanism, keys, text)) return text;
+  }
+  return undefined;
 }
