@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { cases } from '../../../test/support/seeds.ts';
 import { World } from './world.ts';
 
-const SEEDS = cases(20);
+/** The suite `sim` runs more. */
+const SEEDS = 5;
 const FIRST = 1;
 
 it('five nodes lose, duplicate and reorder nothing despite shard moves, kills, pauses, clock skew and Meta outages', async () => {

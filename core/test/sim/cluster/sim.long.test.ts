@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest';
-import { cases } from '../../../../test/support/seeds.ts';
 import { CLOCK_FAULTS, ClockWorld } from './clock-world.ts';
 import { HalfDeadWorld, SCENARIOS } from './half-dead-world.ts';
 import { MTU_FAULTS, MtuWorld } from './mtu-world.ts';
 import { OperatorWorld } from './operator-world.ts';
 
 it('an operator who never forces a command loses no record', async () => {
-  for (let seed = 1; seed <= cases(10); seed++)
+  for (let seed = 1; seed <= 3; seed++)
     expect(await new OperatorWorld(seed).run(), `npm run sim -- --only operators --seed ${seed}`).toEqual([]);
 });
 
