@@ -22,7 +22,7 @@ import { Tiers } from './features/tiers.ts';
 import { RELEASE, requireRelease } from './release.ts';
 import { restartWith } from './restart.ts';
 
-const FROM = process.argv[2] ?? 'c070b21f';
+const FROM = process.env.ROBUST_TEST_RELEASE ?? 'c070b21f';
 const IS_NUMBERED = FROM !== 'a633bc55';
 /** The first start of each version compiles its sources, while the other nodes and the load keep the machine busy. */
 const START_TIMEOUT_MS = 180_000;

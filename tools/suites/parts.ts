@@ -196,15 +196,15 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'vitest run --project tables',
   },
   'tables-spark': {
-    what: 'the same with Spark as a third reader',
+    what: 'Spark reads the same tables, also as a stream',
     needs: ['commands mosquitto_pub', 's3-servers minio', 'azurite', 'table-readers spark'],
     inputs: [...NODE, ...amqp, ...rocketmq, ...s3, ...azure, 'tables', 'docs', 'test/tables'],
-    run: 'ROBUST_TEST_SPARK=1 vitest run --project tables',
+    run: 'vitest run --project tables-spark',
   },
   'table-readers': {
-    what: 'generated schemas, records and filters in five readers of tables, including ClickHouse and Polars',
-    needs: ['table-readers', 'table-readers more'],
-    inputs: [...NODE, 'tables', 'test/tables'],
+    what: "generated schemas, records and filters in six readers of tables and Iceberg's Java library",
+    needs: ['table-readers', 'table-readers more', 'release a633bc55', 'release c070b21f'],
+    inputs: [...NODE, 'tables', 'test/tables', 'test/upgrade'],
     run: 'vitest run --project table-readers',
   },
   'kafka-clients': {

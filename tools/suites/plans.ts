@@ -126,6 +126,13 @@ export const ALL: readonly Step[] = [
   { suite: 'tables-spark', minutes: 25 },
   { suite: 'table-readers', minutes: 25 },
   ...UPGRADE_SCRIPTS.map((name) => ({ suite: 'upgrade', label: `upgrade-${name}`, flags: [name], minutes: 20 })),
+  {
+    suite: 'upgrade',
+    label: 'upgrade-from-a633bc55',
+    flags: ['with-features'],
+    env: { ROBUST_TEST_RELEASE: 'a633bc55' },
+    minutes: 20,
+  },
   { suite: 'helm', minutes: 20 },
   { suite: 'three-hosts', minutes: 16 },
   { suite: 'crash-tiers', minutes: 10 },
