@@ -1,5 +1,5 @@
 /** Lets tables catch up before their node stops. */
-import { sleep, type Topic } from '@robustmq/core';
+import { type Shard, sleep, type Topic } from '@robustmq/core';
 import { AppendFences, NO_TABLE, servicesOf, settlesWithin, tableSettingsOf } from '@robustmq/core/internal';
 import { readLogEnds } from './backlog.ts';
 import type { TableContext } from './context.ts';
@@ -32,14 +32,23 @@ export async function copyAtStop(
     timedOut.abort();
     for (const { name } of behind) logger.warn({ topic: name }, 'the node stops before the table has caught up');
   };
+  const ownShards = (topic: Topic): readonly Shard[] =>
+    storage.shards(topic).filter(({ index }) => !isCluster || storage.ownerOf(topic, index).node === nodeId);
   // shards that move to another node would be unavailable meanwhile, and that node continues their table
   const stopsHere = (topic: Topic): boolean =>
-    !isCluster ||
-    (storage.outlivesNode?.(topic) !== true &&
-      [...Array(topic.shards).keys()].some((shard) => storage.ownerOf(topic, shard).node === nodeId));
+    !isCluster || (storage.outlivesNode?.(topic) !== true && ownShards(topic).length > 0);
   const topics = [...storage.topics()].filter(({ settings }) => tableSettingsOf(settings) !== undefined);
-  const durable = topics.filter((topic) => !isVolatile(topic) && stopsHere(topic));
-  await copyAll(topics.filter(isVolatile), timeoutMs);
+  const volatile = new Set(topics.filter(({ settings }) => isVolatile(settings.engine)));
+  // a topic that has changed its engine keeps its older segments where they are
+  const checks = topics.flatMap((topic) =>
+    ownShards(topic).map(async (shard) => {
+      if (!volatile.has(topic) && (await shard.segments()).some(({ instance }) => isVolatile(instance)))
+        volatile.add(topic);
+    }),
+  );
+  await settlesWithin(clock, timeoutMs / 4, Promise.allSettled(checks));
+  const durable = topics.filter((topic) => !volatile.has(topic) && stopsHere(topic));
+  await copyAll([...volatile], timeoutMs);
   await copyAll(durable, timeoutMs / 2);
 }
 
@@ -49,6 +58,11 @@ async function copyRest(context: TableContext, writers: Writers, topic: Topic): 
   // the brokers have closed, but the Admin API and other nodes can still append to this node's shards
   await servicesOf(storage).get(AppendFences)?.fence(topic.id, Number.POSITIVE_INFINITY);
   const ends = await readLogEnds(context, topic);
+  if (ends.offsets.some((shard) => shard !== undefined && shard.lastStable < shard.committed))
+    context.logger.warn(
+      { topic: topic.name },
+      'the node stops while an open transaction keeps records out of the table',
+    );
   const table = { topicId: topic.id, store: tableSettingsOf(topic.settings)?.to ?? NO_TABLE };
   const writer = writers.writerOf(table);
   while (!signal.aborted) {

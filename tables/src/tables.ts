@@ -1,5 +1,4 @@
 /** What the server calls. Every node gives the same answers, because they come from Meta. */
-import type { Topic } from '@robustmq/core';
 
 export interface Tables {
   /** In order of topic name, from this node's copy of the rows. With `topic`, only the tables of that name. */
@@ -25,8 +24,8 @@ export interface StopPlan {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly isCluster: boolean;
-  /** Whether the topic's records end with the process. */
-  isVolatile(topic: Topic): boolean;
+  /** Whether the records on an engine instance end with the process. */
+  isVolatile(instance: string): boolean;
 }
 
 export interface TableSummary {

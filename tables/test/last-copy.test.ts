@@ -1,4 +1,4 @@
-import { StorageError, sleep } from '@robustmq/core';
+import { StorageError, silentLogger, sleep } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { countsOf, jsonEncoder, openWorld } from './world.ts';
 
@@ -131,6 +131,25 @@ test.each([
   world.store.before = hang;
   world.storage.outlivesNode = () => kind === 'replicated';
   expect(await catchUpAtStop(world, { isVolatile: () => kind === 'volatile' })).toBe(ms);
+});
+
+test('a stop copies the records that a topic has left on a volatile engine', async () => {
+  const world = await withBacklog();
+  const topic = world.storage.topic('t');
+  world.storage.topics = () => [{ ...topic, settings: { ...topic.settings, engine: 'journal' } }];
+  world.storage.outlivesNode = () => true;
+  await catchUpAtStop(world, { isVolatile: (instance) => instance === 'memory' });
+  expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
+});
+
+test('a stop warns of records behind an open transaction', async () => {
+  const warn = vi.fn();
+  const world = await withBacklog({ logger: { ...silentLogger, warn } });
+  await world.append('t', ['open'], { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true });
+  await world.append('t', ['d']);
+  await catchUpAtStop(world);
+  expect(world.store.values('t')).toEqual(['a', 'b', 'c']);
+  expect(warn).toHaveBeenCalledWith({ topic: 't' }, expect.stringContaining('open transaction'));
 });
 
 test('a stop does not wait out the backoff of a store that has recovered', async () => {

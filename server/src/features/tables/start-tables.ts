@@ -105,7 +105,7 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
         timeoutMs: parts.config.node.drainTimeoutMs,
         signal: given.common.signal,
         isCluster: parts.links !== undefined,
-        isVolatile: ({ settings }) => given.engines.instances.get(settings.engine)?.capabilities.durability === 'none',
+        isVolatile: (instance) => given.engines.instances.get(instance)?.capabilities.durability === 'none',
       });
     } finally {
       await service.tables?.close();
