@@ -111,6 +111,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
       'test/kafka-clients',
       'test/released',
       'test/tables',
+      'test/access',
     ],
     run: `each() { for name in \${*:-${UPGRADE_SCRIPTS.join(' ')}}; do node test/upgrade/$name.ts || return; done; }; each`,
   },
@@ -186,7 +187,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   dashboard: {
     what: 'each dashboard task in Chromium; alerts and panels in Prometheus',
     needs: ['dashboard', 'commands kcat mosquitto_pub'],
-    inputs: [...PRODUCT, 'docs', 'docker', 'test/dashboard', 'bench'],
+    inputs: [...PRODUCT, 'docs', 'docker', 'test/dashboard', 'bench', 'test/access'],
     run: 'vitest run --project dashboard',
   },
   tables: {
@@ -204,7 +205,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'table-readers': {
     what: "generated schemas, records and filters in six readers of tables and Iceberg's Java library",
     needs: ['table-readers', 'table-readers more', 'release a633bc55', 'release c070b21f'],
-    inputs: [...NODE, 'tables', 'test/tables', 'test/upgrade'],
+    inputs: [...NODE, 'tables', 'test/tables', 'test/upgrade', 'test/chaos'],
     run: 'vitest run --project table-readers',
   },
   'kafka-clients': {

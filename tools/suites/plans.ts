@@ -73,12 +73,12 @@ export const ALL: readonly Step[] = [
   long('journal', 'engines/journal', [...NODE, 'conformance']),
   long('objects', 'engines/{objects,s3,azure,hdfs}', ['engines', 'conformance', 'docs']),
   long('common', 'brokers/common', ['brokers/common', 'docs']),
-  long('kafka', 'brokers/kafka', [...NODE, 'test/differential']),
+  long('kafka', 'brokers/kafka', [...NODE, 'test/access', 'test/differential']),
   long('mqtt', 'brokers/mqtt', NODE),
   long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp']),
   long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq']),
   long('tables', 'tables', ['brokers/common', 'engines/memory', 'tables']),
-  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash']),
+  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash', 'test/released']),
   long('suite', '{conformance,create-robust-engine}', [...PRODUCT, 'docs']),
   {
     ...long('product', '', [
