@@ -1,5 +1,5 @@
 /**
- * Three nodes of a release (the argument; by default the latest) use tiers, a table, a bridge, AMQP policies and a
+ * Three nodes of a release (ROBUST_TEST_RELEASE, or the latest) use tiers, a table, a bridge, AMQP policies and a
  * KIP-848 group under the chaos load. Two are upgraded and rolled back, and then all are upgraded, one at a time. Each
  * feature is checked after every step.
  */
