@@ -9,6 +9,7 @@ const { table, schemas } = openEncoder(afterAll);
 const registry = await schemas.registry();
 
 const proto = (body) => `syntax = "proto3"; message M { ${body} }`;
+const withEnum = (symbols) => `enum E { Z = 0; ${symbols} } E e = 1;`;
 const avro = (...fields) => ({ type: 'record', name: 'R', fields });
 const int = (name, ...aliases) => ({ name, type: 'int', default: 0, aliases });
 const times = (length, make) => Array.from({ length }, (_, at) => make(at));
@@ -52,6 +53,28 @@ test.each([
 });
 
 test.each([
+  ['a rename and a wider type', ['int32 a = 1;', 'uint32 n = 1;'], { n: 1 }, { n: 1n }],
+  ['a rename and later an enum', ['int32 a = 1;', 'int32 e = 1;', withEnum('A = 1;')], { e: 'A' }],
+  ['renamed symbols', ['A = 1;', 'B = 1;', 'C = 1;'].map(withEnum), { e: 'C' }],
+  [
+    'a renamed symbol in a list',
+    ['A', 'B'].map((name) => `enum E { Z = 0; ${name} = 1; } repeated E e = 1;`),
+    { e: ['B'] },
+  ],
+  [
+    'a dropped field and a new enum',
+    ['int32 n = 1; bool old = 2;', 'int32 n = 1; enum E { Z = 0; } E e = 3;'],
+    { n: 1, e: 'Z' },
+  ],
+  ['a replaced field that it lacks', ['int32 n = 1; bool a = 2;', 'int32 n = 1; string b = 2;'], { n: 1 }],
+])('a Protobuf value is decoded after %s', async (_, versions, data, row = data) => {
+  expect(await readings('PROTOBUF', versions.map(proto), [8, 1])).toMatchObject([[data], [row]]);
+});
+
+test.each([
+  ['swapped symbols', 'PROTOBUF', ['A = 1; B = 2;', 'B = 1; A = 2;'].map(withEnum).map(proto), [8, 1]],
+  ['a symbol that was removed and reused', 'PROTOBUF', ['A = 1;', '', 'B = 1;'].map(withEnum).map(proto), [8, 1]],
+  ['another enum', 'PROTOBUF', [withEnum('A = 1;'), 'enum F { X = 0; Y = 1; } F f = 1;'].map(proto), [8, 1]],
   ['a number that was removed and reused', 'PROTOBUF', ['int32 a = 1;', '', 'int32 b = 1;'].map(proto), [8, 5]],
   ['a new name and type', 'PROTOBUF', ['int32 a = 1;', 'sint32 b = 1;'].map(proto), [8, 5]],
   [

@@ -1,36 +1,75 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type DeclaredField, DecodedRecord, type DecodedValue } from './value.ts';
+import { type DeclaredEnum, type DeclaredField, DecodedRecord, type DecodedValue } from './value.ts';
 
 export interface Comparison {
   readonly isProtobuf: boolean;
   /** No version between the two has dropped a field, so a Protobuf number was not reused. */
   readonly isContinuous: boolean;
+  /** Collects the enum symbols that a version read as numbers. Another symbol beyond that version is no rename. */
+  readonly droppedSymbols: Set<string>;
+  /** Each version between the two agrees with its neighbor, so a renamed number may since have become an enum. */
+  readonly isStepwise?: boolean;
 }
 
 type Fields = ReadonlyMap<string, DecodedValue>;
+/** The enums that two versions declare for a field. */
+type Enums = () => readonly (DeclaredEnum | undefined)[];
 
 const PRIMITIVE_BRANCH = /^(boolean|int|long|float|double|bytes|string|array)$/;
 
 /** Whether two versions read the same bytes as the same data, although perhaps as different types or renamed fields. */
-export function isSameReading(a: DecodedValue, b: DecodedValue, how: Comparison): boolean {
+export function isSameReading(a: DecodedValue, b: DecodedValue, how: Comparison, enums?: Enums): boolean {
   if (a === b) return true;
-  if (a instanceof Map && b instanceof Map) return isSameRecord(withNamesOf(b, a, how), b, how);
+  if (a instanceof Map && b instanceof Map) return isSameRecord(a, b, how, enums);
   if (Array.isArray(a) && Array.isArray(b))
-    return a.length === b.length && a.every((item, at) => isSameReading(item, b[at] ?? null, how));
+    return a.length === b.length && a.every((item, at) => isSameReading(item, b[at] ?? null, how, enums));
+  if (typeof a === 'string' && typeof b === 'string')
+    return how.isContinuous && !how.droppedSymbols.has(a) && isRenamedSymbol(a, b, enums);
+  if (typeof a === 'string' && typeof b === 'number') how.droppedSymbols.add(a);
   return isPromotion(a, b, how) || isPromotion(b, a, how) || isDeepStrictEqual(a, b);
 }
 
-/** A name that both versions declare was not renamed, even if it has moved. */
-function withNamesOf(other: Fields, record: Fields, how: Comparison): Fields {
-  if (!(record instanceof DecodedRecord && other instanceof DecodedRecord)) return record;
-  const added = declaredOnlyBy(other, record);
+function isSameRecord(a: Fields, b: Fields, how: Comparison, ofMap: Enums | undefined): boolean {
+  const renames = renamesOf(a, b, how);
+  const nameInB = (name: string): string => renames?.get(name) ?? name;
+  let shared = 0;
+  for (const [name, member] of a) {
+    const other = b.get(nameInB(name));
+    if (other === undefined) continue;
+    const enums = a instanceof DecodedRecord ? () => enumsOf(a, name, b, nameInB(name)) : ofMap;
+    if (!isSameReading(member, other, how, enums)) return false;
+    shared++;
+  }
+  if (!how.isProtobuf) return shared === a.size && shared === b.size;
+  // Both versions know every Protobuf field in the bytes. A field that only one has is therefore a default value,
+  // unless the other has the same field under another name.
+  if (shared === a.size || shared === b.size) return true;
+  const namesOfA = new Set([...a.keys()].map(nameInB));
+  return (
+    [...a.keys()].every((name) => b.has(nameInB(name)) || isDefault(a, name)) &&
+    [...b.keys()].every((name) => namesOfA.has(name) || isDefault(b, name))
+  );
+}
+
+/** Protobuf identifies a field by its number, and Avro by its aliases. A name that both declare was not renamed. */
+function renamesOf(a: Fields, b: Fields, how: Comparison): Map<string, string> | undefined {
+  if (!(a instanceof DecodedRecord && b instanceof DecodedRecord)) return undefined;
+  const isRenamed = (ofA: DeclaredField, ofB: DeclaredField): boolean => {
+    if (!how.isProtobuf) return ofA.aliases?.includes(ofB.name) === true || ofB.aliases?.includes(ofA.name) === true;
+    if (!how.isContinuous || ofA.number !== ofB.number) return false;
+    if (ofA.type === ofB.type) return true;
+    // the values show whether another type reads the same, except that every number fits an enum
+    const hasEnum = (enumOf(a, ofA.name) ?? enumOf(b, ofB.name)) !== undefined;
+    return !isDefault(a, ofA.name) && (how.isStepwise === true || !hasEnum);
+  };
+  const added = declaredOnlyBy(b, a);
   const names = new Map<string, string>();
-  for (const field of added.length === 0 ? [] : declaredOnlyBy(record, other)) {
-    const at = added.findIndex((one) => isRenamed(field, one, how));
+  for (const field of added.length === 0 ? [] : declaredOnlyBy(a, b)) {
+    const at = added.findIndex((one) => isRenamed(field, one));
     const [renamed] = at < 0 ? [] : added.splice(at, 1);
     if (renamed !== undefined) names.set(field.name, renamed.name);
   }
-  return names.size === 0 ? record : new Map([...record].map(([name, value]) => [names.get(name) ?? name, value]));
+  return names;
 }
 
 function declaredOnlyBy(record: DecodedRecord, other: DecodedRecord): DeclaredField[] {
@@ -39,31 +78,27 @@ function declaredOnlyBy(record: DecodedRecord, other: DecodedRecord): DeclaredFi
   return absent.filter(({ name }) => !names.has(name));
 }
 
-/** Protobuf identifies a field by its number, and Avro by its name and aliases. */
-function isRenamed(a: DeclaredField, b: DeclaredField, { isProtobuf, isContinuous }: Comparison): boolean {
-  if (isProtobuf) return isContinuous && a.number === b.number && a.type === b.type;
-  return a.aliases?.includes(b.name) === true || b.aliases?.includes(a.name) === true;
+/** If the names of both the field and its enum differ, nothing relates their symbols. */
+function enumsOf(a: Fields, nameInA: string, b: Fields, nameInB: string): ReturnType<Enums> {
+  const [ofA, ofB] = [enumOf(a, nameInA), enumOf(b, nameInB)];
+  return nameInA === nameInB || ofA?.name === ofB?.name ? [ofA, ofB] : [];
 }
 
-function isSameRecord(a: Fields, b: Fields, how: Comparison): boolean {
-  let shared = 0;
-  for (const [name, member] of a) {
-    const other = b.get(name);
-    if (other === undefined) continue;
-    if (!isSameReading(member, other, how)) return false;
-    shared++;
-  }
-  if (!how.isProtobuf) return shared === a.size && shared === b.size;
-  // Both versions know every Protobuf field in the bytes. A field that only one has is therefore a default value,
-  // unless the other has the same field under another name.
-  return shared === a.size || shared === b.size || !(hasOwnData(a, b) || hasOwnData(b, a));
+function enumOf(fields: Fields, name: string): DeclaredEnum | undefined {
+  return fields instanceof DecodedRecord ? fields.enumOf?.(name) : undefined;
 }
 
-function hasOwnData(fields: Fields, others: Fields): boolean {
-  return [...fields].some(([name, value]) => !others.has(name) && !isZero(value));
+/** Both symbols have the same number, and neither version uses the other's symbol for a different one. */
+function isRenamedSymbol(a: string, b: string, enums: Enums | undefined): boolean {
+  const [ofA, ofB] = enums?.() ?? [];
+  if (ofA === undefined || ofB === undefined) return false;
+  const symbols = [...ofA.value, ...ofB.value].filter(({ name }) => name === a || name === b);
+  return new Set(symbols.map(({ number }) => number)).size === 1;
 }
 
-function isZero(value: DecodedValue): boolean {
+function isDefault(fields: Fields, name: string): boolean {
+  const value = fields.get(name) ?? null;
+  if (fields instanceof DecodedRecord && fields.absentEnums?.includes(name)) return true;
   if (typeof value !== 'object' || value === null) return !value;
   if (value instanceof Map) return value.size === 0;
   return 'kind' in value ? value.kind === 'float' && value.value === 0 : value.length === 0;

@@ -29,12 +29,22 @@ export interface DeclaredField {
   readonly aliases?: readonly string[];
 }
 
+export interface DeclaredEnum {
+  readonly name: string;
+  readonly value: readonly { readonly name: string; readonly number: number }[];
+}
+
 /** An Avro record or a Protobuf message. Its declarations tell a renamed field from a different one. */
 export class DecodedRecord extends Map<string, DecodedValue> {
   readonly declared: readonly DeclaredField[];
+  /** Protobuf only: the enum of a field, or of its items or map values. */
+  readonly enumOf: ((field: string) => DeclaredEnum | undefined) | undefined;
+  /** The fields that show their enum's default because the bytes lack them. */
+  absentEnums: string[] | undefined;
 
-  constructor(declared: readonly DeclaredField[]) {
+  constructor(declared: readonly DeclaredField[], enumOf?: DecodedRecord['enumOf']) {
     super();
     this.declared = declared;
+    this.enumOf = enumOf;
   }
 }

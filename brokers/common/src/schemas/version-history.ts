@@ -44,6 +44,7 @@ export class VersionHistory {
   #search(start: number, step: 1 | -1, value: DecodedValue, payload: Uint8Array): VersionReading | undefined {
     const type = this.#versions[start]?.type;
     const continuesRun = (at: number): boolean => this.#onlyAdds[step > 0 ? at : at + 1] === true;
+    const droppedSymbols = new Set<string>();
     let latest = value;
     let isContinuous = true;
     let hasRunAgreed = true;
@@ -60,10 +61,12 @@ export class VersionHistory {
         isContinuous = false;
         continue;
       }
-      const how = { isProtobuf: type === 'PROTOBUF' && rival.type === type, isContinuous };
+      const how = { isProtobuf: type === 'PROTOBUF' && rival.type === type, isContinuous, droppedSymbols };
       // an Avro alias may name only the previous name
-      if (!isSameReading(value, other, how) && !(type === 'AVRO' && isSameReading(latest, other, how)))
-        return { version: rival.version, value: other };
+      const agreesInSteps = (): boolean =>
+        isSameReading(latest, other, how) &&
+        (type === 'AVRO' || isSameReading(value, other, { ...how, isStepwise: true }));
+      if (!isSameReading(value, other, how) && !agreesInSteps()) return { version: rival.version, value: other };
       latest = other;
       hasRunAgreed = true;
     }

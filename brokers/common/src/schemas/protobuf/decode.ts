@@ -1,7 +1,7 @@
 /** Decodes Protobuf's encoding. Fields keep the names and the order of the schema. */
 import { PayloadReader } from '../bytes.ts';
 import { ValueBudget } from '../decoded.ts';
-import { DecodedRecord, type DecodedValue } from '../value.ts';
+import { type DeclaredEnum, DecodedRecord, type DecodedValue } from '../value.ts';
 import { type FieldDescriptor, type FileDescriptor, LABEL, TYPES } from './descriptor.ts';
 import type { LinkedMessage, Messages } from './link.ts';
 import { checkMessage, rootMessage, WIRE, wireOf } from './payload.ts';
@@ -36,11 +36,14 @@ export function decodeProtobuf(
     const message = messages.get(name);
     if (message === undefined) return bytes;
     const found = occurrencesIn(message, new PayloadReader(bytes), budget);
-    const fields = new DecodedRecord(message.descriptor.field);
+    const fields = new DecodedRecord(message.descriptor.field, (field) => enumOf(messages, message, field));
     for (const field of message.descriptor.field) {
       budget.spend();
       const value = readField(message, field, found[field.number] ?? [], depth + 1);
       if (value !== undefined) fields.set(field.name, value);
+      if (found[field.number] !== undefined || !message.enums.has(field.number)) continue;
+      fields.absentEnums ??= [];
+      fields.absentEnums.push(field.name);
     }
     // extensions, whose definitions the registry does not keep
     if (message.descriptor.extensionRange.length > 0)
@@ -76,7 +79,9 @@ export function decodeProtobuf(
     const [url, bytes] = [any.get('type_url'), any.get('value')];
     if (typeof url !== 'string' || !(bytes instanceof Uint8Array)) return any;
     const value = checkAndRead(`.${url.slice(url.lastIndexOf('/') + 1)}`, bytes, depth);
-    const unpacked = new DecodedRecord(value instanceof DecodedRecord ? value.declared : []).set('@type', url);
+    const record = value instanceof DecodedRecord ? value : undefined;
+    const unpacked = new DecodedRecord(record?.declared ?? [], record?.enumOf).set('@type', url);
+    unpacked.absentEnums = record?.absentEnums;
     for (const [name, member] of value instanceof Map ? value : [['value', value] as const]) unpacked.set(name, member);
     return unpacked;
   }
@@ -112,6 +117,12 @@ function occurrencesIn(message: LinkedMessage, bytes: PayloadReader, budget: Val
         add(number, readRaw(packed, wireOf(field), type));
   }
   return found;
+}
+
+function enumOf(messages: Messages, message: LinkedMessage, name: string): DeclaredEnum | undefined {
+  const { number = 0, typeName = '' } = message.descriptor.field.find((field) => field.name === name) ?? {};
+  const entry = messages.get(typeName);
+  return entry?.descriptor.options?.mapEntry ? entry.enums.get(2) : message.enums.get(number);
 }
 
 function readRaw(bytes: PayloadReader, wire: number, type: string | undefined): Raw {
