@@ -337,6 +337,11 @@ class NodeStorage implements InternalStorage {
     });
   }
 
+  /** @internal Whether the topic's engine loses its records when the process ends. */
+  isVolatile({ settings }: Topic): boolean {
+    return this.#environment.engines.get(settings.engine)?.capabilities.durability === 'none';
+  }
+
   topics(): Iterable<Topic> {
     return this.#table.all();
   }

@@ -40,7 +40,7 @@ export {
 } from './mqtt/bridge.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
-export { BRIDGE_DEAD_LETTER_PREFIX, BRIDGE_HELD_PREFIX } from './mqtt/mapping/mapping.ts';
+export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';

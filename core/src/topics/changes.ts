@@ -16,7 +16,7 @@ import {
   internalSettings,
   isInternal,
 } from './internal.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic, PRESENCE_TOPIC } from './internal-names.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, PRESENCE_TOPIC } from './internal-names.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, retiredKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
@@ -71,6 +71,7 @@ export class TopicChanges {
 
   /** The first internal topic fixes the shard count for all, whatever the configuration of other nodes says. */
   async #createInternal(name: InternalTopic, settings: TopicOverrides): Promise<Topic> {
+    if (isHeldTopic(name)) return this.#create(name, { overrides: settings });
     const configured = this.#environment.tuning.internalShards ?? DEFAULT_INTERNAL_SHARDS;
     if (this.#existingInternalShards() === undefined) {
       try {
@@ -258,7 +259,7 @@ export class TopicChanges {
   async delete(name: string): Promise<void> {
     const known = this.#table.get(name);
     if (known === undefined) throw unknownTopic(name);
-    if (known.topic.internal)
+    if (known.topic.internal && !isHeldTopic(name))
       throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${name}: it cannot be deleted`);
     const { row } = known;
     const keys = [deletingKey(row.id), ...(row.promoted ? [retiredKey(name)] : [])];

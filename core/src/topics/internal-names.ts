@@ -15,3 +15,15 @@ export type InternalTopic = (typeof INTERNAL_TOPICS)[number];
 export const PRESENCE_TOPIC: InternalTopic = '__robust.mqtt.presence' as InternalTopic;
 
 export const ALL_INTERNAL_TOPICS: readonly InternalTopic[] = [...INTERNAL_TOPICS, PRESENCE_TOPIC];
+
+/** Release 0.1.1 takes these for dead-letter topics, so it keeps them and hides them from MQTT subscribers. */
+const HELD_PREFIX = '.bridge-dead..held.';
+
+/** The log of the messages that an MQTT bridge holds. The bridge trims it, and it is deleted with the bridge. */
+export function heldTopicOf(bridge: string): InternalTopic {
+  return (HELD_PREFIX + bridge) as InternalTopic; // see PRESENCE_TOPIC
+}
+
+export function isHeldTopic(name: string): boolean {
+  return name.startsWith(HELD_PREFIX);
+}

@@ -1,7 +1,8 @@
 /** Topics in which brokers keep their own state. */
 import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic } from './internal-names.ts';
+import { NO_TABLE } from '../tables/settings.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from './internal-names.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
 const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];
@@ -12,7 +13,7 @@ const RESERVED: ReadonlySet<string> = new Set([...ALL_INTERNAL_TOPICS, ...KAFKA_
  * with `__`.
  */
 export function isInternal(name: string): boolean {
-  return RESERVED.has(name);
+  return RESERVED.has(name) || isHeldTopic(name);
 }
 
 /** These topics hold copies of users' messages, so they accept batches up to the engine's limit. */
@@ -48,6 +49,9 @@ export function existingInternalShards(topic: (name: string) => Topic | undefine
   return counts.length === 0 ? undefined : Math.max(...counts);
 }
 
+/** Release 0.1.1 does not know that the topic is internal, and would give it the expiry and the table of a rule. */
+const HELD_SETTINGS: TopicOverrides = { shards: 1, cleanup: 'delete', messageTtlMs: -1, table: { to: NO_TABLE } };
+
 /** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
 export function internalSettings(name: InternalTopic, engine: string, maxBatchBytes: number): TopicOverrides {
   return {
@@ -62,6 +66,7 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
     minDirtyRatio: 0.5,
     maxMessageBytes: TOPICS_WITH_USER_MESSAGES.has(name) ? maxBatchBytes : Math.min(1024 * 1024, maxBatchBytes),
     archive: { to: NO_ARCHIVE },
+    ...(isHeldTopic(name) && { ...HELD_SETTINGS, maxMessageBytes: maxBatchBytes }),
   };
 }
 

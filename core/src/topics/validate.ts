@@ -7,6 +7,7 @@ import type { EngineInstance, StorageOptions } from '../storage-options.ts';
 import { asksForTable, MAX_TABLE_EVERY_MS, MIN_TABLE_EVERY_MS } from '../tables/settings.ts';
 import { checkTableStore } from '../tables/store.ts';
 import { isInternal } from './internal.ts';
+import { isHeldTopic } from './internal-names.ts';
 import { instancesOf, MAX_COLDER_TIERS, MAX_WITHIN_MS, MIN_WITHIN_MS } from './tiers.ts';
 
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
@@ -261,7 +262,11 @@ export function weakerStorage(
  * records.
  * @throws TOPIC_INVALID
  */
-export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings): void {
+export function checkInternalCleanup(before: Topic, { cleanup, retention }: TopicSettings): void {
+  if (isHeldTopic(before.name) && (cleanup !== 'delete' || retention.ms >= 0 || retention.bytes >= 0))
+    throw new StorageError('TOPIC_INVALID', `${before.name} is an internal topic without compaction or retention`, {
+      hint: "The bridge's dropRefusedAfterMs limits how long messages are held",
+    });
   if (before.internal && cleanup !== 'compact' && cleanup !== before.settings.cleanup)
     throw new StorageError('TOPIC_INVALID', `${before.name} is an internal topic, so its cleanup must be compact`, {
       hint: 'Retention would delete live groups, sessions or messages',

@@ -39,6 +39,25 @@ test.each([1, 2])('messages of QoS %i survive kill -9 while they are being held 
   if (qos === 2) expect(hub.accepted).toEqual(MESSAGES);
 });
 
+test('a rule for all topics loses neither held messages nor dead letters', async () => {
+  const [hub, site] = [await openHub(), new BridgeSite()];
+  onTestFinished(() => site.close());
+  const rules = [
+    { match: 'mqtt', engine: 'local' },
+    { match: '*', engine: 'memory', messageTtlMs: 1, valueSchema: 'missing', keySchema: 'missing' },
+  ];
+  hub.answer = (text) => (text === '0' ? 0x99 : 0x87);
+  await site.start([...hub.sets, `topics=${JSON.stringify(rules)}`]);
+  await publish(site.port, 2);
+  await site.until('hub', { held: 599, lag: 599, deadLetters: 1 });
+  await site.server.stop();
+  hub.answer = () => 0;
+  await site.start();
+  await expect.poll(() => hub.accepted).toEqual(MESSAGES.slice(1));
+  const dead = await fetch(`http://127.0.0.1:${site.server.ports.admin}/api/v1/topics/.bridge-dead.hub`);
+  expect((await dead.json()).settings).toMatchObject({ engine: 'local', messageTtlMs: -1 });
+});
+
 test('the node that takes a bridge over sends its held messages', () =>
   inFolder(async (folder) => {
     const hub = await openHub();

@@ -7,7 +7,7 @@ import {
   type Role,
   type RuleOperation,
 } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../topics/mqtt-names.ts';
 import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
 
@@ -103,7 +103,8 @@ export class RuleBook {
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
     if (role === 'admin') return ALLOWED;
     // internal topics hold other topics' payloads, so neither a role nor a wildcard grants read access
-    const needsExactRule = operation === 'read' && resource.type === 'topic' && INTERNAL.has(resource.name);
+    const needsExactRule =
+      operation === 'read' && resource.type === 'topic' && (INTERNAL.has(resource.name) || isHeldTopic(resource.name));
     const target = withCachedTopics(resource);
     let allowing: Rule | undefined;
     for (const user of [principal.name, '*'])

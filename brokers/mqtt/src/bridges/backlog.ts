@@ -1,5 +1,5 @@
-import { BRIDGE_HELD_PREFIX } from '@robustmq/broker-common/internal';
 import { type Counter, type Logger, lagFrom, type Shard, type StorageAdapter } from '@robustmq/core';
+import { isHeldTopic } from '@robustmq/core/internal';
 import { shardAt } from '../session/persistent-session.ts';
 import type { StoredShardOffset } from '../session/records.ts';
 import type { LocalClient } from './local-client.ts';
@@ -12,7 +12,7 @@ export interface BacklogOptions {
 
 /** Compares a bridge's positions with the log: how far it is behind, and what retention removed before it was read. */
 export class Backlog {
-  /** Offsets from the oldest unacknowledged message to the end, over all shards that the bridge reads. */
+  /** Offsets from the oldest unacknowledged message to the end, over all shards, plus the messages held at that time. */
   lag = 0;
   /** Whether the position in a shard that is behind or unavailable has not moved since the previous measurement. */
   isStuck = false;
@@ -29,14 +29,14 @@ export class Backlog {
   }
 
   /** @returns the number of shards that were measured */
-  async measure(local: LocalClient): Promise<number> {
+  async measure(local: LocalClient, held: number): Promise<number> {
     // a new connection needs the log again for the messages that the previous one left unacknowledged
     if (local !== this.#measured) this.#resumedAt = this.#byShard(local.resumedAt);
     this.#measured = local;
     const oldest = this.#byShard(local.pending());
     const logStarts = new Map<Shard, number>();
     const behind = new Map<Shard, number>();
-    let lag = 0;
+    let lag = held;
     for (const [shard, offset] of oldest) {
       const offsets = await shard.offsets().catch(() => undefined);
       if (offsets === undefined || offset < offsets.lastStable) behind.set(shard, offset);
@@ -76,7 +76,7 @@ export class Backlog {
     const found = new Map<Shard, number>();
     for (const place of places) {
       const shard = shardAt(this.#options.storage, place);
-      if (shard !== undefined && !shard.topic.name.startsWith(BRIDGE_HELD_PREFIX))
+      if (shard !== undefined && !isHeldTopic(shard.topic.name))
         found.set(shard, Math.min(place[2], found.get(shard) ?? place[2]));
     }
     return found;

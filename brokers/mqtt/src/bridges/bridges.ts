@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { ClientLog, LogLimit, type Message } from '@robustmq/broker-common';
-import { BRIDGE_HELD_PREFIX, clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
+import { clientSecureContext, reachableNodes } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   deletionTime,
@@ -12,6 +12,7 @@ import {
 import {
   type BridgeInfo,
   Condition,
+  heldTopicOf,
   JSON_CODEC,
   Loop,
   Service,
@@ -249,7 +250,7 @@ export class Bridges {
     } else if (deletionTime(clock) - row.removedAt > KEEP_REMOVED_MS && !this.#isClosed) {
       const local = this.#newLocalClient(logger);
       await local.delete(bridgeSessionId(this.#ctx.instance, name)).finally(() => local.session.end('deleted', true));
-      if (storage.topic(BRIDGE_HELD_PREFIX + name) !== undefined) await storage.deleteTopic(BRIDGE_HELD_PREFIX + name);
+      if (storage.topic(heldTopicOf(name)) !== undefined) await storage.deleteTopic(heldTopicOf(name));
       if (await rows.replace(name, row, undefined)) this.#loop?.run();
       logger.info({ bridge: name }, 'deleted the position of a bridge that was removed from the configuration');
     }

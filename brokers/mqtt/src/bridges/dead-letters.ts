@@ -13,10 +13,13 @@ import {
   type BrokerContext,
   encodeBatch,
   isStorageError,
+  NO_ARCHIVE,
   type RecordToWrite,
   type Shard,
+  type StorageAdapter,
   sleep,
   type Topic,
+  type TopicOverrides,
 } from '@robustmq/core';
 import { Condition, errorMessage, isShardLimitError } from '@robustmq/core/internal';
 import { isServerOnly } from '../handlers/publish.ts';
@@ -55,6 +58,11 @@ export interface DeadLetterOptions {
   report(problem: string): void;
 }
 
+/** The published types leave this member out. */
+interface InternalStorage extends StorageAdapter {
+  isVolatile?(topic: Topic): boolean;
+}
+
 /** Writes the messages that one bridge gives up to its dead-letter topic. */
 export class BridgeDeadLetters {
   readonly #options: DeadLetterOptions;
@@ -62,7 +70,7 @@ export class BridgeDeadLetters {
   readonly #router: TopicRouter;
   /** Retained messages are offered again on each connection. For those that were kept: whether they end it. */
   readonly #retained = new Map<string, boolean>();
-  #creating: Promise<Topic> | undefined;
+  #opening: Promise<Topic> | undefined;
   #pendingBytes = 0;
   readonly #written = new Condition();
 
@@ -111,7 +119,8 @@ export class BridgeDeadLetters {
   async #write(refused: Refused): Promise<boolean> {
     const { ctx, counters, report } = this.#options;
     try {
-      const shard = ctx.storage.shard(await this.#topic(), 0);
+      this.#opening ??= this.#openTopic().finally(() => (this.#opening = undefined));
+      const shard = ctx.storage.shard(await this.#opening, 0);
       const batch = encodeBatch([await this.#letterFor(refused, shard)]);
       for (let credit = shard.ready(batch.length); credit !== undefined; credit = shard.ready(batch.length))
         await credit;
@@ -125,13 +134,12 @@ export class BridgeDeadLetters {
   }
 
   /** The topic is created even if clients may not create topics. */
-  #topic(): Topic | Promise<Topic> {
+  async #openTopic(): Promise<Topic> {
     const { storage } = this.#options.ctx;
     const name = BRIDGE_DEAD_LETTER_PREFIX + this.#options.name;
-    const found = this.#creating ?? storage.topic(name);
-    if (found !== undefined) return found;
-    this.#creating = storage.createTopic(name, { overrides: OVERRIDES }).finally(() => (this.#creating = undefined));
-    return this.#creating;
+    const topic = storage.topic(name) ?? (await storage.createTopic(name, { overrides: OVERRIDES }));
+    const changes = await safeguardsFor(topic, storage);
+    return Object.keys(changes).length === 0 ? topic : storage.alterTopic(name, changes);
   }
 
   #partsOf({ direction, message, why, place, isUnreadable }: Refused) {
@@ -169,6 +177,24 @@ export class BridgeDeadLetters {
         history.timestamp = original?.timestamp ?? history.timestamp;
     return toDeadLetter(stored, { ...history, omitted: true }, ctx.clock.wall());
   }
+}
+
+/** Overrides the settings that would lose dead letters, unless the operator chose them for this topic. */
+async function safeguardsFor(topic: Topic, storage: InternalStorage): Promise<TopicOverrides> {
+  const { settings, origins } = topic;
+  const isInherited = (path: keyof typeof settings): boolean =>
+    settings[path] !== undefined && origins[path] !== 'topic' && !origins[path]?.includes('bridge-dead');
+  const changes = isInherited('messageTtlMs') ? { messageTtlMs: -1 } : {};
+  if (!isInherited('engine') || !storage.isVolatile?.(topic)) return changes;
+  const sessions = await storage.internalTopic('__sessions');
+  const { engine } = sessions.settings;
+  return {
+    ...changes,
+    engine,
+    engineSettings: {},
+    maxMessageBytes: Math.min(settings.maxMessageBytes, storage.maxBatchBytes?.(sessions) ?? Infinity),
+    ...(settings.archive.to === engine && { archive: { to: NO_ARCHIVE } }),
+  };
 }
 
 function keyOf({ topic, payload }: Message): string {

@@ -61,6 +61,8 @@ export interface RelayOptions {
 export class Relay {
   /** Whether an outgoing message was settled, or came closer to being set aside. */
   hasProgressed = false;
+  /** Whether the other broker ended the connection because a message was not authorized. */
+  endedOnDenial = false;
   /** The number of incoming messages of QoS 1 and 2. */
   arrivals = 0;
   /** The packet id of the latest outgoing message. */
@@ -242,9 +244,10 @@ export class Relay {
     this.#queue.close();
     if (!isByPeer) return;
     const now = this.#options.clock.monotonic();
-    // mosquitto 2.0.11 closes the connection after it has refused a message of QoS 2
+    // mosquitto 2.0.11 closes the connection after it has refused a message
     const followsDenial = now - (this.#deniedAt ?? -Infinity) < BLAME_MS;
-    if (followsDenial || reason === REASON.notAuthorized) this.#retries.pause();
+    this.endedOnDenial = followsDenial || reason === REASON.notAuthorized;
+    if (this.endedOnDenial) this.#retries.pause();
     if (followsDenial) {
       this.hasProgressed = true;
       return;

@@ -83,7 +83,7 @@ export class RunningBridge {
   }
 
   get lag(): number {
-    return this.#backlog.lag + this.held;
+    return Math.max(this.#backlog.lag, this.held);
   }
 
   get held(): number {
@@ -100,18 +100,23 @@ export class RunningBridge {
   async #run(): Promise<void> {
     const { ctx, settings } = this.#options;
     const { signal } = this.#stop;
+    const { queues } = this.#held;
     const backoff = new Backoff(
       Math.min(FIRST_RESTART_DELAY_MS, settings.maxRestartDelayMs),
       settings.maxRestartDelayMs,
     );
     while (!signal.aborted) {
       const began = ctx.clock.monotonic();
+      const { size, pausedUntil } = queues;
       const why = await this.#attempt().catch(errorMessage);
       this.#onStarted?.();
       if (signal.aborted) return;
       const wasStable = this.isConnected && ctx.clock.monotonic() - began > STABLE_MS;
       if (wasStable || this.#remote?.relay?.hasProgressed) backoff.reset();
       this.#failed(why);
+      // The other broker works, and permitted names wait. This happens once for each name and each pause of the
+      // retries, so it cannot become a busy loop.
+      if (this.#remote?.relay?.endedOnDenial && (queues.size > size || queues.pausedUntil !== pausedUntil)) continue;
       // the jitter keeps many sites from reconnecting to their hub at the same moment
       await this.#sleep(backoff.next() * (0.75 + ctx.random.next() / 4));
     }
@@ -237,7 +242,7 @@ export class RunningBridge {
     await this.started;
     while (!this.#stop.signal.aborted) {
       const local = this.#isOpen && this.#local?.hasEnded === false ? this.#local : undefined;
-      const shards = local === undefined ? 0 : await this.#backlog.measure(local);
+      const shards = local === undefined ? 0 : await this.#backlog.measure(local, this.held);
       await this.#sleep(Math.max(MEASURE_INTERVAL_MS, shards * MEASURE_MS_PER_SHARD));
     }
   }

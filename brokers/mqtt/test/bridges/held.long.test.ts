@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 const texts = (prefix, count, from = 0) => numbered(count, from).map((n) => prefix + n);
 
 /** `site.answer` decides about payloads that do not begin with `ok`. The bridge's checks take 10 ms, not a second. */
-async function open(own = {}) {
+async function open(own = {}, secondMs = 10) {
   const { storage } = (await new World().host()).node;
   const meta = new MemoryMeta();
   const hub = await openHub({
@@ -27,7 +27,7 @@ async function open(own = {}) {
   const clock = {
     ...systemClock,
     wall: () => systemClock.wall() + skippedMs,
-    timer: (ms, run) => systemClock.timer(ms === 1000 ? 10 : ms, run),
+    timer: (ms, run) => systemClock.timer(ms === 1000 ? secondMs : ms, run),
   };
   const bridge = { ...bridgeTo(hub.address, 'out'), maxRestartDelayMs: 20, ...own };
   bridge.topics[0].qos = 2;
@@ -52,6 +52,10 @@ async function open(own = {}) {
       const offsets = numbered((await site.shard(name).offsets()).committed).map(Number);
       const found = await Array.fromAsync(recordsAt(site.shard(name), offsets, { clock, gone() {} }));
       return found.flat().map(({ value }) => `${Buffer.from(value ?? '')}`);
+    },
+    async remove() {
+      await site.broker.close();
+      Object.assign(site, await startOn(storage, {}, { meta, clock }));
     },
     async restart(changes = {}) {
       await site.broker?.close();
@@ -152,6 +156,53 @@ test('a broker that closes the connection after each refusal gets the other name
   expect(site.hub.received('connect').length).toBeLessThan(6 + (performance.now() - began) / 1000);
   site.permit();
   for (const name of ['a', 'b']) await site.arrives(name, 300);
+});
+
+test.each(['puback', 'disconnect'])('names that each end the connection with a %s cost no delay', async (cmd) => {
+  const site = await open({ maxRestartDelayMs: 30_000 }, 1000);
+  site.answer = () => {
+    site.hub.send({ cmd, messageId: site.hub.packets.at(-1).messageId, reasonCode: DENIED });
+    return 'close';
+  };
+  await Promise.all(numbered(80).map((n) => site.publish(`a/${n}`, `a${n}`)));
+  await site.publish('ok', 'ok0');
+  await site.arrives('ok', 1);
+  await site.until({ held: 80, lag: 80, dropped: 0 });
+});
+
+test('the lag counts a message once when it becomes held', async () => {
+  const site = await open({}, 1000);
+  site.answer = () => 'ignore';
+  await site.publish('a', texts('a', 5));
+  await site.until({ lag: 5 });
+  site.hub.send({ cmd: 'puback', messageId: site.hub.received('publish')[0].messageId, reasonCode: DENIED });
+  await site.until({ held: 5 });
+  expect(site.info().lag).toBe(5);
+});
+
+test('the held topic is internal, and cannot be given a cleanup that loses messages', async () => {
+  const site = await open();
+  const invalid = { code: 'TOPIC_INVALID' };
+  await expect(site.storage.ensureTopic(HELD)).rejects.toMatchObject(invalid);
+  await site.publish('a', 'a0');
+  await site.until({ held: 1 });
+  expect(site.storage.topic(HELD)).toMatchObject({ internal: true, shards: 1 });
+  for (const changes of [{ cleanup: 'compact' }, { retention: { ms: 1 } }, { retention: { bytes: 1 } }])
+    await expect(site.storage.alterTopic(HELD, changes)).rejects.toMatchObject(invalid);
+});
+
+test('the held topic of a removed bridge is deleted after seven days', async () => {
+  const site = await open();
+  await site.publish('a', 'a0');
+  await site.until({ held: 1 });
+  for (const days of [6, 2]) {
+    await site.remove();
+    await site.until({ state: 'removed' });
+    expect(await site.values(HELD)).toEqual(['a0']);
+    site.skip(days * 24 * HOUR_MS);
+  }
+  await site.remove();
+  await expect.poll(() => site.storage.topic(HELD)).toBeUndefined();
 });
 
 test('thousands of held names hold back no other', async () => {
@@ -261,7 +312,7 @@ test('an expired message is not sent, and one of the largest size is held whole'
 test('messages that cannot be stored are retried from the session, in order', async () => {
   const site = await open();
   await site.publish('ok', 'ok0');
-  vi.spyOn(site.storage, 'createTopic').mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
+  vi.spyOn(site.storage, 'internalTopic').mockRejectedValue(new StorageError('DISK_FULL', 'the disk is full'));
   await site.publish('a', texts('a', 20));
   await site.publish('ok', 'ok1');
   await site.arrives('ok', 2);

@@ -1,5 +1,5 @@
 import { deadLetterTopicOf } from '@robustmq/broker-common';
-import { BRIDGE_DEAD_LETTER_PREFIX, BRIDGE_HELD_PREFIX } from '@robustmq/broker-common/internal';
+import { BRIDGE_DEAD_LETTER_PREFIX } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { mayDo } from '../../admin/allow.ts';
@@ -73,8 +73,8 @@ async function sourcesByTopic(context: AdminContext, request: FastifyRequest): P
   for (const topic of [...context.storage().topics()]) {
     const turn = pace.step();
     if (turn !== undefined) await turn;
-    if (topic.name.startsWith(BRIDGE_HELD_PREFIX)) continue;
-    const target = topic.internal ? undefined : deadLetterTopicOf(topic);
+    if (topic.internal) continue;
+    const target = deadLetterTopicOf(topic);
     const isOfReader = topic.name.startsWith(ROCKETMQ_PREFIX) || topic.name.startsWith(BRIDGE_DEAD_LETTER_PREFIX);
     if (target === undefined && !isOfReader) continue;
     if (!mayDo(request, 'describe', { type: 'topic', name: topic.name })) continue;

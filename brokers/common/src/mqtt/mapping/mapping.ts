@@ -10,8 +10,6 @@ import {
 
 /** Begins the names of the bridges' dead-letter topics. They have no MQTT name, or a bridge of `#` would send them. */
 export const BRIDGE_DEAD_LETTER_PREFIX = '.bridge-dead.';
-/** The topics of the messages that bridges hold. The common prefix makes release 0.1.1 hide them too. */
-export const BRIDGE_HELD_PREFIX = '.bridge-dead..held.';
 
 /** A mapping rule from the configuration: MQTT names that match it go to one topic. The first matching rule wins. */
 export interface MappingRule {

@@ -1,7 +1,6 @@
 import { type Message, recordsAt, type ShardOffset } from '@robustmq/broker-common';
-import { BRIDGE_HELD_PREFIX } from '@robustmq/broker-common/internal';
-import { type BrokerContext, encodeBatch, type RecordToWrite, type Shard } from '@robustmq/core';
-import { Semaphore, splitBySize } from '@robustmq/core/internal';
+import { type BrokerContext, encodeBatch, type InternalTopic, type RecordToWrite, type Shard } from '@robustmq/core';
+import { heldTopicOf, Semaphore, splitBySize } from '@robustmq/core/internal';
 import type { MqttServices } from '../../services.ts';
 import type { StoredShardOffset } from '../../session/records.ts';
 import type { BridgeDeadLetters, Refused } from '../dead-letters.ts';
@@ -10,8 +9,6 @@ import { MAX_WINDOW } from '../settings.ts';
 import { HeldQueues, type Settlement, SHARED_KEY } from './queues.ts';
 import { checksumOf, type HeldMessage, heldRecord, readRecord, settlementRecord } from './records.ts';
 
-/** The bridge trims the log itself. */
-const OVERRIDES = { shards: 1, cleanup: 'delete', retention: { ms: -1, bytes: -1 }, messageTtlMs: -1 } as const;
 const BATCH_BYTES = 65_536;
 
 /**
@@ -25,7 +22,7 @@ export class HeldLog {
   /** The index covers the offsets below this one. */
   end = 0;
   readonly #ctx: Pick<BrokerContext, 'storage' | 'clock'>;
-  readonly #topicName: string;
+  readonly #topicName: InternalTopic;
   readonly #deadLetters: BridgeDeadLetters;
   readonly #lock = new Semaphore(1);
   /** Checksums of the latest QoS 2 messages, by source. The session offers one again if it ended during the append. */
@@ -34,7 +31,7 @@ export class HeldLog {
 
   constructor(ctx: Pick<BrokerContext, 'storage' | 'clock'>, bridge: string, deadLetters: BridgeDeadLetters) {
     this.#ctx = ctx;
-    this.#topicName = BRIDGE_HELD_PREFIX + bridge;
+    this.#topicName = heldTopicOf(bridge);
     this.#deadLetters = deadLetters;
   }
 
@@ -64,8 +61,8 @@ export class HeldLog {
     return this.#lock.run(async () => {
       const { storage } = this.#ctx;
       await this.#catchUp();
-      const topic = this.shard?.topic ?? (await storage.createTopic(this.#topicName, { overrides: OVERRIDES }));
-      const maxBytes = storage.maxBatchBytes?.(topic) ?? Infinity;
+      const topic = this.shard?.topic ?? (await storage.internalTopic(this.#topicName));
+      const maxBytes = topic.settings.maxMessageBytes;
       const entries = all.filter(({ message, place }) => !this.has(message, place)).map((one) => this.#entryOf(one));
       const fitting = entries.filter(({ bytes }) => bytes <= maxBytes);
       for (const part of splitBySize(fitting, Math.min(BATCH_BYTES, maxBytes), ({ bytes }) => bytes)) {
@@ -115,16 +112,14 @@ export class HeldLog {
 
   async #append(shard: Shard, records: readonly RecordToWrite[]): Promise<void> {
     const batch = encodeBatch(records);
-    // the original's topic may allow larger messages, and the headers add to their size
-    if (batch.length > shard.topic.settings.maxMessageBytes)
-      await this.#ctx.storage.alterTopic(this.#topicName, { maxMessageBytes: batch.length });
     for (let credit = shard.ready(batch.length); credit !== undefined; credit = shard.ready(batch.length)) await credit;
     await shard.append([batch]);
   }
 
   async #catchUp(): Promise<void> {
     const { storage } = this.#ctx;
-    const topic = storage.topic(this.#topicName);
+    // this moves the topic to a shared engine once the node has become a cluster
+    const topic = storage.topic(this.#topicName) && (await storage.internalTopic(this.#topicName));
     if (topic?.id !== this.shard?.topic.id) {
       for (const queue of this.queues.all()) this.queues.remove(queue);
       this.end = 0;
