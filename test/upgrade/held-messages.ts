@@ -33,6 +33,10 @@ try {
   const admin = `http://127.0.0.1:${server.ports.admin}`;
   await promisify(execFile)(bin, ['dead', 'retry', '.bridge-dead..held.hub', '--all', '--admin', admin]);
   await arrive(MESSAGES);
+  // a message of a held name that 0.1.1 leaves in flight would be sent again
+  await publish(['marker'], 'other/name');
+  await arrive(['marker']);
+  await until('the acknowledgements', async () => (await bridgesAt(server.ports.admin))[0]?.lag === 0);
   await server.stop();
 
   server = new ServerProcess({ data, sets });
@@ -44,10 +48,10 @@ try {
   await rm(data, { recursive: true });
 }
 
-async function publish(payloads: readonly string[]): Promise<void> {
+async function publish(payloads: readonly string[], name = 'a/b'): Promise<void> {
   await server.ready();
   const client = await Watcher.open(server.ports.mqtt);
-  await client.publish('a/b', payloads, 2).finally(() => client.close());
+  await client.publish(name, payloads, 2).finally(() => client.close());
 }
 
 async function arrive(payloads: readonly string[]): Promise<void> {
