@@ -10,7 +10,8 @@ import { append, recordsOf, Site } from './snapshot/site.ts';
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 const FAST = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20', 'storage.deleteGraceMs=0'];
 const HOURLY = ['storage.maintenanceIntervalMs=1h', 'storage.manifestIntervalMs=1h'];
-const POLL_OPTIONS = { timeout: 20_000 };
+/** Each poll runs a command in the node's event loop, so a shorter interval starves the node. */
+const POLL_OPTIONS = { timeout: 20_000, interval: 300 };
 const RESTORE = 'restore --data new --old-cluster-is-gone';
 const QUICKLY = { after: 1, keepLocal: 0 };
 
