@@ -8,6 +8,8 @@ const LIMITS: Readonly<Record<Work, number>> = { round: 16, retry: 1, chunk: TAB
 
 /** Limits the concurrent work of a node's tables, and so their memory, however many tables there are. */
 export class Slots {
+  /** The stores in which a table is being repaired. Their other tables keep copying until it is their turn. */
+  readonly repairing: Set<string> = new Set();
   readonly #chunks = new Semaphore(TABLE_CHUNKS_AT_ONCE);
   readonly #byStore = new Map<string, Semaphore>();
   #runningChunks = 0;

@@ -24,6 +24,9 @@ export interface TableSource {
   readonly settings: TableSettings;
 }
 
+/** How long a repair gives way after a request to copy at once. */
+const REPAIR_PAUSE_MS = 10_000;
+
 /** Decides what one table needs next, on the node that writes it. */
 export class TableWriter {
   readonly store: string;
@@ -38,6 +41,7 @@ export class TableWriter {
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
   readonly #steps: Readonly<Record<'round' | 'read' | 'repair' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
+  #repairPausedUntil = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
   #published: Pick<TableHead, 'id' | 'version' | 'isSuperseded'> | undefined;
@@ -95,6 +99,7 @@ export class TableWriter {
 
   /** Starts a copy before it is due, unless a round is running or must back off. Any node may call it. */
   copyNow(source: TableSource): void {
+    this.#repairPausedUntil = this.#context.clock.monotonic() + REPAIR_PAUSE_MS;
     const { round, read } = this.#steps;
     if (this.#running !== undefined || !round.isReady || !read.isReady) return;
     this.#copiedAt = Number.NEGATIVE_INFINITY;
@@ -158,7 +163,13 @@ export class TableWriter {
   }
 
   #isRepairDue({ isStandard }: TableHead): boolean {
-    return !isStandard && this.#steps.repair.isReady && this.#context.format.mayPass();
+    const { slots, format } = this.#context;
+    if (isStandard || slots.repairing.has(this.store) || this.#isRepairPaused()) return false;
+    return this.#steps.repair.isReady && format.mayPass();
+  }
+
+  #isRepairPaused(): boolean {
+    return this.#context.clock.monotonic() < this.#repairPausedUntil;
   }
 
   #isRefreshDue(head: TableHead): boolean {
@@ -223,8 +234,7 @@ export class TableWriter {
     }
     this.#folder = table.folder;
     // the next round copies, also while a failed repair backs off
-    if (this.#isRepairDue(table.row) && (await this.#context.format.pass()))
-      return await this.#steps.repair.run(() => table.change((draft) => repairManifests(this.#context, draft)));
+    if (this.#isRepairDue(table.row) && (await this.#repair(table))) return;
     const openedAt = clock.monotonic();
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
@@ -260,6 +270,21 @@ export class TableWriter {
     }
     if (table.row.location !== table.folder.url) await table.change((draft) => draft.finish('replace'));
     return table;
+  }
+
+  /** @returns false if an older node prevents it */
+  async #repair(table: OpenTable): Promise<boolean> {
+    const context = this.#context;
+    context.slots.repairing.add(this.store);
+    try {
+      if (!(await context.format.pass())) return false;
+      await this.#steps.repair.run(() =>
+        table.change((draft) => repairManifests(context, draft, () => this.#isRepairPaused())),
+      );
+      return true;
+    } finally {
+      context.slots.repairing.delete(this.store);
+    }
   }
 
   async #drop(stored: StoredTable): Promise<void> {

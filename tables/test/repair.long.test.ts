@@ -1,5 +1,5 @@
 /** test/tables/readers/upgraded.test.ts repairs the tables of real releases, and checks them with real readers. */
-import { StorageError } from '@robustmq/core';
+import { StorageError, sleep } from '@robustmq/core';
 import { nodeCodec, readUsedFeatures } from '@robustmq/core/internal';
 import avro from 'avsc';
 import { expect, test } from 'vitest';
@@ -64,6 +64,42 @@ test('new records are copied while the repair fails', async () => {
   await append('t', ['2']);
   await clock.advance(2000);
   expect([store.values('t'), tables.warnings()]).toMatchObject([['0', '1', '2'], [{ code: 'TABLE_FAILING' }]]);
+});
+
+test('a stop during slow repairs copies the new records of all tables, and the next start repairs them', async () => {
+  const { store, clock, create, append, tables, start, stop, removeOlderNode } = await withLegacyTable(0);
+  const topics = ['t', ...Array.from({ length: 17 }, (_, at) => `t${at}`)];
+  for (const topic of topics.slice(1)) await create(topic);
+  for (let commit = 0; commit < 8; commit++) {
+    for (const topic of topics) await append(topic, ['old']);
+    await clock.advance(1000);
+  }
+  await clock.advance(2000);
+  // only the repair reads the lists of past snapshots
+  const pastLists = topics.flatMap((topic) =>
+    store
+      .metadata(topic)
+      .snapshots.slice(0, -1)
+      .map((one) => `${topic}/${store.plan(topic, one).list}`),
+  );
+  store.before = (kind, name) => kind === 'get' && pastLists.includes(name) && sleep({ clock }, 3000);
+  await removeOlderNode();
+  await clock.advance(5000);
+  for (const topic of topics) await append(topic, ['new']);
+  const plan = { timeoutMs: 6000, signal: new AbortController().signal, isCluster: false, isVolatile: () => true };
+  await Promise.all([tables.catchUp(plan), clock.advance(7000)]);
+  await stop(tables);
+  expect(topics.filter((topic) => store.values(topic).at(-1) !== 'new')).toEqual([]);
+
+  store.before = () => {};
+  await start();
+  await clock.advance(5 * GRACE_MS);
+  for (const topic of topics)
+    expect([store.metadata(topic).location, store.values(topic).length, store.unused(topic)]).toEqual([
+      `file:///tables/${topic}`,
+      9,
+      [],
+    ]);
 });
 
 test('a kept table is repaired, without a past snapshot that has lost a file', async () => {

@@ -15,14 +15,21 @@ import { toStandardManifest } from '../iceberg/manifest.ts';
 import { decodeManifestList, encodeManifestList, type Manifest } from '../iceberg/manifest-list.ts';
 import type { Snapshot, TableRow } from '../table-row.ts';
 
-/** @returns the row to commit */
-export async function repairManifests(context: TableContext, draft: Draft): Promise<TableRow> {
+/** @returns the row to commit, or undefined if it was interrupted */
+export async function repairManifests(
+  context: TableContext,
+  draft: Draft,
+  isInterrupted: () => boolean,
+): Promise<TableRow | undefined> {
   const { base, folder } = draft;
   const history = await readHistory(context.histories, folder, base);
   const copier = new SnapshotCopier(draft);
   const all: Snapshot[] = [];
   try {
-    for (const snapshot of history.snapshots.toReversed()) all.unshift(await copier.copy(snapshot));
+    for (const snapshot of history.snapshots.toReversed()) {
+      if (isInterrupted()) return undefined;
+      all.unshift(await copier.copy(snapshot));
+    }
   } catch (error) {
     // a past snapshot that has lost a file expires, so that the later ones can be repaired
     if (all.length === 0 || !(error instanceof RobustError && error.code === 'TABLE_DAMAGED')) throw error;
