@@ -20,7 +20,7 @@ const requestedSeed = process.env.ROBUSTMQ_SEED || undefined;
 const deadlineMs = options.minutes * 60_000;
 const results: StepResult[] = [];
 // exiting kills the running steps
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(INCOMPLETE));
 
 if (options.status) process.exit(printOwed() ? INCOMPLETE : 0);
 console.log(`The output of each step is in ${LOGS}/`);
@@ -60,10 +60,11 @@ async function runOwed(): Promise<void> {
 
   const rank = (step: Step): number => (step === FIRST ? 0 : owed.get(step) === 'failed' ? 1 : 2);
   const queue = [...owed.keys()].sort((a, b) => rank(a) - rank(b));
-  // The shortest step starts even if it seems too long, because this machine may be faster than the measured one.
+  // The build always starts, because others use it. So does the shortest step: this may be a faster machine.
   const [shortest] = queue.toSorted((a, b) => secondsOf(a) - secondsOf(b));
   await schedule(queue, jobs, async (step) => {
-    if (performance.now() + (step === shortest ? 0 : secondsOf(step) * 1000) < deadlineMs) await runAndSave(step, seed);
+    const neededMs = step === FIRST || step === shortest ? 0 : secondsOf(step) * 1000;
+    if (performance.now() + neededMs < deadlineMs) await runAndSave(step, seed);
   });
   if (owedAmong([FIRST, ...ALL], requestedSeed).size === 0) forgetSeed();
 }
