@@ -23,7 +23,7 @@ else process.exitCode = list(first);
 
 async function run(part: Omit<Part, 'what'>, flags: readonly string[]): Promise<number> {
   // A step of tools/ci.ts has installed what it needs, which may be less than the whole suite does.
-  if (process.env.ROBUST_INSTALLED !== first) install(...(part.needs ?? []));
+  if (process.env.ROBUST_TEST_INSTALLED !== first) install(...(part.needs ?? []));
   const env = { ...process.env, PATH: `${join(ROOT, 'node_modules/.bin')}${delimiter}${process.env.PATH}` };
   const child = spawn('sh', ['-c', `${part.run} "$@"`, 'sh', ...flags], { cwd: ROOT, env, stdio: 'inherit' });
   const [code] = await once(child, 'close');

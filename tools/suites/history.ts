@@ -19,7 +19,7 @@ export interface LastRun {
 
 const FOLDER = join(ROOT, '.cache/test-all');
 /** The variables that change what a suite tests, such as KAFKA=apache. */
-const SETTINGS = /^(ROBUST(?!MQ_SEED$|_INSTALL|_CACHE$).*|KAFKA|MQTT|AMQP|ROCKETMQ|SEEDS?|NODE_OPTIONS)$/;
+const SETTINGS = /^(ROBUST(?!MQ_SEED$|_INSTALL$|_CACHE$).*|KAFKA|MQTT|AMQP|ROCKETMQ|SEEDS?|NODE_OPTIONS)$/;
 
 export function lastRunOf(step: Step): LastRun | undefined {
   return read<LastRun>(nameOf(step));

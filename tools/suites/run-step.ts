@@ -63,7 +63,7 @@ export async function runStep(step: Step, deadlineMs: number): Promise<StepResul
     ? ['--reporter=default', '--reporter=json', `--outputFile.json=${reportFile}`]
     : [];
   const command = ['npm', 'test', '--silent', '--', step.suite, ...filesOf(step), ...(step.flags ?? []), ...reporters];
-  const env = { ...step.env, ROBUST_INSTALLED: step.suite, ROBUST_TEST_TIMES: fileTimesFile };
+  const env = { ...step.env, ROBUST_TEST_INSTALLED: step.suite, ROBUST_TEST_TIMES: fileTimesFile };
   const began = performance.now();
   const exitCode =
     installCode || (await execute(['bash', '-c', TIMED, timesFile, ...command], log, step.minutes, deadlineMs, env));
