@@ -1,4 +1,4 @@
-/** Files of other projects that some tests compare with. They are not in the repository; without them, those tests skip. */
+/** Files of other projects that some tests compare with. Without them, those tests skip. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 

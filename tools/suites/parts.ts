@@ -5,8 +5,8 @@ export interface Part {
   /** What to install first: see install.ts. */
   readonly needs?: readonly string[];
   /**
-   * The folders that the suite depends on, with their test fixtures; `docs` stands for all Markdown files. A step may add
-   * more. Without this, it depends on every file. inputs.ts has the rules.
+   * The folders that the suite depends on, with their test fixtures; `docs` stands for all Markdown files. A step may
+   * add more. Without this, it depends on every file. inputs.ts has the rules.
    */
   readonly inputs?: readonly string[];
   /** A shell command, run with `node_modules/.bin` on the PATH. */

@@ -13,8 +13,8 @@ export async function amqp(runner: FaultRunner): Promise<ClusterLoad> {
   return {
     counts: () => load.counts,
     async before(id) {
-      // A node that was down owns no shards, so give it the work queue. The other queues go to other nodes, so that dead
-      // letters cross nodes.
+      // A node that was down owns no shards, so give it the work queue. The other queues go to other nodes, so that
+      // dead letters cross nodes.
       for (const [at, topic] of Object.values(AMQP_QUEUES).entries())
         await runner.move(topic, 0, ((id + at - 1) % 3) + 1);
       await progress('all three');

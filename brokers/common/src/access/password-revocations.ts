@@ -30,7 +30,7 @@ export class PasswordRevocations {
     return true;
   }
 
-  /** For a login that proves its password without sending it. Tries likely references, once for each stored password. */
+  /** For a login that proves its password without sending it. Tries likely references, once for each row. */
   async revokeIfGuessed(user: string, row: UserRow): Promise<boolean> {
     const guess = this.#guesses.get(row) ?? findPassword(row, likelyReferences(user));
     this.#guesses.set(row, guess);
@@ -52,7 +52,7 @@ function likelyReferences(user: string): string[] {
   return prefixes.map((prefix) => `\${${prefix}PASSWORD}`);
 }
 
-/** Tries each mechanism, because Kafka's tools may have changed only one. Skips those that have the `intended` password. */
+/** Tries each mechanism, because Kafka's tools may have changed only one. Skips the `intended` password. */
 async function findPassword(row: UserRow, texts: readonly string[], intended?: string): Promise<string | undefined> {
   for (const [mechanism, keys] of Object.entries(row.keys)) {
     if (!isScramMechanism(mechanism) || (intended && (await fits(mechanism, keys, intended)))) continue;

@@ -12,7 +12,7 @@ export interface BacklogOptions {
 
 /** Compares a bridge's positions with the log: how far it is behind, and what retention removed before it was read. */
 export class Backlog {
-  /** Offsets from the oldest unacknowledged message to the end, over all shards, plus the messages held at that time. */
+  /** Offsets from the oldest unacknowledged message to the end, over all shards, plus the held messages. */
   lag = 0;
   /** Whether the position in a shard that is behind or unavailable has not moved since the previous measurement. */
   isStuck = false;
