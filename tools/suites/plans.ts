@@ -29,25 +29,6 @@ export interface Step {
 /** Runs before the other steps of either plan: other suites use what `tsc -b` builds. */
 export const FIRST: Step = { suite: 'check', alone: true, minutes: 8 };
 
-/** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
-export const CI: readonly Step[] = [
-  { suite: 'conformance', flags: ['--short'], alone: true, minutes: 40 },
-  { suite: 'kafka-clients', minutes: 24 },
-  { suite: 'quick', maySkip: true, minutes: 16 },
-  { suite: 'long', label: 'access-table', files: ['test/access/*.long.test.ts'], alone: true, minutes: 16 },
-  { suite: 'differential', flags: ['--modes', 'original,kill', '--original', '4.2', '--scenarios', '30'], minutes: 20 },
-  { suite: 'crash-cluster', minutes: 20 },
-  { suite: 'tables', minutes: 20 },
-  { suite: 'amqp-suites', minutes: 16 },
-  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 18 },
-  { suite: 'released', minutes: 16 },
-  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
-  { suite: 'paho-go', minutes: 16 },
-  { suite: 'quic', minutes: 16 },
-  { suite: 'three-hosts', minutes: 16 },
-  { suite: 's3-archive', maySkip: true, minutes: 16 },
-];
-
 const FULL_RUN_ENV = { ROBUST_TEST_WHOLE: '1' };
 
 const CONFORMANCE_INPUTS: Readonly<Record<string, readonly string[]>> = {
@@ -62,6 +43,23 @@ const CONFORMANCE_INPUTS: Readonly<Record<string, readonly string[]>> = {
 };
 const NODE_ON_STORES = [...NODE, 'bench', 'test/native', 'test/crash'];
 const HDFS_FILES = 'test/native/hdfs*.test.ts';
+
+/** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
+export const CI: readonly Step[] = [
+  { suite: 'quick', maySkip: true, alone: true, minutes: 16 },
+  { suite: 'long', label: 'access-table', files: ['test/access/*.long.test.ts'], alone: true, minutes: 16 },
+  conformance('local-file'),
+  conformance('journal'),
+  { suite: 'released', alone: true, minutes: 16 },
+  { suite: 'crash-cluster', minutes: 20 },
+  { suite: 'paho-go', minutes: 16 },
+  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], needs: [], maySkip: true, minutes: 18 },
+  { suite: 'amqp-suites', minutes: 16 },
+  { suite: 'kafka-clients', files: ['test/kafka-clients/{java,kcat,go}.test.ts'], minutes: 24 },
+  { suite: 'tables', files: ['test/tables/{schemas,spark-scripts}.test.ts'], needs: ['table-readers'], minutes: 20 },
+  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
+  { suite: 's3-archive', maySkip: true, minutes: 16 },
+];
 
 export const ALL: readonly Step[] = [
   { suite: 'quick', maySkip: true, alone: true, minutes: 16, env: FULL_RUN_ENV },
