@@ -1,4 +1,5 @@
 /** What CI and `npm run test:all` run. Steps start in this order. */
+import { LONG_IN_CI, TOO_SLOW_FOR_CI } from './long-in-ci.ts';
 import { LOCAL_ENGINES, NODE, PACKAGES, PRODUCT, STORAGE, SUITES_TEST, UPGRADE_SCRIPTS } from './parts.ts';
 
 export interface Step {
@@ -47,17 +48,18 @@ const HDFS_FILES = 'test/native/hdfs*.test.ts';
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
   { suite: 'quick', maySkip: true, alone: true, minutes: 16 },
+  { suite: 'long', files: LONG_IN_CI, except: TOO_SLOW_FOR_CI, alone: true, minutes: 30 },
   { suite: 'long', label: 'access-table', files: ['test/access/*.long.test.ts'], alone: true, minutes: 16 },
   conformance('local-file'),
   conformance('journal'),
   { suite: 'released', alone: true, minutes: 16 },
-  { suite: 'crash-cluster', minutes: 20 },
+  { suite: 'crash-cluster', alone: true, minutes: 20 },
+  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
   { suite: 'paho-go', minutes: 16 },
   { suite: 'rocketmq-clients', flags: ['-t', '^node-'], needs: [], maySkip: true, minutes: 18 },
   { suite: 'amqp-suites', minutes: 16 },
   { suite: 'kafka-clients', files: ['test/kafka-clients/{java,kcat,go}.test.ts'], minutes: 24 },
   { suite: 'tables', files: ['test/tables/{schemas,spark-scripts}.test.ts'], needs: ['table-readers'], minutes: 20 },
-  { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 16 },
   { suite: 's3-archive', maySkip: true, minutes: 16 },
 ];
 
@@ -94,6 +96,7 @@ export const ALL: readonly Step[] = [
     except: [SUITES_TEST],
   },
   ...Object.keys(CONFORMANCE_INPUTS).map(conformance),
+  { suite: 'crash-cluster', alone: true, minutes: 20 },
   { suite: 'applications', alone: true, minutes: 25 },
   { suite: 'chaos', flags: ['--minutes', '4'], alone: true, minutes: 20 },
   native('s3', ['engines/s3/test/native/*.test.ts'], PACKAGES.s3, ['s3-servers']),
@@ -120,7 +123,6 @@ export const ALL: readonly Step[] = [
   { suite: 'amqp-fuzz', minutes: 15 },
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 40 },
   { suite: 'sim', label: 'sim-mutants', flags: ['--mutants', '--from', '1'], minutes: 90 },
-  { suite: 'crash-cluster', minutes: 20 },
   { suite: 'tables-spark', minutes: 25 },
   { suite: 'table-readers', minutes: 25 },
   ...UPGRADE_SCRIPTS.map((name) => ({ suite: 'upgrade', label: `upgrade-${name}`, flags: [name], minutes: 20 })),
