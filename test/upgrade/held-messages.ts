@@ -19,6 +19,7 @@ const sets = [bridgesSetting([{ name: 'hub', address: hub.address, topics: [{ pa
 const data = await mkdtemp(join(tmpdir(), 'robust-held-'));
 let server = new ServerProcess({ data, sets });
 try {
+  await server.ready();
   await publish(MESSAGES);
   await until('the messages to be held', async () => {
     const [bridge] = await bridgesAt(server.ports.admin);
@@ -28,6 +29,7 @@ try {
 
   answer = 0;
   server = new ServerProcess({ data, sets, bin });
+  await server.ready();
   await publish(['new']);
   await arrive(['new']);
   const admin = `http://127.0.0.1:${server.ports.admin}`;
@@ -49,7 +51,6 @@ try {
 }
 
 async function publish(payloads: readonly string[], name = 'a/b'): Promise<void> {
-  await server.ready();
   const client = await Watcher.open(server.ports.mqtt);
   await client.publish(name, payloads, 2).finally(() => client.close());
 }
