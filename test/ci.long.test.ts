@@ -74,6 +74,16 @@ describe('test:all', () => {
     expect(run(['year']).ran).toEqual(['year']);
   });
 
+  test('records the times of passed steps on request', () => {
+    const { run, copy } = checkout();
+    const ON_year = `echo '["package.json",[2,1]]' >"$ROBUST_TEST_TIMES"`;
+    run(['--times', 'year', 'fsync'], { ON_year, ON_fsync: 'exit 1' });
+    const { all, files } = JSON.parse(readFileSync(join(copy, 'tools/suites/times.json'), 'utf8'));
+    expect(all.year).not.toEqual([600, 600]);
+    expect([all.fsync, files]).toEqual([[10, 10], { 'package.json': [2, 1] }]);
+    expect(run(['year']).ran).toEqual([]);
+  });
+
   test('does not shorten CI', () => {
     const { run } = checkout();
     for (const flags of [[], ['--short'], ['--short']]) expect(run([...flags, 'check']).ran).toEqual(['check']);
@@ -96,7 +106,7 @@ function checkout() {
   };
   write('bin/npm', '#!/bin/sh\necho $4 $ROBUSTMQ_SEED >>.cache/ran; eval "$(printenv ON_$4)"');
   for (const name of ['commands', 'raft-core']) write(`tools/install/${name}.sh`, '#!/bin/sh\n$ON_INSTALL');
-  write('tools/suites/times.json', '{ "all": { "year": [600, 600], "fsync": [10, 10] } }');
+  write('tools/suites/times.json', '{ "all": { "year": [600, 600], "fsync": [10, 10] }, "files": {} }');
   spawnSync('git', ['init'], { cwd: copy });
   const run = (words: readonly string[], env = {}) => {
     write('.cache/ran', '');
@@ -108,5 +118,5 @@ function checkout() {
     const log = readFileSync(join(copy, '.cache/ran'), 'utf8');
     return { ...result, ran: log.match(/^\S+/gm) ?? [], seed: / (\d+)/.exec(log)?.[1] };
   };
-  return { run, write };
+  return { run, write, copy };
 }

@@ -35,11 +35,6 @@ for (const line of missingReferences()) console.log(line);
 const total = (key: 'passed' | 'failed' | 'cpuSeconds'): number => sum(results.map((result) => result[key]));
 console.log(`\nFinished in ${minutes(process.uptime())}, with ${minutes(total('cpuSeconds'))} of CPU time.`);
 console.log(`${total('passed')} passed, ${total('failed')} failed`);
-if (options.times)
-  recordTimes(
-    options.short ? 'ci' : 'all',
-    results.filter(({ failed }) => failed === 0),
-  );
 process.exit(failures.length > 0 ? 1 : isIncomplete ? INCOMPLETE : 0);
 
 async function runAll(): Promise<void> {
@@ -90,6 +85,7 @@ async function runAndSave(step: Step, seedOfRun: string): Promise<void> {
 function report(result: StepResult): void {
   results.push(result);
   const { name, passed, failed, seconds, cpuSeconds, note } = result;
+  if (options.times && failed === 0) recordTimes(options.short ? 'ci' : 'all', result);
   const counts = `${String(passed).padStart(5)} ok ${String(failed).padStart(3)} not ok`;
   const times = `${String(seconds).padStart(5)} s ${String(cpuSeconds).padStart(5)} s CPU`;
   console.log(`${name.padEnd(28)}${counts} ${times}  ${note}`.trimEnd());

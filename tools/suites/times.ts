@@ -15,11 +15,9 @@ export function expectedSeconds(step: Step): number {
   return times.all[nameOf(step)]?.[0] ?? (step.minutes * 60) / 5;
 }
 
-export function recordTimes(plan: 'ci' | 'all', results: readonly StepResult[]): void {
-  for (const { name, seconds, cpuSeconds, fileTimes } of results) {
-    times[plan][name] = [seconds, cpuSeconds];
-    Object.assign(times.files, Object.fromEntries(fileTimes));
-  }
+export function recordTimes(plan: 'ci' | 'all', { name, seconds, cpuSeconds, fileTimes }: StepResult): void {
+  times[plan][name] = [seconds, cpuSeconds];
+  Object.assign(times.files, Object.fromEntries(fileTimes));
   for (const file of Object.keys(times.files)) if (!existsSync(join(ROOT, file))) delete times.files[file];
   const sections = Object.entries(times).map(([section, rows]) => {
     const lines = Object.entries(rows).map(([name, row]) => `    ${JSON.stringify(name)}: [${row.join(', ')}]`);

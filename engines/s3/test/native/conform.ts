@@ -27,7 +27,7 @@ export function runConformanceOn(
     describe,
     it,
     engine,
-    // CI runs the long checks once per engine: with the default client, against a server process
+    // test:all runs the long checks once per engine: with the default client, against a server process
     quick: QUICK === 'all' || (QUICK === 'again' && isCoveredElsewhere),
     service: () => (server ??= started()),
     settings: ({ host, port, world }) => ({
