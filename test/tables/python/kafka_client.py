@@ -73,6 +73,8 @@ def producer_for(brokers, codec, is_transactional):
         "socket.timeout.ms": 3000,
         "socket.connection.setup.timeout.ms": 3000,
         "topic.metadata.refresh.interval.ms": 1000,
+        # otherwise that refresh creates a topic again that a test has just deleted
+        "allow.auto.create.topics": False,
         "metadata.max.age.ms": 300_000,
         "reconnect.backoff.max.ms": 500,
     }
