@@ -124,7 +124,7 @@ export const ALL: readonly Step[] = [
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 40 },
   { suite: 'sim', label: 'sim-mutants', flags: ['--mutants', '--from', '1'], minutes: 90 },
   { suite: 'tables-spark', minutes: 25 },
-  { suite: 'table-readers', minutes: 25 },
+  { suite: 'table-readers', minutes: 40 },
   ...UPGRADE_SCRIPTS.map((name) => ({ suite: 'upgrade', label: `upgrade-${name}`, flags: [name], minutes: 20 })),
   {
     suite: 'upgrade',
