@@ -234,7 +234,7 @@ export class TableWriter {
     }
     this.#folder = table.folder;
     // the next round copies, also while a failed repair backs off
-    if (this.#isRepairDue(table.row) && (await this.#repair(table))) return;
+    if (this.#isRepairDue(table.row) && (await this.#repair(table, source))) return;
     const openedAt = clock.monotonic();
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
@@ -273,18 +273,28 @@ export class TableWriter {
   }
 
   /** @returns false if an older node prevents it */
-  async #repair(table: OpenTable): Promise<boolean> {
+  async #repair(table: OpenTable, source: TableSource | undefined): Promise<boolean> {
     const context = this.#context;
     context.slots.repairing.add(this.store);
     try {
       if (!(await context.format.pass())) return false;
       await this.#steps.repair.run(() =>
-        table.change((draft) => repairManifests(context, draft, () => this.#isRepairPaused())),
+        repairManifests(context, table, {
+          copy: () => this.#copyIfDue(table, source),
+          isInterrupted: () => this.#isRepairPaused(),
+        }),
       );
       return true;
     } finally {
       context.slots.repairing.delete(this.store);
     }
+  }
+
+  async #copyIfDue(table: OpenTable, source: TableSource | undefined): Promise<void> {
+    if (source === undefined || !this.#isNewCopyDue(source)) return;
+    const startedAt = this.#context.clock.monotonic();
+    const ends = await readLogEnds(this.#context, source.topic);
+    await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
   }
 
   async #drop(stored: StoredTable): Promise<void> {

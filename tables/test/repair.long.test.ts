@@ -66,6 +66,25 @@ test('new records are copied while the repair fails', async () => {
   expect([store.values('t'), tables.warnings()]).toMatchObject([['0', '1', '2'], [{ code: 'TABLE_FAILING' }]]);
 });
 
+test('new records are copied on time during a slow repair, which still completes', async () => {
+  const { store, clock, append, removeOlderNode } = await withLegacyTable(25);
+  const { snapshots } = store.metadata('t');
+  const pastLists = snapshots.slice(0, -1).map((one) => `t/${store.plan('t', one).list}`);
+  store.before = (kind, name) => kind === 'get' && pastLists.includes(name) && sleep({ clock }, 1000);
+  await removeOlderNode();
+  for (let commit = 25; commit < 40; commit++) {
+    await append('t', [`${commit}`]);
+    await clock.advance(3000);
+    expect(store.values('t').length).toBe(commit + 1);
+  }
+  expect(store.metadata('t').location).toBe('file:///tables/t');
+  for (let step = 0; step < 8; step++) {
+    await readSnapshots(store);
+    await clock.advance(GRACE_MS / 2);
+  }
+  expect([store.values('t').length, store.unused('t')]).toEqual([40, []]);
+});
+
 test('a stop during slow repairs copies the new records of all tables, and the next start repairs them', async () => {
   const { store, clock, create, append, tables, start, stop, removeOlderNode } = await withLegacyTable(0);
   const topics = ['t', ...Array.from({ length: 17 }, (_, at) => `t${at}`)];
