@@ -66,6 +66,15 @@ describe('test:all', () => {
     expect(run(['--minutes', '2', 'year', 'fsync'])).toMatchObject({ status: 0, ran: ['year'] });
   });
 
+  test('says that a step needs more than --minutes, and lets it clean up', () => {
+    const { run } = checkout();
+    const ON_fsync = 'trap "echo cleaned >>.cache/ran; exit" TERM; sleep 600 & wait';
+    expect(run(['--minutes', '0.05', 'fsync'], { ON_fsync })).toMatchObject({
+      ran: ['fsync', 'cleaned'],
+      stdout: expect.stringContaining('No step finished within 0.05 minutes. Raise --minutes.'),
+    });
+  });
+
   test('still owes a step whose input changed while it ran, even if the change is undone', () => {
     const { run, write } = checkout();
     write('core/a.ts', '');

@@ -61,6 +61,8 @@ async function runOwed(): Promise<void> {
     const neededMs = step === FIRST || step === shortest ? 0 : secondsOf(step) * 1000;
     if (performance.now() + neededMs < deadlineMs) await runAndSave(step, seed);
   });
+  if (queue.length > 0 && results.length === 0)
+    console.log(`No step finished within ${options.minutes} minutes. Raise --minutes.`);
   if (owedAmong([FIRST, ...ALL], requestedSeed).size === 0) forgetSeed();
 }
 

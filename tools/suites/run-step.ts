@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { installCommand } from '../install/install.ts';
 import { filesOf, ROOT } from './inputs.ts';
 import { SUITES } from './parts.ts';
@@ -25,6 +26,7 @@ export interface StepResult extends Tally {
 export const LOGS = '.cache/logs';
 
 const INSTALL_MINUTES = 40;
+const CLEAN_UP_MS = 3000;
 /** In place of an exit code. */
 const STOPPED = -1;
 /** A bash script that runs a command, and writes its CPU time to the file `$0`. */
@@ -35,7 +37,9 @@ const groups = new Set<number>();
 /** The exit code of each step's installers. */
 const installs = new Map<Step, Promise<number>>();
 
-process.on('exit', () => groups.forEach(killGroup));
+process.on('exit', () => {
+  for (const group of groups) signalGroup(group, 'SIGKILL');
+});
 
 /** Installers share caches, so they run one at a time. If one fails, {@link runStep} reports the step as failed. */
 export async function installStep(step: Step, deadlineMs: number): Promise<number> {
@@ -122,8 +126,8 @@ async function execute(
     ([code]) => code ?? 1,
     () => (limitMs === remainingMs ? STOPPED : TIMED_OUT),
   );
-  // also kills any servers that a failed suite left running
-  killGroup(group);
+  // also ends any servers that a failed suite left running
+  await endGroup(group);
   return exitCode;
 }
 
@@ -132,11 +136,20 @@ function sumOfTimes(text: string): number {
   return [...text.matchAll(/(\d+)m(\d+)/g)].reduce((sum, [, min, s]) => sum + 60 * Number(min) + Number(s), 0);
 }
 
-function killGroup(group: number): void {
+/** SIGTERM comes first, so that suites can remove their files and network namespaces. */
+async function endGroup(group: number): Promise<void> {
+  const until = performance.now() + CLEAN_UP_MS;
+  signalGroup(group, 'SIGTERM');
+  while (signalGroup(group, 0) && performance.now() < until) await sleep(50);
+  signalGroup(group, 'SIGKILL');
   groups.delete(group);
+}
+
+/** @returns false if the group has no processes left */
+function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
   try {
-    process.kill(-group, 'SIGKILL');
+    return process.kill(-group, signal);
   } catch {
-    // the group has no processes left
+    return false;
   }
 }
