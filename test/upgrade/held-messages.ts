@@ -33,7 +33,14 @@ try {
   await publish(['new']);
   await arrive(['new']);
   const admin = `http://127.0.0.1:${server.ports.admin}`;
-  await promisify(execFile)(bin, ['dead', 'retry', '.bridge-dead..held.hub', '--all', '--admin', admin]);
+  await promisify(execFile)(bin, [
+    'dead',
+    'retry',
+    '.bridge-dead.held-messages-that-the-other-broker-has-refused-as-not-authorized.hub',
+    '--all',
+    '--admin',
+    admin,
+  ]);
   await arrive(MESSAGES);
   // a message of a held name that 0.1.1 leaves in flight would be sent again
   await publish(['marker'], 'other/name');

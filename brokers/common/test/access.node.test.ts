@@ -180,18 +180,18 @@ describe('rules', () => {
   const topic = (name) => ({ type: 'topic', name });
   const mqtt = (name, ...topics) => ({ type: 'mqtt-topic', name, topics: () => topics });
 
-  test.each([...ALL_INTERNAL_TOPICS, '.bridge-dead..held.hub'])(
-    '%s is read only by admins, or by a rule with its exact name',
-    (name) => {
-      const reads = (role, ...rules) => new RuleBook(rules).decide(alice, role, 'read', topic(name)).allowed;
-      expect([reads('read'), reads('write'), reads('write', rule({}), rule({ name: '__*' }))]).toEqual([
-        false,
-        false,
-        false,
-      ]);
-      expect([reads('admin'), reads('none', rule({}), rule({ name }))]).toEqual([true, true]);
-    },
-  );
+  test.each([
+    ...ALL_INTERNAL_TOPICS,
+    '.bridge-dead.held-messages-that-the-other-broker-has-refused-as-not-authorized.hub',
+  ])('%s is read only by admins, or by a rule with its exact name', (name) => {
+    const reads = (role, ...rules) => new RuleBook(rules).decide(alice, role, 'read', topic(name)).allowed;
+    expect([reads('read'), reads('write'), reads('write', rule({}), rule({ name: '__*' }))]).toEqual([
+      false,
+      false,
+      false,
+    ]);
+    expect([reads('admin'), reads('none', rule({}), rule({ name }))]).toEqual([true, true]);
+  });
 
   test.each([
     ['a name', [rule({ name: 'orders' })], 'read', topic('orders'), true],

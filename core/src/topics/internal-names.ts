@@ -16,8 +16,11 @@ export const PRESENCE_TOPIC: InternalTopic = '__robust.mqtt.presence' as Interna
 
 export const ALL_INTERNAL_TOPICS: readonly InternalTopic[] = [...INTERNAL_TOPICS, PRESENCE_TOPIC];
 
-/** Release 0.1.1 takes these for dead-letter topics, so it keeps them and hides them from MQTT subscribers. */
-const HELD_PREFIX = '.bridge-dead..held.';
+/**
+ * Release 0.1.1 takes these for dead-letter topics, so it keeps them and hides them from MQTT subscribers. The second
+ * part is longer than a bridge's name can be, so no real dead-letter topic matches.
+ */
+const HELD_PREFIX = '.bridge-dead.held-messages-that-the-other-broker-has-refused-as-not-authorized.';
 
 /** The log of the messages that an MQTT bridge holds. The bridge trims it, and it is deleted with the bridge. */
 export function heldTopicOf(bridge: string): InternalTopic {

@@ -9,7 +9,10 @@ import { bridgeTo, openClient, openHub } from './helpers.ts';
 
 afterEach(closeWorlds);
 
-const [HELD, DEAD] = ['.bridge-dead..held.hub', '.bridge-dead.hub'];
+const [HELD, DEAD] = [
+  '.bridge-dead.held-messages-that-the-other-broker-has-refused-as-not-authorized.hub',
+  '.bridge-dead.hub',
+];
 const DENIED = 0x87;
 const HOUR_MS = 3_600_000;
 const texts = (prefix, count, from = 0) => numbered(count, from).map((n) => prefix + n);
@@ -170,6 +173,21 @@ test.each(['puback', 'disconnect'])('names that each end the connection with a %
   await site.until({ held: 80, lag: 80, dropped: 0 });
 });
 
+test('a permitted name does not wait a whole pause for each other name that ends the connection', async () => {
+  const site = await open({ maxRestartDelayMs: 30_000 }, 1);
+  let permitted = '';
+  site.answer = (text) => {
+    if (text === permitted) return 0;
+    site.hub.send({ cmd: 'puback', messageId: site.hub.packets.at(-1).messageId, reasonCode: DENIED });
+    return 'close';
+  };
+  for (const n of numbered(100)) await site.publish(`a/${n}`, `a${n}`);
+  await site.until({ held: 100 });
+  // three whole pauses would take a minute
+  permitted = 'a3';
+  await expect.poll(() => site.got('a'), { timeout: 30_000 }).toEqual(['a3']);
+});
+
 test('the lag counts a message once when it becomes held', async () => {
   const site = await open({}, 1000);
   site.answer = () => 'ignore';
@@ -178,6 +196,12 @@ test('the lag counts a message once when it becomes held', async () => {
   site.hub.send({ cmd: 'puback', messageId: site.hub.received('publish')[0].messageId, reasonCode: DENIED });
   await site.until({ held: 5 });
   expect(site.info().lag).toBe(5);
+});
+
+test("no bridge's dead-letter topic is taken for a held topic", async () => {
+  const { storage } = await open();
+  const longestName = HELD.slice('.bridge-dead.'.length).slice(0, 64);
+  expect(await storage.createTopic(`.bridge-dead.${longestName}`)).toMatchObject({ internal: false });
 });
 
 test('the held topic is internal, and cannot be given a cleanup that loses messages', async () => {

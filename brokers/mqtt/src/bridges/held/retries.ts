@@ -12,10 +12,14 @@ import type { HeldMessage } from './records.ts';
 const RETRY_MS_PER_NAME = 1;
 /** The pause after a refusal that ended the connection, as a multiple of the first delay. */
 const PAUSE_FACTOR = 20;
+/** With many names the pause is shorter, so that all have their turn in this multiple of the first delay. */
+const ROUND_FACTOR = 60;
 
 export interface RetryEvents {
   send(packet: Publish): void;
   queuesChanged(): void;
+  /** Whether this connection has sent its backlog and exchanged the retained messages. */
+  isCaughtUp(): boolean;
 }
 
 /**
@@ -112,8 +116,10 @@ export class HeldRetries {
     const due = queues.all().filter((queue) => retryAt(queue) <= now);
     if (queues.pausedUntil === undefined) return due;
     const open = due.filter(({ answer }) => answer === 'accepted');
-    if (now < queues.pausedUntil) return open;
-    if (queues.size === 0) queues.pausedUntil = undefined;
+    const factor = Math.min(PAUSE_FACTOR, Math.max(1, ROUND_FACTOR / queues.size));
+    const savedMs = this.#events.isCaughtUp() ? (PAUSE_FACTOR - factor) * this.#options.retryMs : 0;
+    if (now < queues.pausedUntil - savedMs) return open;
+    queues.pausedUntil = queues.size === 0 ? undefined : Math.min(queues.pausedUntil, now);
     const [next] = due.filter(({ answer }) => answer !== 'accepted').sort((a, b) => retryAt(a) - retryAt(b));
     return next === undefined ? open : [...open, next];
   }
