@@ -66,6 +66,12 @@ test.each([
     ['int32 n = 1; bool old = 2;', 'int32 n = 1; enum E { Z = 0; } E e = 3;'],
     { n: 1, e: 'Z' },
   ],
+  ['a field became repeated', ['int32 n = 1;', 'repeated int32 all = 1;'], { all: [1] }],
+  [
+    'a field that it lacks became repeated',
+    ['int32 n = 1; string tag = 2;', 'int32 n = 1; repeated string tags = 2;'],
+    { n: 1 },
+  ],
   ['a replaced field that it lacks', ['int32 n = 1; bool a = 2;', 'int32 n = 1; string b = 2;'], { n: 1 }],
 ])('a Protobuf value is decoded after %s', async (_, versions, data, row = data) => {
   expect(await readings('PROTOBUF', versions.map(proto), [8, 1])).toMatchObject([[data], [row]]);
@@ -76,6 +82,7 @@ test.each([
   ['a symbol that was removed and reused', 'PROTOBUF', ['A = 1;', '', 'B = 1;'].map(withEnum).map(proto), [8, 1]],
   ['another enum', 'PROTOBUF', [withEnum('A = 1;'), 'enum F { X = 0; Y = 1; } F f = 1;'].map(proto), [8, 1]],
   ['a number that was removed and reused', 'PROTOBUF', ['int32 a = 1;', '', 'int32 b = 1;'].map(proto), [8, 5]],
+  ['a repeated field with two items', 'PROTOBUF', ['int32 a = 1;', 'repeated int32 b = 1;'].map(proto), [8, 5, 8, 6]],
   ['a new name and type', 'PROTOBUF', ['int32 a = 1;', 'sint32 b = 1;'].map(proto), [8, 5]],
   [
     'a number that became an enum',

@@ -37,7 +37,12 @@ function isSameRecord(a: Fields, b: Fields, how: Comparison, ofMap: Enums | unde
     const other = b.get(nameInB(name));
     if (other === undefined) continue;
     const enums = a instanceof DecodedRecord ? () => enumsOf(a, name, b, nameInB(name)) : ofMap;
-    if (!isSameReading(member, other, how, enums)) return false;
+    const isUnset =
+      how.isProtobuf &&
+      Array.isArray(member) !== Array.isArray(other) &&
+      isDefault(a, name) &&
+      isDefault(b, nameInB(name));
+    if (!isUnset && !isSameReading(member, other, how, enums)) return false;
     shared++;
   }
   if (!how.isProtobuf) return shared === a.size && shared === b.size;
@@ -107,6 +112,8 @@ function isDefault(fields: Fields, name: string): boolean {
 function isPromotion(from: DecodedValue, to: DecodedValue, how: Comparison): boolean {
   if (typeof from === 'number' && typeof to === 'bigint') return Number.isInteger(from) && BigInt(from) === to;
   if (typeof from === 'string' && to instanceof Uint8Array) return Buffer.from(from).equals(to);
+  // a Protobuf field that has become repeated
+  if (how.isProtobuf && Array.isArray(to)) return to.length === 1 && isDeepStrictEqual(from, to[0]);
   // a number of an enum that only one version has a symbol for
   if (how.isProtobuf) return typeof from === 'number' && typeof to === 'string';
   // an Avro union names its branch once it has several
