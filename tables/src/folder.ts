@@ -30,11 +30,16 @@ const MAX_FILE_BYTES = 2 ** 30;
 const MAX_PREFIX_LENGTH = 200;
 const REQUESTS_AT_ONCE = 4;
 
+/** Ends work that has given way to a copy. The sweep deletes its files. */
+export class Interruption extends Error {}
+
 export class TableFolder {
   readonly name: string;
   readonly url: string;
   /** How many files this object has stored. */
   puts = 0;
+  /** Makes all further requests of this object throw an {@link Interruption}. */
+  isInterrupted = false;
   readonly #store: TableStore;
   readonly #mark: string;
   readonly #signal: AbortSignal;
@@ -119,6 +124,7 @@ export class TableFolder {
 
   #pathOf(path: string): string {
     this.#signal.throwIfAborted();
+    if (this.isInterrupted) throw new Interruption();
     return `${this.name}/${path}`;
   }
 }

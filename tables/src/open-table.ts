@@ -41,13 +41,11 @@ export class OpenTable {
   }
 
   /** Commits the row that `write` returns. */
-  async change(write: (draft: Draft) => Promise<TableRow | undefined>): Promise<void> {
+  async change(write: (draft: Draft) => Promise<TableRow>): Promise<void> {
     const draft = await Draft.open(this.#context, this.folder, this.row);
     let row: TableRow | undefined;
     try {
       row = await write(draft);
-      // abandoned for more urgent work, so its files are left to the sweep
-      if (row === undefined) return;
       this.#stored = await this.#context.rows.write(row, this.#stored.revision);
     } catch (error) {
       // otherwise retries could fill the store before the next sweep; if this fails too, the sweep deletes the files

@@ -1,6 +1,7 @@
 import { isStorageError, messageWithHint, RobustError } from '@robustmq/core';
 import { Backoff, errorMessage } from '@robustmq/core/internal';
 import type { TableContext } from './context.ts';
+import { Interruption } from './folder.ts';
 
 const FIRST_DELAY_MS = 1000;
 /** The first failures are not reported, since every failover causes some. */
@@ -54,7 +55,7 @@ export class RetriedStep {
       return;
     }
     // a conflict means that another node has changed the table, and the next round starts from its row
-    if (signal.aborted || isStorageError(error, 'META_GUARD_FAILED')) return;
+    if (signal.aborted || error instanceof Interruption || isStorageError(error, 'META_GUARD_FAILED')) return;
     logger.debug({ err: error }, 'a step of a table failed');
     counters.failures.value++;
     const now = clock.monotonic();

@@ -24,8 +24,8 @@ export interface TableSource {
   readonly settings: TableSettings;
 }
 
-/** How long a repair gives way after a request to copy at once. */
-const REPAIR_PAUSE_MS = 10_000;
+/** How long upkeep gives way after a request to copy at once. */
+const UPKEEP_PAUSE_MS = 10_000;
 
 /** Decides what one table needs next, on the node that writes it. */
 export class TableWriter {
@@ -41,11 +41,13 @@ export class TableWriter {
   /** Each step fails and backs off on its own, so that failed upkeep never stops new records. */
   readonly #steps: Readonly<Record<'round' | 'read' | 'repair' | 'tidy' | 'refresh' | 'sweep', RetriedStep>>;
   #copiedAt = Number.NEGATIVE_INFINITY;
-  #repairPausedUntil = Number.NEGATIVE_INFINITY;
+  #upkeepPausedUntil = Number.NEGATIVE_INFINITY;
   #copiedEnds: LogEnds | undefined;
   /** The table and version that the store's hint is known to name. */
   #published: Pick<TableHead, 'id' | 'version' | 'isSuperseded'> | undefined;
   #folder: TableFolder | undefined;
+  /** Set while the round does work that can give way to a copy. */
+  #upkeepFolder: TableFolder | undefined;
   #sweptList: string | undefined;
   #running: Promise<void> | undefined;
   #sweeping: Promise<void> | undefined;
@@ -97,9 +99,10 @@ export class TableWriter {
     });
   }
 
-  /** Starts a copy before it is due, unless a round is running or must back off. Any node may call it. */
+  /** Interrupts upkeep, and starts a copy unless a round is running or must back off. Any node may call it. */
   copyNow(source: TableSource): void {
-    this.#repairPausedUntil = this.#context.clock.monotonic() + REPAIR_PAUSE_MS;
+    this.#upkeepPausedUntil = this.#context.clock.monotonic() + UPKEEP_PAUSE_MS;
+    if (this.#upkeepFolder !== undefined) this.#upkeepFolder.isInterrupted = true;
     const { round, read } = this.#steps;
     if (this.#running !== undefined || !round.isReady || !read.isReady) return;
     this.#copiedAt = Number.NEGATIVE_INFINITY;
@@ -164,20 +167,20 @@ export class TableWriter {
 
   #isRepairDue({ isStandard }: TableHead): boolean {
     const { slots, format } = this.#context;
-    if (isStandard || slots.repairing.has(this.store) || this.#isRepairPaused()) return false;
+    if (isStandard || slots.repairing.has(this.store) || this.#isUpkeepPaused()) return false;
     return this.#steps.repair.isReady && format.mayPass();
   }
 
-  #isRepairPaused(): boolean {
-    return this.#context.clock.monotonic() < this.#repairPausedUntil;
+  #isUpkeepPaused(): boolean {
+    return this.#context.clock.monotonic() < this.#upkeepPausedUntil;
   }
 
   #isRefreshDue(head: TableHead): boolean {
-    return this.#steps.refresh.isReady && mayNeedRefresh(head);
+    return this.#steps.refresh.isReady && !this.#isUpkeepPaused() && mayNeedRefresh(head);
   }
 
   #isTidyDue(head: TableHead, source: TableSource): boolean {
-    return this.#steps.tidy.isReady && this.#needsTidying(head, source);
+    return this.#steps.tidy.isReady && !this.#isUpkeepPaused() && this.#needsTidying(head, source);
   }
 
   #needsTidying(head: TableHead, source: TableSource): boolean {
@@ -239,12 +242,11 @@ export class TableWriter {
     if (source !== undefined && mustCopy)
       await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
     await this.#expire(table);
-    const { id, version, isSuperseded } = table.row;
-    this.#published = { id, version, isSuperseded };
+    this.#notePublished(table);
     if (source !== undefined && this.#isTidyDue(table.row, source))
-      await this.#steps.tidy.run(() => this.#tidy(table, source, clock.monotonic() - openedAt));
+      await this.#runUpkeep('tidy', table, () => this.#tidy(table, source, clock.monotonic() - openedAt));
     if (this.#isRefreshDue(table.row))
-      await this.#steps.refresh.run(() => table.change((draft) => refreshEntries(this.#context, draft)));
+      await this.#runUpkeep('refresh', table, () => table.change((draft) => refreshEntries(this.#context, draft)));
   }
 
   /** Undefined if the table does not exist any more. */
@@ -278,23 +280,33 @@ export class TableWriter {
     context.slots.repairing.add(this.store);
     try {
       if (!(await context.format.pass())) return false;
-      await this.#steps.repair.run(() =>
-        repairManifests(context, table, {
-          copy: () => this.#copyIfDue(table, source),
-          isInterrupted: () => this.#isRepairPaused(),
-        }),
-      );
+      this.#notePublished(table);
+      let [endedAt, tookMs] = [0, 0];
+      const copyRecords = async (): Promise<void> => {
+        const startedAt = context.clock.monotonic();
+        // each commit adds a snapshot to repair, so commits get only a third of the time
+        if (source === undefined || !this.#isNewCopyDue(source) || startedAt < endedAt + 2 * tookMs) return;
+        const ends = await readLogEnds(context, source.topic);
+        await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
+        this.#notePublished(table);
+        endedAt = context.clock.monotonic();
+        tookMs = endedAt - startedAt;
+      };
+      await this.#runUpkeep('repair', table, () => repairManifests(context, table, copyRecords));
       return true;
     } finally {
       context.slots.repairing.delete(this.store);
     }
   }
 
-  async #copyIfDue(table: OpenTable, source: TableSource | undefined): Promise<void> {
-    if (source === undefined || !this.#isNewCopyDue(source)) return;
-    const startedAt = this.#context.clock.monotonic();
-    const ends = await readLogEnds(this.#context, source.topic);
-    await this.#copy(table, { topic: source.topic, ends, firstKeptDay: this.#firstKeptDay(source) }, startedAt);
+  async #runUpkeep(step: 'repair' | 'tidy' | 'refresh', table: OpenTable, run: () => Promise<void>): Promise<void> {
+    this.#upkeepFolder = table.folder;
+    await this.#steps[step].run(run);
+    this.#upkeepFolder = undefined;
+  }
+
+  #notePublished({ row: { id, version, isSuperseded } }: OpenTable): void {
+    this.#published = { id, version, isSuperseded };
   }
 
   async #drop(stored: StoredTable): Promise<void> {

@@ -5,6 +5,7 @@ import avro from 'avsc';
 import { expect, test } from 'vitest';
 import { GRACE_MS, openWorld } from './world.ts';
 
+const STOP = { timeoutMs: 6000, signal: new AbortController().signal, isCluster: false, isVolatile: () => true };
 const hang = () => new Promise(() => {});
 const fail = () => Promise.reject(new StorageError('IO_ERROR', 'the store is down'));
 
@@ -85,6 +86,44 @@ test('new records are copied on time during a slow repair, which still completes
   expect([store.values('t').length, store.unused('t')]).toEqual([40, []]);
 });
 
+test('a repair completes without a long pause if each commit takes longer than its interval', async () => {
+  const { store, clock, append, removeOlderNode } = await withLegacyTable(60);
+  store.before = () => sleep({ clock }, 200);
+  await removeOlderNode();
+  for (let second = 0; store.metadata('t').location === '/tables/t'; second++) {
+    await append('t', ['new']);
+    await clock.advance(1000);
+    expect(store.values('t').length).toBeGreaterThan(60 + second - 15);
+    expect(second).toBeLessThan(200);
+  }
+});
+
+test('a stop does not wait for the repair of a complete table', async () => {
+  const { store, clock, tables, start, stop, removeOlderNode } = await withLegacyTable(25);
+  await stop(tables);
+  await removeOlderNode();
+  store.before = () => sleep({ clock }, 200);
+  const restarted = await start();
+  await clock.advance(4000);
+  expect(await Promise.race([restarted.catchUp(STOP).then(() => 'stopped'), clock.advance(1000)])).toBe('stopped');
+  await stop(restarted);
+});
+
+test('a stop interrupts a slow compaction to copy the new records', async () => {
+  const { store, clock, append, tables, stop } = await withLegacyTable(0);
+  let isCompacting = false;
+  store.before = (kind, name) => {
+    if (kind !== 'get' || !name.endsWith('-counted.avro')) return;
+    isCompacting = true;
+    return sleep({ clock }, 3000);
+  };
+  while (!isCompacting) await append('t', ['old']).then(() => clock.advance(1000));
+  await append('t', ['new']);
+  await Promise.all([tables.catchUp(STOP), clock.advance(7000)]);
+  expect(store.values('t').at(-1)).toBe('new');
+  await stop(tables);
+});
+
 test('a stop during slow repairs copies the new records of all tables, and the next start repairs them', async () => {
   const { store, clock, create, append, tables, start, stop, removeOlderNode } = await withLegacyTable(0);
   const topics = ['t', ...Array.from({ length: 17 }, (_, at) => `t${at}`)];
@@ -105,8 +144,7 @@ test('a stop during slow repairs copies the new records of all tables, and the n
   await removeOlderNode();
   await clock.advance(5000);
   for (const topic of topics) await append(topic, ['new']);
-  const plan = { timeoutMs: 6000, signal: new AbortController().signal, isCluster: false, isVolatile: () => true };
-  await Promise.all([tables.catchUp(plan), clock.advance(7000)]);
+  await Promise.all([tables.catchUp(STOP), clock.advance(7000)]);
   await stop(tables);
   expect(topics.filter((topic) => store.values(topic).at(-1) !== 'new')).toEqual([]);
 

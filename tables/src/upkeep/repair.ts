@@ -16,14 +16,12 @@ import { decodeManifestList, encodeManifestList, type Manifest } from '../iceber
 import type { OpenTable } from '../open-table.ts';
 import type { Snapshot, TableRow } from '../table-row.ts';
 
-/** The work that a repair must not hold up. */
-export interface UrgentWork {
-  /** Commits new records to the table, if that is due. */
-  copy(): Promise<void>;
-  isInterrupted(): boolean;
-}
-
-export async function repairManifests(context: TableContext, table: OpenTable, urgent: UrgentWork): Promise<void> {
+/** @param copyRecords commits new records to the table, if that is due */
+export async function repairManifests(
+  context: TableContext,
+  table: OpenTable,
+  copyRecords: () => Promise<void>,
+): Promise<void> {
   const copies = await Draft.open(context, table.folder, table.row);
   const copier = new SnapshotCopier(copies);
   const discard = async (error: unknown): Promise<never> => {
@@ -32,8 +30,8 @@ export async function repairManifests(context: TableContext, table: OpenTable, u
   };
   // without a horizon there is only one snapshot, and a commit would set the horizon to the copies' version
   if (table.row.horizon !== undefined)
-    await copyAhead(context, table, copier, urgent).catch((error) => isDamage(error) || discard(error));
-  await table.change((draft) => repairedRow(context, draft, copier, urgent).catch(discard));
+    await copyAhead(context, table, copier, copyRecords).catch((error) => isDamage(error) || discard(error));
+  await table.change((draft) => repairedRow(context, draft, copier).catch(discard));
 }
 
 /** Copies snapshots between the table's commits, for as long as it gains on them. */
@@ -41,7 +39,7 @@ async function copyAhead(
   context: TableContext,
   table: OpenTable,
   copier: SnapshotCopier,
-  urgent: UrgentWork,
+  copyRecords: () => Promise<void>,
 ): Promise<void> {
   for (let before = Number.POSITIVE_INFINITY; ; ) {
     const { snapshots } = await readHistory(context.histories, table.folder, table.row);
@@ -49,28 +47,18 @@ async function copyAhead(
     if (missing.length >= before) return;
     before = missing.length;
     for (const snapshot of missing.toReversed()) {
-      if (urgent.isInterrupted()) return;
       await copier.copy(snapshot);
-      await urgent.copy();
+      await copyRecords();
     }
   }
 }
 
-/** @returns the row to commit, or undefined if it was interrupted */
-async function repairedRow(
-  context: TableContext,
-  draft: Draft,
-  copier: SnapshotCopier,
-  urgent: UrgentWork,
-): Promise<TableRow | undefined> {
+async function repairedRow(context: TableContext, draft: Draft, copier: SnapshotCopier): Promise<TableRow> {
   const { base, folder } = draft;
   const history = await readHistory(context.histories, folder, base);
   const all: Snapshot[] = [];
   try {
-    for (const snapshot of history.snapshots.toReversed()) {
-      if (urgent.isInterrupted()) return undefined;
-      all.unshift(await copier.copy(snapshot));
-    }
+    for (const snapshot of history.snapshots.toReversed()) all.unshift(await copier.copy(snapshot));
   } catch (error) {
     // a past snapshot that has lost a file expires, so that the later ones can be repaired
     if (all.length === 0 || !isDamage(error)) throw error;
