@@ -138,7 +138,7 @@ export class Relay {
     this.#retries = new HeldRetries(holding, {
       send: (packet) => this.#outgoing(packet),
       queuesChanged: () => this.#intake.flush(),
-      isCaughtUp: () => this.ledger === undefined,
+      isCheapToReconnect: () => connack.sessionPresent && this.ledger === undefined,
     });
     // A new session at the other broker never releases the packet ids of its predecessor. It uses them again, and those
     // messages would be taken for duplicates.

@@ -22,6 +22,8 @@ import type { Filters } from './topic-rules.ts';
 
 /** The longest wait for the CONNACK, and for each reply to a subscription. */
 const REPLY_TIMEOUT_MS = 30_000;
+/** Retries of held messages can end a connection every second. Retained messages are not exchanged that often. */
+const RESYNC_MS = 60_000;
 
 export interface RemoteSessionOptions extends RelayOptions {
   readonly settings: BridgeSettings;
@@ -31,6 +33,8 @@ export interface RemoteSessionOptions extends RelayOptions {
   readonly subscribed: Filters;
   /** Whether the session that the other broker has, if any, is the one with those subscriptions. */
   readonly isSubscribed: boolean;
+  /** The last connection's {@link RemoteSession.syncedAt}, if it ended only because of a refusal. */
+  readonly syncedAt: number | undefined;
   /** Called when the other broker has begun a new session. */
   sessionLost(): void;
   /** Called when messages begin to flow. `refused`: the filters that the other broker did not grant. */
@@ -41,6 +45,8 @@ export interface RemoteSessionOptions extends RelayOptions {
 export class RemoteSession {
   /** Resolves to the reason when the connection has ended. */
   readonly ended: Promise<string>;
+  /** The monotonic time at which the retained messages were last brought up to date. */
+  syncedAt: number | undefined;
   #onEnded: ((why: string) => void) | undefined;
   readonly #options: RemoteSessionOptions;
   readonly #local: LocalClient;
@@ -157,6 +163,13 @@ export class RemoteSession {
     const { signal } = this.#closed;
     const relay = this.#relay;
     if (relay?.ledger === undefined) return;
+    if (session.sessionPresent && session.replayed.size === 0) this.syncedAt = this.#options.syncedAt;
+    const delayMs = (this.syncedAt ?? -Infinity) + RESYNC_MS - clock.monotonic();
+    if (delayMs > 0) {
+      relay.ledger = undefined;
+      await sleep({ clock, signal }, delayMs);
+      relay.ledger = new RetainedLedger(version);
+    }
     const sync = new RetainedSync({
       ...session,
       clock,
@@ -180,6 +193,7 @@ export class RemoteSession {
     while (!signal.aborted)
       try {
         await sync.run();
+        this.syncedAt = clock.monotonic();
         break;
       } catch (error) {
         if (!signal.aborted) report(`retained messages cannot be brought up to date now: ${errorMessage(error)}`);

@@ -125,6 +125,7 @@ export class RunningBridge {
   /** @returns why the connection ended */
   async #attempt(): Promise<string> {
     const { ctx, settings, counters, marks } = this.#options;
+    const syncedAt = this.#remote?.relay?.endedOnDenial ? this.#remote.syncedAt : undefined;
     this.#remote = undefined;
     // A node that was paused may have been replaced. It must not take the sessions back from its successor.
     const row = await this.#ownRow();
@@ -151,6 +152,7 @@ export class RunningBridge {
       counters,
       subscribed: new Map(row.subscribed),
       isSubscribed: this.#isSubscribed,
+      syncedAt,
       sessionLost: () => (this.#isSubscribed = false),
       established: (subscribed, refused) => this.#established(row, subscribed, refused),
     });

@@ -175,6 +175,8 @@ test.each(['puback', 'disconnect'])('names that each end the connection with a %
 
 test('a permitted name does not wait a whole pause for each other name that ends the connection', async () => {
   const site = await open({ maxRestartDelayMs: 30_000 }, 1);
+  site.connack = { sessionPresent: true };
+  await site.send('ok', 'ok0', { retain: true });
   let permitted = '';
   site.answer = (text) => {
     if (text === permitted) return 0;
@@ -186,6 +188,9 @@ test('a permitted name does not wait a whole pause for each other name that ends
   // three whole pauses would take a minute
   permitted = 'a3';
   await expect.poll(() => site.got('a'), { timeout: 30_000 }).toEqual(['a3']);
+  const retained = site.got('ok');
+  await site.retried();
+  expect(site.got('ok'), 'retained messages are not sent again with each retry').toEqual(retained);
 });
 
 test('the lag counts a message once when it becomes held', async () => {

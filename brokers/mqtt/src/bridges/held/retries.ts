@@ -18,8 +18,8 @@ const ROUND_FACTOR = 60;
 export interface RetryEvents {
   send(packet: Publish): void;
   queuesChanged(): void;
-  /** Whether this connection has sent its backlog and exchanged the retained messages. */
-  isCaughtUp(): boolean;
+  /** False if the next connection would exchange the retained messages again. */
+  isCheapToReconnect(): boolean;
 }
 
 /**
@@ -117,7 +117,7 @@ export class HeldRetries {
     if (queues.pausedUntil === undefined) return due;
     const open = due.filter(({ answer }) => answer === 'accepted');
     const factor = Math.min(PAUSE_FACTOR, Math.max(1, ROUND_FACTOR / queues.size));
-    const savedMs = this.#events.isCaughtUp() ? (PAUSE_FACTOR - factor) * this.#options.retryMs : 0;
+    const savedMs = this.#events.isCheapToReconnect() ? (PAUSE_FACTOR - factor) * this.#options.retryMs : 0;
     if (now < queues.pausedUntil - savedMs) return open;
     queues.pausedUntil = queues.size === 0 ? undefined : Math.min(queues.pausedUntil, now);
     const [next] = due.filter(({ answer }) => answer !== 'accepted').sort((a, b) => retryAt(a) - retryAt(b));
