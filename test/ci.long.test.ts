@@ -75,6 +75,13 @@ describe('test:all', () => {
     });
   });
 
+  test('lets a step clean up after Ctrl-C, and still owes it', () => {
+    const { run } = checkout();
+    const ON_fsync = 'trap "echo cleaned >>.cache/ran; exit 0" TERM; sleep 600 & kill -INT $RUNNER; wait';
+    expect(run(['fsync'], { ON_fsync })).toMatchObject({ status: 3, ran: ['fsync', 'cleaned'] });
+    expect(run(['--status', 'fsync']).stdout).toContain('never run');
+  });
+
   test('still owes a step whose input changed while it ran, even if the change is undone', () => {
     const { run, write } = checkout();
     write('core/a.ts', '');

@@ -6,7 +6,7 @@ import { missingReferences } from '../test/support/reference-files.ts';
 import { forgetSeed, keepSeed, lastRunOf, owedAmong, readInputs, saveRun } from './suites/history.ts';
 import { readOptions } from './suites/options.ts';
 import { ALL, FIRST, nameOf, type Step } from './suites/plans.ts';
-import { installStep, LOGS, runStep, type StepResult } from './suites/run-step.ts';
+import { installStep, interrupt, LOGS, runStep, type StepResult } from './suites/run-step.ts';
 import { schedule } from './suites/schedule.ts';
 import { expectedSeconds, recordTimes } from './suites/times.ts';
 
@@ -19,8 +19,8 @@ const { steps, jobs, ...options } = readOptions();
 const requestedSeed = process.env.ROBUSTMQ_SEED || undefined;
 const deadlineMs = options.minutes * 60_000;
 const results: StepResult[] = [];
-// exiting kills the running steps
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(INCOMPLETE));
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  process.on(signal, () => interrupt().then(() => process.exit(INCOMPLETE)));
 
 if (options.status) process.exit(printOwed() ? INCOMPLETE : 0);
 console.log(`The output of each step is in ${LOGS}/`);

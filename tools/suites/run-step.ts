@@ -37,9 +37,17 @@ const groups = new Set<number>();
 /** The exit code of each step's installers. */
 const installs = new Map<Step, Promise<number>>();
 
+let isInterrupted = false;
+
 process.on('exit', () => {
   for (const group of groups) signalGroup(group, 'SIGKILL');
 });
+
+/** Ends the running steps before the process exits. They report no result. */
+export async function interrupt(): Promise<void> {
+  isInterrupted = true;
+  await Promise.all([...groups].map(endGroup));
+}
 
 /** Installers share caches, so they run one at a time. If one fails, {@link runStep} reports the step as failed. */
 export async function installStep(step: Step, deadlineMs: number): Promise<number> {
@@ -128,7 +136,7 @@ async function execute(
   );
   // also ends any servers that a failed suite left running
   await endGroup(group);
-  return exitCode;
+  return isInterrupted ? await new Promise(() => {}) : exitCode;
 }
 
 /** Adds up the whole seconds in the output of bash's `times`, such as `1m2.345s 0m6.789s`. */
