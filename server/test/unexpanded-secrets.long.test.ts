@@ -80,6 +80,9 @@ describe('in the configuration', () => {
     ['access.adminPassword', withPassword('$ODD'), { env: { ODD: 'pencil' } }],
     ['access.adminPassword', withPassword('mq-$(ADMIN_PASSWORD)'), {}],
     ['access.adminPassword', withPassword('${ADMIN_PASSWORD'), {}],
+    ...['$ADMIN_PASSWORD_PROD', '$admin_password', '$PASS', 'mq-$ADMIN_PASSWORD', '$(cat /run/secrets/admin)'].map(
+      (text) => ['access.adminPassword', withPassword(text), {}],
+    ),
     ['access.adminPassword', '', { sets: ['access.adminPassword=hunter2${P}'] }],
     ['access.adminPassword', '', { env: { ROBUST_ACCESS__ADMIN_PASSWORD: '$(FROM_KUBERNETES)' } }],
     [
