@@ -1,7 +1,9 @@
+import { heldTopicOf } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { BridgeSite, bridgesAt, bridgesSetting, numbered, Watcher } from '../../../test/support/bridge-site.ts';
 import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
 import { scriptedBroker } from '../../../test/support/scripted-mqtt-broker.ts';
+import { DEAD_LETTERS } from '../../src/admin/paths.ts';
 import { inFolder } from '../node-fixture.ts';
 
 const MESSAGES = numbered(600);
@@ -50,6 +52,12 @@ test('a rule for all topics loses neither held messages nor dead letters', async
   await site.start([...hub.sets, `topics=${JSON.stringify(rules)}`]);
   await publish(site.port, 2);
   await site.until('hub', { held: 599, lag: 599, deadLetters: 1 });
+  const retry = await fetch(`http://127.0.0.1:${site.server.ports.admin}${DEAD_LETTERS}/${heldTopicOf('hub')}/retry`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"ids":["0:0"]}',
+  });
+  expect(await retry.text(), 'a retry by hand would send it twice').toContain('their bridge retries them');
   await site.server.stop();
   hub.answer = () => 0;
   await site.start();

@@ -7,6 +7,7 @@ import {
   Schemas,
 } from '@robustmq/broker-common';
 import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/core';
+import { isHeldTopic } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { reportChange } from '../../admin/audit-changes.ts';
@@ -155,6 +156,11 @@ async function applyToDeadLetters(
   request: FastifyRequest<ByIds>,
   action: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,
 ): Promise<HandledJson> {
+  if (isHeldTopic(request.params.name))
+    throw invalidRequest(
+      'these messages are held, and their bridge retries them itself',
+      'Permit their names on the other broker, or delete the topic to discard them',
+    );
   const { ids } = request.body;
   const done = new Set<string>();
   const batch: DeadLetter[] = [];
