@@ -97,7 +97,8 @@ async function checkFeatures(asked: number): Promise<void> {
   await until('the shards to be balanced', async () => (await nodes.status(asked)).moving === 0);
   await workload.waitUntilServed();
   const stage = await stageAt(asked);
-  await Promise.all(features.map((feature) => feature.check(stage)));
+  // one at a time: reading the table blocks this process, and a node closes a connection whose handshake stalls
+  for (const feature of features) await feature.check(stage);
 }
 
 async function stageAt(asked: number): Promise<Stage> {
