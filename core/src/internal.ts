@@ -3,6 +3,7 @@
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
+export { type ResumedStore, resumeFromBackup } from './archive/resume-from-backup.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { JobFailed, JobThread, type Task, threadError } from './async/job-thread.ts';
@@ -97,6 +98,8 @@ export {
   type NextStep,
   type ShardLayout,
 } from './layout/report.ts';
+export type { LeasedStore, StoreLease } from './lease/store-lease.ts';
+export { type LeaseContext, StoreLeases } from './lease/store-leases.ts';
 export { isLoopback } from './loopback.ts';
 export { type MemoryPool, openShare, registerPools } from './memory-pools.ts';
 export { HeadRow } from './meta/head-row.ts';

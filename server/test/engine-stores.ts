@@ -7,6 +7,8 @@ export interface TestStore {
   /** The access key ids that it accepts. */
   readonly keys: Set<string>;
   deniesListing: boolean;
+  /** Writes of keys with this text fail. */
+  refuses?: string;
   /** The access key id of each request. */
   usedKeys(): string[];
   objects(): string[];
@@ -25,6 +27,8 @@ export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promi
         return true;
       };
       if (!keys.has(keyOf(request))) return refuse(403, 'InvalidAccessKeyId');
+      if (store.refuses && response.req.method === 'PUT' && response.req.url?.includes(store.refuses))
+        return refuse(400, 'InvalidRequest');
       if (store.deniesListing && response.req.url?.includes('list-type')) return refuse(403, 'AccessDenied');
       if (request.headers['x-amz-storage-class'] === 'GLACIER_IR') return refuse(400, 'InvalidStorageClass');
       return /^\/archive([/?]|$)/.test(response.req.url ?? '') ? false : refuse(404, 'NoSuchBucket');

@@ -292,9 +292,9 @@ async function adoptAll(
 }
 
 /** Makes the next manifest's number higher than that of any document in the store, finished or not. */
-async function putManifestRow(
-  { meta, random, reader, manifest, instance }: RestoreOptions,
-  digest: string,
+export async function putManifestRow(
+  { meta, random, reader, manifest, instance }: Tier & Pick<RestoreOptions, 'meta' | 'random'>,
+  digest: string = NAMED_DIGEST,
 ): Promise<void> {
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt, additions } = manifest;
@@ -310,8 +310,8 @@ async function putManifestRow(
   });
 }
 
-async function putChain(
-  { meta, random }: RestoreOptions,
+export async function putChain(
+  { meta, random }: Pick<RestoreOptions, 'meta' | 'random'>,
   topicId: string,
   shard: number,
   chain: RestoredChain,

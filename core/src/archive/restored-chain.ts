@@ -68,7 +68,10 @@ export function followsRestore(before: ArchivedSegment, segment: ArchivedSegment
   return segment.base % OFFSET_STEP === 0 && segment.epoch >= before.epoch + EPOCH_GAP;
 }
 
-function toSealedRow(archived: ArchivedSegment, { engine, tierOf }: RestoredChainOptions): SegmentRow {
+export function toSealedRow(
+  archived: ArchivedSegment,
+  { engine, tierOf }: Pick<RestoredChainOptions, 'engine' | 'tierOf'>,
+): SegmentRow {
   const { place: _, gapFrom: __, ...segment } = archived;
   const { instance, incarnation } = tierOf(archived);
   return { ...segment, instance, incarnation, state: 'SEALED', ...(instance !== engine && { archived: true }) };

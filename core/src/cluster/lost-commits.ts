@@ -53,27 +53,40 @@ export async function skipLostCommits(meta: Meta, random: Random): Promise<numbe
     mutations = [];
   }
   await meta.commitEach(mutations);
+  await skipLostIds(meta, random);
+  return count;
+}
+
+/** For one shard. On a single node it has no owner's row. */
+export async function skipLostCommitsOf(meta: Meta, random: Random, topicId: string, shard: number): Promise<void> {
+  const found = await meta.get(OWNERS + shardName(topicId, shard));
+  const owner = found && ownerCodec.decode(found.value, found.key);
+  await meta.commit({ id: random.uuid(), ...(await skipAhead(meta, topicId, shard, owner)) });
+}
+
+export async function skipLostIds(meta: Meta, random: Random): Promise<void> {
   await skipDisposableIds(meta, random, SKIPPED_NODE_IDS);
   await skipProducerIds(meta, random, SKIPPED_PRODUCER_IDS);
-  return count;
 }
 
 async function skipAhead(
   meta: Meta,
   topicId: string,
   shard: number,
-  owner: { readonly node: number; readonly epoch: number },
+  owner: { readonly node: number; readonly epoch: number } | undefined,
 ): Promise<Pick<MetaMutation, 'puts'>> {
   const key = headKey(topicId, shard);
   const found = await meta.get(key);
   const head = found === undefined ? NEW_HEAD : headCodec.decode(found.value, key);
   const rows: SegmentRow[] = [];
   for await (const row of rowsOf(meta, chainPrefix(topicId, shard))) rows.push(segmentCodec.decode(row.value, row.key));
-  const epoch = Math.max(head.epoch, owner.epoch) + SKIPPED_EPOCHS;
+  const epoch = Math.max(head.epoch, owner?.epoch ?? 0) + SKIPPED_EPOCHS;
   const reserved = Math.min(head.reserved + SKIPPED_OFFSETS, MAX_OFFSET);
   const next = { ...head, epoch, reserved, nextSeq: head.nextSeq + SKIPPED_SEGMENTS };
   const last = liveSegments(rows).at(-1);
-  const puts = [{ key: OWNERS + shardName(topicId, shard), value: ownerCodec.encode({ ...owner, epoch }) }];
+  const puts = owner
+    ? [{ key: OWNERS + shardName(topicId, shard), value: ownerCodec.encode({ ...owner, epoch }) }]
+    : [];
   if (last === undefined) return { puts: [...puts, { key, value: headCodec.encode({ ...next, logStart: reserved }) }] };
   // if a segment is open, its recovery determines where the lost range starts, and ends the range at the reserved
   // offset

@@ -27,6 +27,7 @@ export interface Config {
     readonly restoreCheck?: RestoreCheck;
     readonly disposable?: boolean;
     readonly removeAfterMs?: number;
+    readonly takeOverStoresBefore?: string;
   };
   /** Absent: all roles. */
   readonly roles?: readonly NodeRole[];

@@ -65,6 +65,12 @@ export const CORE_SCHEMA: JsonSchema = {
         description:
           'When a starting node checks its data against the other nodes before taking part in the cluster. copies: if its directory was copied or restored; unclean: also after every crash, for block-level snapshots; off: never, which also releases a node that is waiting for the check',
       },
+      takeOverStoresBefore: {
+        type: 'string',
+        pattern: '^\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d(:\\d\\d(\\.\\d+)?)?Z$',
+        description:
+          'For one start from a backup: takes over the stores that the original last used before this time, such as 2030-01-31T12:00Z. The start waits for all stores, and fails if the original is running',
+      },
       zone: {
         type: 'string',
         minLength: 1,

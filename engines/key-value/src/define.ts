@@ -100,6 +100,8 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
       const unlock = shared || durability === 'none' ? undefined : await lock(ctx, client);
       const release = (): Promise<void> => client.close().finally(unlock);
       const connect = async (incarnation?: string): Promise<KeyValueEngine> => {
+        // before the store answers, so that a takeover waits for it
+        await (incarnation === undefined ? client.dropLease() : client.requireLease(incarnation));
         await client.open(async () => await open(ctx));
         const table = await (shared ? SharedTable.open(ctx, client, incarnation) : LocalTable.open(ctx, client));
         return new KeyValueEngine(ctx, { client, table, windowBytes, release });

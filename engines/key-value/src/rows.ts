@@ -12,6 +12,7 @@ import { BATCH_HEADER_BYTES, StorageError } from '@robustmq/core';
  *     t key:8 time:8                 a sparse index of the largest timestamp so far: {@link TimeRow}
  *     d key:8                        a deleted segment, or a copy that is not published yet: {@link MarkerRow}
  *     h lane                         in a shared store, the key on which a lane's batches are conditional
+ *     l incarnation name             in a shared store, the generation and the claim of its lease
  *
  * A `key` is never reused, so rows of a deleted segment cannot be mistaken for part of a later one.
  * Format 1 is a subset, with one batch per chunk, a dense time index and empty markers.
@@ -98,6 +99,10 @@ export function segmentKey(id: string): Buffer {
 
 export function stateKey(key: number): Buffer {
   return keyOf('x', key);
+}
+
+export function leaseKey(incarnation: string, name: string): Buffer {
+  return Buffer.from(`l${incarnation} ${name}`);
 }
 
 export function markerKey(key: number): Buffer {

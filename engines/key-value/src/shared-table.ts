@@ -30,6 +30,7 @@ export class SharedTable implements Table {
   static async open(ctx: EngineContext, client: StoreClient, incarnation?: string): Promise<Table> {
     if (incarnation === undefined) await initialize(client, ctx.random, true);
     const table = new SharedTable(ctx, client, (await loadMedium(client, incarnation)).incarnation);
+    await client.requireLease(table.incarnation);
     // a segment that this node's previous process was creating or deleting must not appear or vanish later
     await table.catalog.commit([], () => {});
     return table;

@@ -1,6 +1,6 @@
 import { describeError, type EngineContext, isStorageError, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
-import { keyAfter, MAX_PAGE_ROWS } from './rows.ts';
+import { type LeaseContext, type StoreLease, settlesWithin } from '@robustmq/core/internal';
+import { keyAfter, leaseKey, MAX_PAGE_ROWS, MEDIUM_KEY } from './rows.ts';
 import type { Change, Condition, KeyRange, KeyValueStore } from './store.ts';
 
 type Bounds = Omit<KeyRange, 'limit'>;
@@ -8,11 +8,12 @@ type Page = (readonly [key: Buffer, value: Buffer])[];
 
 /** Calls the author's store with a time limit, and turns its errors into StorageErrors. */
 export class StoreClient {
-  readonly #ctx: EngineContext;
+  readonly #ctx: EngineContext & LeaseContext;
   readonly #timeoutMs: number;
   readonly isShared: boolean;
   readonly #batches = new Set<Promise<unknown>>();
   #store: KeyValueStore | undefined;
+  #lease: { readonly incarnation: string; readonly held: StoreLease | undefined } | undefined;
   #isClosed = false;
 
   constructor(ctx: EngineContext, timeoutMs: number, isShared: boolean) {
@@ -33,6 +34,29 @@ export class StoreClient {
       opening.then((late) => late.close()).catch(() => {});
       throw this.#toStorageError('open', error);
     }
+  }
+
+  /** From now on each change needs the lease, which tells the owner of a shared store from its copies and backups. */
+  async requireLease(incarnation: string): Promise<void> {
+    if (this.#lease?.incarnation === incarnation) return;
+    await this.dropLease();
+    const held = await this.#ctx.storeLeases?.open({
+      id: incarnation,
+      where: `engine instance ${this.#ctx.instance}`,
+      get: (name) => this.get(leaseKey(incarnation, name)),
+      put: async (name, value) => {
+        // a store that was emptied must stay empty, or it could not be initialized again
+        if ((await this.get(MEDIUM_KEY)) !== undefined)
+          await this.#write([{ type: 'put', key: leaseKey(incarnation, name), value }]);
+      },
+      lost: (error) => this.#ctx.health({ status: 'failed', detail: describeError(error) }),
+    });
+    this.#lease = { incarnation, held };
+  }
+
+  async dropLease(): Promise<void> {
+    await this.#lease?.held?.close();
+    this.#lease = undefined;
   }
 
   get witness(): KeyValueStore['witness'] {
@@ -62,6 +86,11 @@ export class StoreClient {
 
   /** @returns whether the condition held */
   async batch(changes: readonly Change[], condition?: Condition): Promise<boolean> {
+    if (this.#lease?.held) await this.#lease.held.confirm();
+    return await this.#write(changes, condition);
+  }
+
+  async #write(changes: readonly Change[], condition?: Condition): Promise<boolean> {
     const result = await this.#call('batch', async (store) => {
       const written = store.batch(changes, condition);
       if (!this.isShared) this.#batches.add(written);
@@ -81,6 +110,7 @@ export class StoreClient {
 
   async clear(bounds: Bounds, pageRows: number, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
+    await this.#lease?.held?.confirm();
     if (this.#store?.clear !== undefined) await this.#call('clear', async (store) => store.clear?.(bounds));
     else
       for await (const page of this.pages(bounds, pageRows)) {
@@ -97,6 +127,7 @@ export class StoreClient {
   /** Never rejects, because everything that was acknowledged is already durable. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    if (this.#lease?.held) await this.#lease.held.close();
     if (this.#store === undefined) return;
     const closing = this.#call('close', (store) => store.close());
     this.#store = undefined;

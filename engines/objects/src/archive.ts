@@ -21,6 +21,7 @@ import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames } from './keys.ts';
 import {
+  checkpointKey,
   MEDIUM_KEY,
   mediumCodec,
   objectCodec,
@@ -247,8 +248,16 @@ class ObjectArchive implements ArchiveReader {
 
   async adopt(meta: Meta, segments: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {
     await this.#takeOwnership(meta);
-    for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE)
-      await meta.commitEach(segments.slice(at, at + ADOPT_BATCH_SIZE).map((segment) => this.#adoptMutation(segment)));
+    for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE) {
+      const some = segments.slice(at, at + ADOPT_BATCH_SIZE);
+      const results = await meta.commitEach(some.map((segment) => this.#adoptMutation(segment, 0)));
+      for (const segment of some.filter((_, index) => !results[index]?.ok)) {
+        // a backup may know the segment only by write-ahead objects that have since been deleted
+        const found = await meta.get(segmentKey(segment.id));
+        if (found !== undefined && segmentCodec.decode(found.value, found.key).place === undefined)
+          await meta.commit(this.#adoptMutation(segment, found.revision));
+      }
+    }
     return { incarnation: this.cluster };
   }
 
@@ -296,15 +305,15 @@ class ObjectArchive implements ArchiveReader {
     await put(true);
   }
 
-  /** Builds the commit that adopts a segment. An existing segment is left unchanged. */
-  #adoptMutation({ id, base, end, epoch, place }: ShelvedSegment): MetaMutation {
+  #adoptMutation({ id, base, end, epoch, place }: ShelvedSegment, revision: number): MetaMutation {
     const { uid, ...found } = parseArchivePlace(place);
     // the image records its segment's uid, which is checked against the row
     const row: SegmentRow = { uid, life: ADOPTED_SESSION_NAME, base, epoch, end, place: found };
     const key = segmentKey(id);
     return {
       id: this.#world.random.uuid(),
-      guards: [{ key, revision: 0 }],
+      guards: [{ key, revision }],
+      deletes: [checkpointKey(uid)],
       puts: [
         { key, value: segmentCodec.encode(row) },
         {

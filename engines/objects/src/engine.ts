@@ -32,6 +32,7 @@ import { checkpointKey, SEGMENT_PREFIX, type SegmentRow, segmentKey } from './me
 import { pendingErasure } from './pending-erasure.ts';
 import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
+import type { RetryingStore } from './store/retrying.ts';
 import type { StoreOwnership } from './store-ownership.ts';
 import type { Sweeper } from './sweeper.ts';
 import type { TableFiles } from './table-files.ts';
@@ -47,6 +48,7 @@ export interface EngineParts {
   readonly window: Window;
   readonly ownership: StoreOwnership;
   readonly tables: TableFiles;
+  readonly leaseStore: RetryingStore | undefined;
   /** Files that are appended to. */
   readonly growing: readonly Pick<GrowingFile, 'end' | 'close'>[];
 }
@@ -85,7 +87,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   tableFiles(usageId: string): Omit<BlobStore, 'close'> {
-    return this.#parts.tables.chargedTo(usageId);
+    return this.#parts.tables.chargedTo(usageId, () => this.#parts.ownership.confirmLease());
   }
 
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
@@ -215,7 +217,7 @@ export class ObjectEngine implements StorageEngine {
     for (const writer of this.#writers.values()) written += writer.offsets().committed;
     if (written !== this.#writtenAtLastCheck) await ownership.poll();
     this.#writtenAtLastCheck = written;
-    ownership.throwIfLost();
+    await ownership.writable();
     if (signal.aborted) return;
     const doneBefore = sweeper.deleted + compaction.compacted;
     // deleting comes first: it is cheap, and a steady load always has segments to compact
@@ -252,11 +254,12 @@ export class ObjectEngine implements StorageEngine {
     const error = new StorageError('CLOSED', 'The engine is closed', { outcome: 'unknown' });
     for (const writer of this.#writers.values()) writer.fail(error);
     this.#parts.window.rejectWaiters(error);
-    this.#parts.ownership.close();
     meta.close();
+    const released = this.#parts.ownership.close();
+    if (released !== undefined) await released;
     const growing = this.#parts.growing.map((file) => file.close());
-    const { log, images, tables } = this.#parts;
-    await Promise.all([log.close(), images.close(), tables.close(), store.close(), ...growing]);
+    const { log, images, tables, leaseStore } = this.#parts;
+    await Promise.all([log.close(), images.close(), tables.close(), leaseStore?.close(), store.close(), ...growing]);
   }
 
   /** Returns the location of a sealed segment's image, compacting the segment first if it has none. */

@@ -13,6 +13,7 @@ import { createHash } from 'node:crypto';
  *     tmp/<node>-<session>-<uid>/                       a file store's incomplete files
  *     manifest/<number>                                 the contents of the archive
  *     medium                                            the ownership marker
+ *     lease/<marker>-generation, -claim                 tell the owner from its copies and backups
  */
 export class ObjectNames {
   /** The prefix of all of this cluster's keys in the bucket. */
@@ -29,6 +30,7 @@ export class ObjectNames {
 }
 
 export const MARKER_OBJECT = 'medium';
+export const LEASE_PREFIX = 'lease/';
 export const MANIFEST_PREFIX = 'manifest/';
 
 export function logObject(session: string, uid: string, number: number): string {

@@ -1,5 +1,5 @@
 import { type EngineContext, RetryingMeta, type StorageEngine, type StorageError } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { type LeaseContext, registerPools } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
 import { ObjectEngine } from './engine.ts';
@@ -9,6 +9,7 @@ import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { Images } from './images.ts';
 import { logObject, MARKER_OBJECT, ObjectNames, probeObjects, sharedObject, workFolder } from './keys.ts';
+import { leasedStore } from './lease.ts';
 import { GrowingFile } from './log/growing-file.ts';
 import { LogFile, LogObjects } from './log/log-target.ts';
 import { LogWriter } from './log/log-writer.ts';
@@ -50,6 +51,9 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   let lost = (_error: StorageError): void => {};
   const shared = { store: backend.store, settings, hints: backend.hints, budget, meter, clock, random };
   const tables = new TableFiles(shared);
+  const { storeLeases }: EngineContext & LeaseContext = ctx;
+  // its requests do not queue behind others, and do not affect the instance's health
+  const leaseStore = storeLeases && new RetryingStore({ ...shared, isConditional: () => false });
   const store = new RetryingStore({
     ...shared,
     isConditional: () => isConditional,
@@ -68,6 +72,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     meta.close();
     void store.close();
     void tables.close();
+    void leaseStore?.close();
   };
   ctx.signal.addEventListener('abort', giveUp, { once: true });
   let keyOf = (object: string): string => object;
@@ -95,6 +100,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         pin: (object) => objects.pin(object),
         doubt: reportUnknownPut,
       });
+    const leaseLost = (error: StorageError): void => {
+      health.update('lease', error);
+      lost(error);
+    };
     const ownership = new StoreOwnership({
       meta,
       store,
@@ -103,6 +112,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       random,
       place: backend.place,
       retryTimeoutMs: settings.patienceMs,
+      openLease: (id) =>
+        leaseStore && storeLeases.open(leasedStore({ ...shared, store: leaseStore, names, id, lost: leaseLost })),
       onError: (error) => {
         health.update('ownership', error);
         if (error?.code === 'INSTANCE_CHANGED') lost(error);
@@ -118,7 +129,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         if (warning !== undefined) logger.warn({}, warning);
       },
     });
-    await ownership.open();
+    await ownership.open().catch(async (error: unknown) => {
+      await ownership.close();
+      throw error;
+    });
     const reads = readsOf(store);
     const pieces = new PieceCache(reads, {
       clock,
@@ -218,6 +232,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       window,
       ownership,
       tables,
+      leaseStore,
       growing: growingFiles,
       sweeper: new Sweeper(environment, compaction, sessions, settings.orphanGraceMs),
       log: new LogWriter({
@@ -228,7 +243,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         random,
         pace: settings,
         budgetDelayMs: () => budget.delayMs('put'),
-        stored: (object, uids) => objects.stored(object, uids),
+        stored: (object, uids) => {
+          ownership.noteChange();
+          objects.stored(object, uids);
+        },
         fenced: (error) => health.update('session', error),
       }),
     });

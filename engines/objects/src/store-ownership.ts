@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
-import { Backoff, machineTime, settlesWithin } from '@robustmq/core/internal';
+import { Backoff, machineTime, type StoreLease, settlesWithin } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';
@@ -64,6 +64,8 @@ export interface OwnershipOptions {
   readonly random: Random;
   readonly place: ObjectBackend['place'];
   readonly retryTimeoutMs: number;
+  /** The marker cannot tell a cluster from its copies. Only a node provides a lease. */
+  openLease(markerUid: string): Promise<StoreLease> | undefined;
   /** Called when the store has answered for the first time. */
   prepare(): Promise<void>;
   /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
@@ -93,6 +95,7 @@ export class StoreOwnership {
   #rechecking: Promise<void> | undefined;
   /** Set when this cluster no longer owns the store. */
   #lost: StorageError | undefined;
+  #lease: StoreLease | undefined;
 
   constructor(options: OwnershipOptions) {
     this.#options = options;
@@ -100,6 +103,7 @@ export class StoreOwnership {
 
   /** Makes the first ownership check. @throws INSTANCE_CHANGED, but none of the store's other errors */
   async open(): Promise<void> {
+    this.#lease = await this.#options.openLease(uidOfMarker(expectedMarker((await this.#loadRow()).row)));
     const checked = this.#firstCheck();
     if (await settlesWithin(this.#options.clock, OPEN_WAIT_MS, checked)) return;
     this.#opening = checked.then(
@@ -138,10 +142,23 @@ export class StoreOwnership {
     if (!(await settlesWithin(clock, leftMs, this.#confirmed))) throw this.#unavailableError();
   }
 
-  /** Call this before a write. It makes no request to the store. @throws INSTANCE_CHANGED */
+  /** Call this before a write. It makes no request once it has succeeded. @throws INSTANCE_CHANGED */
   async writable(): Promise<void> {
     await this.confirmed();
     this.throwIfLost();
+    await this.#lease?.acquire();
+  }
+
+  /** Call this after a write of records. */
+  noteChange(): void {
+    this.#lease?.noteChange();
+  }
+
+  /** Call this before a table's file is put or deleted. @throws INSTANCE_CHANGED */
+  async confirmLease(): Promise<void> {
+    if (this.#lease === undefined) return;
+    await this.confirmed();
+    await this.#lease.confirm();
   }
 
   /** Uses the result of the last check. @throws INSTANCE_CHANGED */
@@ -152,6 +169,7 @@ export class StoreOwnership {
   /** Call this before a deletion. @throws INSTANCE_CHANGED, or the error that prevents the ownership check */
   async deletable(): Promise<void> {
     await this.#ensureOwned(MAX_CHECK_AGE_MS);
+    await this.#lease?.confirm();
   }
 
   /** Call this periodically. @throws INSTANCE_CHANGED */
@@ -159,8 +177,10 @@ export class StoreOwnership {
     await this.#ensureOwned(CHECK_INTERVAL_MS);
   }
 
-  close(): void {
+  /** Returns a promise if it still needs the store. */
+  close(): Promise<void> | undefined {
     this.#closing.abort();
+    return this.#lease?.close();
   }
 
   async #ensureOwned(withinMs: number): Promise<void> {
@@ -242,6 +262,10 @@ export class StoreOwnership {
           hint: `Check ${place.settings}: it is another kind of store, or another program writes into this ${place.noun} under the same names`,
         },
       );
+    // a store that refuses writes can still be read, and each write asks for the lease again
+    await this.#lease?.acquire().catch((error: unknown) => {
+      if (!(error instanceof StorageError) || isFinal(error)) throw error;
+    });
     await this.#options.prepare();
     this.#checkedAt = startedAt;
     if (row.marked) return;

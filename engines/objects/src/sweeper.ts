@@ -291,6 +291,7 @@ export class Sweeper {
         if (files !== undefined) {
           if (used >= requests || signal.aborted) return used;
           used++;
+          await this.#environment.deletable();
           await store.deleteFolder(names.keyOf(workFolder(name, uid)), { priority: 'upkeep' });
         }
         await uploads.markDeleted();

@@ -19,6 +19,7 @@ import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
 import { type StartedMeta, startMeta, startSchemas, startUsers } from './start-meta.ts';
 import { type StartedStorage, serveStorage, startEngines, startLinks, startStorage } from './start-storage.ts';
+import { takeOverStores } from './store-leases.ts';
 
 const CLOCKS_STEP = 'the clocks of the other nodes';
 
@@ -95,6 +96,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   });
   const added = new AddedEngines({ config: effectiveConfig, rows, engines, common });
   await steps.run('added engine instances', () => added.sync());
+  await takeOverStores(parts, common, engines);
   const startedStorage = await startStorage(parts, context, {
     policy: added.policyOf(effectiveConfig),
     engines: engines.instances,

@@ -23,6 +23,7 @@ import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openEngine } from './open-engine.ts';
 import type { StartedAdmin } from './start-local.ts';
+import { startStoreLeases } from './store-leases.ts';
 
 export async function startLinks(parts: NodeParts, { node, common: { meta } }: NodeContext): Promise<void> {
   const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
@@ -56,6 +57,7 @@ export async function startEngines(
   const identity = {
     node: nodeId,
     traits,
+    storeLeases: await startStoreLeases(parts, common.meta),
     formatBarrier,
     markDirectory: (dir: string) =>
       openDirectoryMarker(dir, { check: config.node.restoreCheck ?? 'copies', clock: machineClock }),

@@ -6,6 +6,7 @@ import {
   Backoff,
   errorMessage,
   type InternalStorage,
+  StoreLeases,
   settlesWithin,
   TABLE_HOLD,
   TABLE_ROWS,
@@ -159,10 +160,19 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
     import('@robustmq/tables'),
     import('./table-stores.ts'),
   ]);
-  const { config, nodeId, links } = parts;
+  const { config, nodeId, clusterId, links } = parts;
   const memoryBytes = parts.memoryPlan.sectionBytes(TABLES);
   const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
-  const stores = tableStores({ ...common, config, engines, storage, isCluster: links !== undefined });
+  const leases = parts.services.get(StoreLeases);
+  const stores = await tableStores({
+    ...common,
+    leases,
+    clusterId,
+    config,
+    engines,
+    storage,
+    isCluster: links !== undefined,
+  });
   return await openTables({
     ...common,
     nodeId,

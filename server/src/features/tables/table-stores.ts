@@ -1,28 +1,67 @@
 import { join } from 'node:path';
 import type { Clock, Random, StorageAdapter } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { segmentIdPrefix, TABLE_DIRECTORY, tableStoreError, unsharedDirectoryError } from '@robustmq/core/internal';
+import {
+  type StoreLeases,
+  segmentIdPrefix,
+  TABLE_DIRECTORY,
+  tableStoreError,
+  unsharedDirectoryError,
+} from '@robustmq/core/internal';
 import type { TableStore, TableStores } from '@robustmq/tables';
 import type { NodeEngines } from '../../node/node-engines.ts';
 import { listTableFolder } from './list-access.ts';
 import { TableDirectory } from './table-directory.ts';
 
+const MAX_LEASE_BYTES = 4096;
+
 export interface TableStoresOptions {
   readonly config: Pick<Config, 'data' | 'tables'>;
   readonly isCluster: boolean;
+  readonly clusterId: string | undefined;
+  readonly leases: StoreLeases;
   readonly engines: NodeEngines;
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-export function tableStores(options: TableStoresOptions): TableStores {
+export async function tableStores(options: TableStoresOptions): Promise<TableStores> {
   const { config, isCluster } = options;
   const directory = new TableDirectory(config.tables?.dir ?? join(config.data, 'tables'), options);
+  // the default directory is copied together with the node
+  const openLeased = config.tables?.dir === undefined ? undefined : await withLease(directory, options);
   return async (name, topicName) => {
     if (name !== TABLE_DIRECTORY) return instanceStore(name, topicName, options);
     if (isCluster && config.tables?.dir === undefined) throw unsharedDirectoryError();
-    return directory;
+    return openLeased?.() ?? directory;
+  };
+}
+
+/** Leaves the directory alone until a table uses it. */
+async function withLease(
+  directory: TableDirectory,
+  { leases, clusterId }: TableStoresOptions,
+): Promise<() => TableStore> {
+  const { url, readerConfig } = directory;
+  const lease = await leases.open({
+    id: 'tables',
+    where: url,
+    get: (name) => directory.get(`.lease-${clusterId}-${name}`, MAX_LEASE_BYTES),
+    put: (name, value) => directory.put(`.lease-${clusterId}-${name}`, value),
+  });
+  const store: TableStore = {
+    url,
+    readerConfig,
+    put: (file, bytes) => lease.confirm().then(() => directory.put(file, bytes)),
+    get: (file, maxBytes) => directory.get(file, maxBytes),
+    list: (folder) => directory.list(folder),
+    delete: (file) => lease.confirm().then(() => directory.delete(file)),
+  };
+  return () => {
+    // idle tables need their owner too; the next change reports a failure
+    lease.acquire().catch(() => {});
+    return store;
   };
 }
 

@@ -1,0 +1,291 @@
+/**
+ * One process's right to change a store outside its data directory (docs/decisions/100-store-generations.md). It needs
+ * only two small values in the store that can be read and overwritten:
+ *
+ *     generation   advanced by the owner at its start and stop, after changes, and in answer to a claim
+ *     claim        written by a process that cannot tell whether the last owner is still running
+ */
+import { Condition } from '../async/condition.ts';
+import { Loop } from '../async/loop.ts';
+import { settlesWithin } from '../async/timeout.ts';
+import { StorageError } from '../errors.ts';
+import type { FollowedRows } from '../meta/followed-rows.ts';
+import type { Clock, Logger, Random } from '../world.ts';
+import {
+  advanced,
+  type Generation,
+  type Holder,
+  isReleased,
+  knows,
+  type LeaseRow,
+  NEW_LEASE,
+  parseGeneration,
+  withHolder,
+  withWaitingAdmitted,
+} from './generation.ts';
+import { outOfDateError, unfinishedError } from './refusals.ts';
+
+export interface LeasedStore {
+  /** The same on all nodes and in all copies of them. */
+  readonly id: string;
+  readonly where: string;
+  /** These lengthen the intervals, for a store with a request budget. */
+  readonly minPollMs?: number;
+  readonly minAdvanceMs?: number;
+  get(name: 'generation' | 'claim'): Promise<Uint8Array | undefined>;
+  put(name: 'generation' | 'claim', value: Buffer): Promise<unknown>;
+  /** Called once if the store turns out to belong to another process. */
+  lost?(error: StorageError): void;
+}
+
+export interface LeaseOptions extends Omit<Holder, 'state'> {
+  readonly host: string;
+  /** Wall time in ms. A store whose generation is older may be taken over. */
+  readonly takeOverBefore?: number | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+export interface LeaseHost {
+  readonly rows: FollowedRows<LeaseRow>;
+  /** The row as Meta has it now. `rows` may lag. */
+  read(): Promise<LeaseRow | undefined>;
+  /** Whether the node will still update Meta from the stores that it takes over. */
+  willResume(): boolean;
+  closed(): void;
+}
+
+const POLL_MS = 10_000;
+/** In poll intervals. A claim outlasts every check that the owner made before it. */
+const CHECK_VALID = 1.5;
+const CLAIM_WAIT = 2.5;
+const RELEASE_TIMEOUT_MS = 2000;
+
+export class StoreLease {
+  readonly #store: LeasedStore;
+  readonly #options: LeaseOptions;
+  readonly #host: LeaseHost;
+  readonly #pollMs: number;
+  readonly #loop: Loop;
+  readonly #changed = new Condition();
+  #acquiring: Promise<void> | undefined;
+  #checking: Promise<unknown> | undefined;
+  #isHeld = false;
+  #ended: StorageError | undefined;
+  #answeredClaim: string | undefined;
+  #hasChanges = false;
+  #advancedAt = 0;
+  /** By both clocks, because the monotonic one stops while a machine sleeps. */
+  #checkedAt = { monotonic: Number.NEGATIVE_INFINITY, wall: 0 };
+
+  constructor(store: LeasedStore, options: LeaseOptions, host: LeaseHost) {
+    this.#store = store;
+    this.#options = options;
+    this.#host = host;
+    this.#pollMs = Math.ceil(Math.max(POLL_MS, store.minPollMs ?? 0));
+    // those who need the store report its failures
+    const round = (): Promise<void> =>
+      this.#poll().catch((err: unknown) => options.logger.debug({ err }, "a store's generation was not checked"));
+    this.#loop = new Loop({ ...options, name: 'store-lease', intervalMs: this.#pollMs, round });
+  }
+
+  /** Makes no request once it has succeeded. @throws INSTANCE_CHANGED, and the errors of the store and of Meta */
+  async acquire(): Promise<void> {
+    this.#throwIfEnded();
+    this.#loop.start();
+    this.#acquiring ??= this.#acquire().catch((error: unknown) => {
+      this.#acquiring = undefined;
+      throw error;
+    });
+    await this.#acquiring;
+  }
+
+  /** Waits until another caller's {@link acquire} has succeeded. @throws INSTANCE_CHANGED */
+  async acquired(): Promise<void> {
+    await this.#changed.until(() => this.#isHeld || this.#ended !== undefined);
+    this.#throwIfEnded();
+  }
+
+  /** Call it before anything is deleted or overwritten. @throws as {@link acquire} */
+  async confirm(): Promise<void> {
+    await this.acquire();
+    const { clock } = this.#options;
+    const { monotonic, wall } = this.#checkedAt;
+    if (Math.max(clock.monotonic() - monotonic, Math.abs(clock.wall() - wall)) > CHECK_VALID * this.#pollMs) {
+      this.#checking ??= this.#check().finally(() => {
+        this.#checking = undefined;
+      });
+      await this.#checking;
+    }
+    this.noteChange();
+  }
+
+  /** Copies of Meta from before this call become out of date at the next poll. */
+  noteChange(): void {
+    this.#hasChanges = true;
+  }
+
+  rowChanged(): void {
+    this.#changed.notifyAll();
+    if (this.#isHeld && this.#hasWaiters) this.#loop.run();
+  }
+
+  /** Call it after the last change. Never rejects: without the release, the next start is as after a crash. */
+  async close(): Promise<void> {
+    const wasHeld = this.#isHeld;
+    this.#end(new StorageError('CLOSED', 'the store is closed'));
+    this.#host.closed();
+    if (!wasHeld) return;
+    const released = this.#loop.stop().then(async () => this.#advance(await this.#ownGeneration(), 'stopped'));
+    await settlesWithin(this.#options.clock, RELEASE_TIMEOUT_MS, released).catch(() => {});
+  }
+
+  get #row(): LeaseRow {
+    return this.#host.rows.get(this.#store.id) ?? NEW_LEASE;
+  }
+
+  get #hasWaiters(): boolean {
+    return this.#row.holders.some(({ state }) => state === 'waiting');
+  }
+
+  async #acquire(): Promise<void> {
+    const { node, takeOverBefore, random, logger } = this.#options;
+    let found = parseGeneration(await this.#get('generation'));
+    const row = (await this.#host.read()) ?? NEW_LEASE;
+    const foreign = found && !knows(row, found) ? found : undefined;
+    if (foreign && foreign.at >= (takeOverBefore ?? 0)) this.#refuse(foreign);
+    if (row.takenBy !== undefined && takeOverBefore === undefined)
+      this.#lose(unfinishedError(this.#store.where, this.#options.clock));
+    const isFree = foreign ? foreign.isReleased : isReleased(row) || this.#isAdmitted(row);
+    const isAbandoned = !isFree && (await this.#claim(found, foreign));
+    // a store may deny access to a value that does not exist
+    const claim = (await this.#get('claim')) ?? (await this.#put('claim', random.uuid()));
+    found = await this.#ownGeneration(foreign);
+    this.#throwIfEnded();
+    await this.#advance(found, 'running', (before) => {
+      const isTaken = found !== undefined && !knows(before, found);
+      const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
+      return { ...before, holders, ...(isTaken && this.#host.willResume() && { takenBy: node }) };
+    });
+    this.#throwIfEnded();
+    if (foreign) logger.warn({ store: this.#store.where, from: foreign.by }, 'this node has taken over the store');
+    this.#answeredClaim = claim;
+    this.#isHeld = true;
+    // the next poll notices a copy that has started at the same moment
+    this.noteChange();
+    this.rowChanged();
+  }
+
+  /** Whether the last process in this place held the lease, or a running node has vouched for this one. */
+  #isAdmitted({ holders }: LeaseRow): boolean {
+    return holders.some(({ place, state }) => place === this.#options.place && state !== 'waiting');
+  }
+
+  /** Asks the nodes of this cluster through Meta, and any other owner through the store. @returns true if none answers */
+  async #claim(found: Generation | undefined, foreign: Generation | undefined): Promise<boolean> {
+    const { node, place, clock, random, logger } = this.#options;
+    await this.#change((row) => withHolder(row, { node, place, state: 'waiting' }));
+    await this.#put('claim', random.uuid());
+    const waitMs = CLAIM_WAIT * Math.max(this.#pollMs, found?.pollMs ?? 0);
+    logger.info({ store: this.#store.where, waitMs }, "checking whether the store's last owner is still running");
+    const admitted = this.#changed.until(
+      () => this.#isAdmitted(this.#row) || this.#isHeld || this.#ended !== undefined,
+    );
+    for (const until = clock.monotonic() + waitMs; clock.monotonic() < until; await this.#ownGeneration(foreign))
+      if (await settlesWithin(clock, waitMs / 10, admitted)) return false;
+    return true;
+  }
+
+  async #poll(): Promise<void> {
+    if (!this.#isHeld) return await this.acquire();
+    const sinceMs = this.#options.clock.monotonic() - this.#advancedAt;
+    const isDue = this.#hasChanges && sinceMs >= (this.#store.minAdvanceMs ?? 0);
+    if (!isDue && !this.#hasWaiters && (await this.#get('claim')) === this.#answeredClaim) return;
+    const found = await this.#check();
+    if (isDue && this.#hasChanges) await this.#advance(found, 'running');
+    else if (this.#hasWaiters) await this.#change(withWaitingAdmitted);
+  }
+
+  async #check(): Promise<Generation | undefined> {
+    const { clock } = this.#options;
+    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
+    const claim = await this.#get('claim');
+    const found = await this.#ownGeneration();
+    this.#throwIfEnded();
+    if (claim !== this.#answeredClaim) await this.#advance(found, 'running');
+    this.#answeredClaim = claim;
+    this.#checkedAt = startedAt;
+    return found;
+  }
+
+  /** @throws INSTANCE_CHANGED unless Meta knows the store's generation, or it is the one that is being taken over */
+  async #ownGeneration(foreign?: Generation): Promise<Generation | undefined> {
+    const found = parseGeneration(await this.#get('generation'));
+    if (found === undefined || found.token === foreign?.token || knows(this.#row, found)) return found;
+    return knows((await this.#host.read()) ?? NEW_LEASE, found) ? found : this.#refuse(found);
+  }
+
+  async #advance(
+    found: Generation | undefined,
+    state: Holder['state'],
+    edit = (row: LeaseRow): LeaseRow => row,
+  ): Promise<void> {
+    const { node, place, host, clock, random } = this.#options;
+    const token = random.uuid();
+    this.#hasChanges = false;
+    try {
+      const row = await this.#change((before) =>
+        withHolder(withWaitingAdmitted(advanced(edit(before), found, token)), { node, place, state }),
+      );
+      const generation: Generation = {
+        number: row.number,
+        token,
+        at: Math.floor(clock.wall()),
+        by: `node ${node} on ${host}`,
+        pollMs: this.#pollMs,
+        isReleased: isReleased(row),
+      };
+      await this.#put('generation', JSON.stringify(generation));
+    } catch (error) {
+      this.noteChange();
+      throw error;
+    }
+    this.#advancedAt = clock.monotonic();
+  }
+
+  async #change(change: (row: LeaseRow) => LeaseRow): Promise<LeaseRow> {
+    return (await this.#host.rows.change(this.#store.id, (row = NEW_LEASE) => change(row))) ?? NEW_LEASE;
+  }
+
+  async #get(name: 'generation' | 'claim'): Promise<string | undefined> {
+    const value = await this.#store.get(name);
+    return value && Buffer.from(value).toString();
+  }
+
+  async #put(name: 'generation' | 'claim', text: string): Promise<string> {
+    await this.#store.put(name, Buffer.from(text));
+    return text;
+  }
+
+  #refuse(found: Generation): never {
+    this.#lose(outOfDateError(this.#store.where, found, this.#options.clock));
+  }
+
+  #lose(error: StorageError): never {
+    if (this.#ended === undefined) this.#store.lost?.(error);
+    this.#end(error);
+    throw error;
+  }
+
+  #end(error: StorageError): void {
+    this.#ended ??= error;
+    this.#isHeld = false;
+    void this.#loop.stop();
+    this.#changed.notifyAll();
+  }
+
+  #throwIfEnded(): void {
+    if (this.#ended !== undefined) throw this.#ended;
+  }
+}

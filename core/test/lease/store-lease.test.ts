@@ -1,0 +1,102 @@
+import { StorageError } from '@robustmq/core';
+import { expect, test, vi } from 'vitest';
+import { copyOf, openWorld } from './world.ts';
+
+const REFUSED = 'INSTANCE_CHANGED';
+const fail = () => Promise.reject(new StorageError('STORE_UNAVAILABLE', 'down'));
+
+/** An owner that has been idle since the copy, so that their metadata is the same. */
+async function withCopy() {
+  const world = openWorld();
+  const owner = await world.start(world.meta);
+  await owner.change();
+  await world.clock.advance(60_000);
+  return { ...world, owner, copy: await copyOf(world.meta) };
+}
+
+test.each([
+  ['stop', 'the same', 'done'],
+  ['kill', 'the same', 'done'],
+  ['stop', 'another', 'done'],
+  ['kill', 'another', 'waiting'],
+])('a start after a %s on %s machine is at first %s, and needs no person', async (end, machine, first) => {
+  const { owner, start, meta } = await withCopy();
+  await owner[end]();
+  const next = await start(meta, machine === 'another' ? {} : owner);
+  expect([await next.change(0), await next.change(25_000)]).toEqual([first, 'done']);
+});
+
+test('a node that joins a running cluster does not wait', async () => {
+  const { owner, start, meta } = await withCopy();
+  expect([await (await start(meta, { node: 2 })).change(0), await owner.change(0)]).toEqual(['done', 'done']);
+});
+
+test.each([undefined, 2 ** 50])('a copy gives way to an idle owner, with takeOverBefore %s', async (takeOverBefore) => {
+  const { owner, start, copy } = await withCopy();
+  // the second attempt is already behind
+  for (const _ of [1, 2]) expect(await (await start(copy, { takeOverBefore })).change()).toBe(REFUSED);
+  expect(await owner.change(0)).toBe('done');
+});
+
+test('an outage of the store does not count as silence of the owner', async () => {
+  const { owner, start, copy, store, clock } = await withCopy();
+  const other = await start(copy);
+  await other.change(0);
+  store.before = fail;
+  await clock.advance(3_600_000);
+  store.before = () => {};
+  expect([await other.change(), await owner.change()]).toEqual([REFUSED, 'done']);
+});
+
+test('the owner of a full store can still delete', async () => {
+  const { owner, store, clock, start, meta } = await withCopy();
+  store.before = (kind) => kind === 'put' && fail();
+  await owner.change();
+  await clock.advance(3_600_000);
+  expect(await owner.change(0)).toBe('done');
+  owner.kill();
+  store.before = () => {};
+  expect(await (await start(meta, owner)).change(0)).toBe('done');
+});
+
+test('an owner that was cut off while a copy took its place changes nothing more', async () => {
+  const { owner, start, copy, store, clock } = await withCopy();
+  const paused = Promise.withResolvers();
+  store.before = () => paused.promise;
+  await clock.advance(10_000);
+  store.before = () => {};
+  const other = await start(copy);
+  expect(await other.change()).toBe('done');
+  paused.resolve();
+  expect([await owner.change(), await other.change()]).toEqual([REFUSED, 'done']);
+});
+
+test('one node finishes a takeover, also after a crash, and its setting takes nothing over later', async () => {
+  const { owner, start, copy, meta, clock, outcome } = await withCopy();
+  await owner.stop();
+  await clock.advance(1000);
+  const takeOverBefore = clock.wall();
+  const first = await start(copy, { takeOverBefore });
+  expect(await first.change(0)).toBe('done');
+  first.kill();
+  expect(await (await start(copy, first)).change()).toBe(REFUSED);
+
+  const nodes = [await start(copy, { ...first, takeOverBefore }), await start(copy, { node: 2, takeOverBefore })];
+  for (const node of nodes) await node.change();
+  const resumed = Promise.withResolvers();
+  const resume = vi.fn(() => resumed.promise);
+  const finished = nodes.map(({ leases }) => leases.finishTakeOver(resume));
+  expect(await outcome(Promise.race(finished))).toBe('waiting');
+  resumed.resolve();
+  expect([await outcome(Promise.all(finished)), resume.mock.calls.length]).toEqual(['done', 1]);
+  for (const node of nodes) await node.stop();
+  expect(await (await start(meta, { ...owner, takeOverBefore })).change()).toBe(REFUSED);
+  expect(await (await start(copy)).change(0)).toBe('done');
+});
+
+test('an idle owner reads once every 10 s, and writes nothing', async () => {
+  const { store, clock } = await withCopy();
+  Object.assign(store, { gets: 0, puts: 0 });
+  await clock.advance(3_600_000);
+  expect(store).toMatchObject({ gets: 360, puts: 0 });
+});

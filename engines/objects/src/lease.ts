@@ -1,0 +1,43 @@
+import type { StorageError } from '@robustmq/core';
+import type { LeasedStore } from '@robustmq/core/internal';
+import { blobsIn } from './blobs.ts';
+import { LEASE_PREFIX, MARKER_OBJECT, type ObjectNames } from './keys.ts';
+import { storeErrorKindOf } from './store/advice.ts';
+import type { RetryingParts } from './store/retried-requests.ts';
+import type { RetryingStore } from './store/retrying.ts';
+
+const MAX_BYTES = 4096;
+/** The lease retries by itself. */
+const MAX_RETRY_MS = 2000;
+const HOUR_MS = 3_600_000;
+
+interface LeasedStoreOptions extends Pick<RetryingParts, 'settings' | 'random'> {
+  /** Without conditional creates. */
+  readonly store: RetryingStore;
+  readonly names: ObjectNames;
+  /** The marker's uid. A restore from the archive changes it, and so begins with a new generation. */
+  readonly id: string;
+  lost(error: StorageError): void;
+}
+
+export function leasedStore({ store, names, id, settings, random, lost }: LeasedStoreOptions): LeasedStore {
+  const { getsPerHour = Infinity, putsPerHour = Infinity } = settings.requestBudget;
+  const blobs = blobsIn(store, names.root, random, { retryTimeoutMs: Math.min(settings.patienceMs, MAX_RETRY_MS) });
+  const objectOf = (name: string): string => `${LEASE_PREFIX}${id}-${name}`;
+  return {
+    id,
+    lost,
+    where: blobs.where,
+    // polls get a quarter of the reads and generations a tenth of the writes; an answer may wait for its turn
+    minPollMs: HOUR_MS * Math.max(4 / getsPerHour, 1 / putsPerHour),
+    minAdvanceMs: (HOUR_MS * 10) / putsPerHour,
+    put: (name, value) => blobs.put(objectOf(name), value),
+    get: (name) =>
+      blobs.get(objectOf(name), MAX_BYTES).catch(async (error: unknown) => {
+        // S3 denies access to a missing object if the user may not list the bucket
+        const kind = storeErrorKindOf(error);
+        if (kind === 'frozen' || (kind === 'denied' && (await blobs.get(MARKER_OBJECT, MAX_BYTES)))) return undefined;
+        throw error;
+      }),
+  };
+}

@@ -1,0 +1,56 @@
+/** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
+import { hash } from 'node:crypto';
+import { readFile, stat } from 'node:fs/promises';
+import { hostname, uptime } from 'node:os';
+import { join } from 'node:path';
+import { type Meta, openArchive, RobustError, readManifest } from '@robustmq/core';
+import { type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import type { CommonContext } from './feature-steps.ts';
+import type { NodeEngines } from './node-engines.ts';
+import type { NodeParts } from './node-parts.ts';
+
+export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<StoreLeases> {
+  const { config, machineClock: clock, random, logger, nodeId: node } = parts;
+  const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
+  const place = await placeOf(parts);
+  const leases = new StoreLeases({ meta, node, place, host: hostname(), takeOverBefore, clock, random, logger });
+  parts.services.add(leases);
+  parts.shutdown.addStorageClient('the leases of stores', () => leases.close());
+  return leases;
+}
+
+/** Must run between the start of the engines and that of the storage. */
+export async function takeOverStores(parts: NodeParts, common: CommonContext, engines: NodeEngines): Promise<void> {
+  if (parts.config.node.takeOverStoresBefore === undefined) return;
+  await parts.steps.run('the stores that node.takeOverStoresBefore waits for', () =>
+    parts.services.get(StoreLeases).finishTakeOver(() => resume(common, engines)),
+  );
+}
+
+/** A block-level copy keeps the inode, but is on another device or under another boot. */
+async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
+  const { dev, ino, birthtimeNs } = await stat(join(config.data, 'FORMAT'), { bigint: true });
+  const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(
+    () => `${hostname()} ${Math.round((machineClock.wall() / 1000 - uptime()) / 60)}`,
+  );
+  return hash('sha256', [boot, dev, ino, birthtimeNs].join()).slice(0, 24);
+}
+
+async function resume(common: CommonContext, engines: NodeEngines): Promise<void> {
+  await using readers = new AsyncDisposableStack();
+  const stores: ResumedStore[] = [];
+  for (const { name: instance, definition, config } of engines.all) {
+    const incarnation = engines.instances.get(instance)?.engine.incarnation;
+    if (definition.openArchive === undefined || incarnation === undefined) continue;
+    const reader = await openArchive(definition, instance, { ...common, config, cluster: incarnation });
+    readers.defer(() => reader.close());
+    try {
+      stores.push({ instance, incarnation, reader, manifest: await readManifest(reader) });
+    } catch (error) {
+      if (!(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY')) throw error;
+    }
+  }
+  const topics = await resumeFromBackup({ ...common, stores });
+  if (topics.length > 0)
+    common.logger.warn({ topics }, 'these archived topics are newer than the backup, and are not restored');
+}

@@ -1,0 +1,149 @@
+/** Copies and backups of a node whose records are in stores outside its data directory. */
+import { cpSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { startHttpFs } from '../../engines/hdfs/test/support/http-fs.ts';
+import { readTable } from '../../test/released/a633bc55/iceberg.mjs';
+import { run } from './engine-nodes.ts';
+import { connectionTo, withStore } from './engine-stores.ts';
+import { command, urlOf } from './node-fixture.ts';
+import { append, recordsOf, Site, shardOf } from './snapshot/site.ts';
+import { tableWith } from './table-stores/tables.ts';
+
+const FAST = ['storage.maintenanceIntervalMs=100', 'storage.manifestIntervalMs=100', 'storage.deleteGraceMs=0'];
+const POLL = { timeout: 30_000, interval: 300 };
+const plugIn = (file) => (_, site) => ({ use: join(import.meta.dirname, file), path: join(site.cwd, 'lake') });
+const ENGINES = {
+  s3: (store) => ({ ...connectionTo(store), bucket: 'archive' }),
+  hdfs: async () => {
+    const { server } = await startHttpFs();
+    onTestFinished(() => server.close());
+    return { use: 'hdfs', nameNodes: [server.address], path: '/robust', user: 'robust' };
+  },
+  'an object plug-in': plugIn('../../engines/objects/test/simple/folder-engine.ts'),
+  'a key-value plug-in': plugIn('shared-key-value-engine.ts'),
+};
+
+const valuesOf = async (node, topic) => (await recordsOf(node, topic)).map((line) => line.split(' ')[1]);
+const dataIn = (store) => store.objects().filter((key) => /\/(seg|log)\//.test(key));
+
+async function open(store, engine = 's3', more = []) {
+  const site = await Site.open(FAST);
+  const sets = [`engines.lake=${JSON.stringify(await ENGINES[engine](store, site))}`, ...more];
+  const start = (data, ...own) => site.start(data, [...sets, ...own]);
+  return {
+    cwd: site.cwd,
+    start,
+    copy: () => cpSync(join(site.cwd, 'original'), join(site.cwd, 'copy'), { recursive: true }),
+    archive: (line) => command(['archive', ...line.split(' '), ...sets.flatMap((set) => ['--set', set])], site),
+    /** Does what the refusal says. */
+    async goBack() {
+      const { hint } = await start('copy').catch((error) => error);
+      return await start('copy', /--set (\S+)/.exec(hint)[1]);
+    },
+  };
+}
+
+test.each(Object.keys(ENGINES))('on %s a backup is refused until it takes over, and then the original is', (engine) =>
+  withStore(async (store) => {
+    const { start, copy, goBack } = await open(store, engine);
+    let node = await start('original');
+    await run(node, 'topic create t --shards 1 --engine lake');
+    await append(node, 't', ['before']);
+    await node.stop();
+    copy();
+    node = await start('original');
+    await expect(start('copy')).rejects.toThrow('a copy or a backup');
+    await append(node, 't', ['after']);
+    expect(await valuesOf(node, 't')).toEqual(['before', 'after']);
+    await node.stop();
+
+    await (await goBack()).stop();
+    await expect(start('original')).rejects.toThrow('a copy or a backup');
+    node = await start('copy');
+    await append(node, 't', ['new']);
+    const records = (await recordsOf(node, 't')).filter((record) => record !== '1 after');
+    expect(records).toEqual(['0 before', expect.stringMatching(/^\d{7,} new$/)]);
+    await node.stop();
+  }),
+);
+
+test(
+  'a copy of a running node that deletes a topic changes neither its records nor its table',
+  () =>
+    withStore(async (store) => {
+      const { start, copy, cwd } = await open(store, 's3', ['tables.dir=./tables', 'node.drainTimeoutMs=1s']);
+      let node = await start('original');
+      await run(node, 'topic create t --shards 1 --engine lake --table-every 1s');
+      await append(node, 't', ['before']);
+      await tableWith(node, 1);
+      const stored = () => [dataIn(store), readdirSync(join(cwd, 'tables/t'), { recursive: true })];
+      const before = stored();
+      // this delays the answer to the copy, so that it gets to start
+      store.refuses = '/lease/';
+      copy();
+      const other = await start('copy');
+      await other.storage.alterTopic('t', { table: { to: 'none' } });
+      await run(other, 'table drop t --yes');
+      await run(other, 'topic delete t');
+      store.refuses = undefined;
+      const readiness = async () => (await fetch(`${urlOf(other)}/readyz`)).text();
+      await expect.poll(readiness, POLL).toContain('a copy or a backup');
+      await expect
+        .poll(() => JSON.stringify(other.status().warnings), POLL)
+        .toMatch(/TABLE_FAILING.*a copy or a backup/);
+      await other.stop();
+      expect(stored()).toEqual(before);
+
+      await append(node, 't', ['after']);
+      await tableWith(node, 2);
+      await node.stop();
+      node = await start('original');
+      expect(await valuesOf(node, 't')).toEqual(['before', 'after']);
+      expect((await readTable(join(cwd, 'tables/t'))).rows).toHaveLength(2);
+      await node.stop();
+    }),
+  120_000,
+);
+
+test(
+  'a backup finds segments that were sealed or moved since, and a restore finds its new records',
+  () =>
+    withStore(async (store) => {
+      const cold = `engines.cold=${JSON.stringify({ ...ENGINES.s3(store), prefix: 'cold/' })}`;
+      const { start, copy, goBack, archive } = await open(store, 's3', [cold]);
+      const toCold = { to: 'cold', after: 1, keepLocal: 0 };
+      let node = await start('original');
+      await node.storage.createTopic('moved', { overrides: { archive: { ...toCold, to: 'lake' } } });
+      await node.storage.createTopic('open', { overrides: { engine: 'lake' } });
+      await node.storage.createTopic('local');
+      const topics = ['moved', 'open', 'local'];
+      const cat = async (topic, engine) => (await archive(`cat ${topic} --engine ${engine}`)).out;
+      for (const topic of topics) await append(node, topic, ['before']);
+      await expect
+        .poll(async () => (await shardOf(node, 'moved').segments()).map(({ instance }) => instance), POLL)
+        .toEqual(['lake']);
+      await expect.poll(() => cat('moved', 'lake'), POLL).toBe('before\n');
+      copy();
+      const old = dataIn(store);
+      for (const topic of topics) await append(node, topic, ['after']);
+      await node.storage.alterTopic('open', { segment: { ms: 1 } });
+      for (const topic of ['moved', 'local']) await node.storage.alterTopic(topic, { archive: toCold });
+      await expect.poll(() => dataIn(store).filter((key) => old.includes(key)), POLL).toEqual([]);
+      await expect.poll(() => cat('local', 'cold'), POLL).toBe('before\nafter\n');
+      await node.stop();
+
+      node = await goBack();
+      for (const topic of topics) {
+        await append(node, topic, ['new']);
+        expect(await valuesOf(node, topic), topic).toEqual(['before', 'after', 'new']);
+      }
+      await expect.poll(() => cat('moved', 'lake'), POLL).toBe('before\nafter\nnew\n');
+      await node.stop();
+      node = await start('copy');
+      for (const topic of topics) expect(await valuesOf(node, topic), topic).toEqual(['before', 'after', 'new']);
+      expect(node.status().problems).toEqual([]);
+      await node.stop();
+    }),
+  120_000,
+);
