@@ -49,7 +49,7 @@ export async function orphanObjects(
   for await (const page of paginateListObjectsV2({ client }, { Bucket: bucket }))
     for (const { Key = '' } of page.Contents ?? []) {
       const name = Key.slice(Key.indexOf('/') + 1);
-      if (!named.has(name) && !/^(medium$|manifest\/|probe\/)/.test(name)) strays.push(name);
+      if (!named.has(name) && !/^(medium$|lease\/|manifest\/|probe\/)/.test(name)) strays.push(name);
     }
   client.destroy();
   return strays;

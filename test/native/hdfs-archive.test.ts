@@ -224,7 +224,9 @@ async function expectNoOrphans(nameNode: PairedNameNode, meta: Meta | undefined)
       const objects = ['medium', ...rows, ...(await manifestsOf(meta)).map(manifestObject)];
       const known = objects.map((object) => paths.of(`${cluster}/${object}`).slice(root.length + 1));
       const names = await namesBelow(nameNode, root);
-      const orphans = names.filter((name) => !known.includes(name) && !KEPT_DIRECTORY.test(name));
+      const orphans = names.filter(
+        (name) => !known.includes(name) && !name.startsWith('lease') && !KEPT_DIRECTORY.test(name),
+      );
       expect(orphans).toEqual([]);
       expect(known.filter((name) => !names.includes(name))).toEqual([]);
       expect(known.length).toBeGreaterThan(3);

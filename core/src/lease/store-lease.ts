@@ -182,7 +182,7 @@ export class StoreLease {
     return holders.some(({ place, state }) => place === this.#options.place && state !== 'waiting');
   }
 
-  /** Asks the nodes of this cluster through Meta, and any other owner through the store. @returns true if none answers */
+  /** Asks its own cluster through Meta, and any other owner through the store. @returns true if none answers */
   async #claim(found: Generation | undefined, foreign: Generation | undefined): Promise<boolean> {
     const { node, place, clock, random, logger } = this.#options;
     await this.#change((row) => withHolder(row, { node, place, state: 'waiting' }));

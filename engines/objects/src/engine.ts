@@ -269,6 +269,7 @@ export class ObjectEngine implements StorageEngine {
       if (row.end < 0)
         throw new StorageError('SEGMENT_NOT_SEALED', 'The segment is still being written', { where: id });
       if (row.place !== undefined) return { ...row.place, uid: row.uid };
+      await this.#parts.ownership.writable();
       await this.#parts.compaction.compact(id);
     }
   }

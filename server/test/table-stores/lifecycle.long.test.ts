@@ -107,7 +107,8 @@ test('a node restored from a snapshot begins a new table and leaves the old fold
   expect((await tableWith(node, 2)).folder).toMatch(/^t-[0-9a-f]{12}$/);
   await node.storage.deleteTopic('t');
   await run(node, 'table drop t');
-  await expect.poll(() => readdir(join(site.cwd, 'lake')), POLL).toEqual(['t']);
+  const folders = async () => (await readdir(join(site.cwd, 'lake'))).filter((name) => !name.startsWith('.lease-'));
+  await expect.poll(folders, POLL).toEqual(['t']);
   expect(await contentsOf(location)).toEqual(before);
 });
 

@@ -31,7 +31,7 @@ export async function readBucket(server: S3Server, Bucket: string): Promise<Buck
     const { Uploads = [] } = await client.send(new ListMultipartUploadsCommand({ Bucket }));
     return {
       listed: manifest?.Body === undefined ? [] : segmentsIn(await manifest.Body.transformToString()),
-      objects: keys.filter((key) => !isManifest(key) && objectOf(key) !== 'medium').map(objectOf),
+      objects: keys.filter((key) => !isManifest(key) && !/^(medium$|lease\/)/.test(objectOf(key))).map(objectOf),
       uploads: Uploads.map((upload) => objectOf(upload.Key ?? '')),
     };
   } finally {

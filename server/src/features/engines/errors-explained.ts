@@ -3,8 +3,8 @@ import type { Explanations } from '../../errors-explained.ts';
 export const ERRORS: Explanations = {
   INSTANCE_CHANGED: {
     means:
-      'An engine instance found a different directory or a wiped disk instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it. Or the data of an engine or broker belongs to a plug-in and `use` selects the built-in of the same name, or the reverse.',
-    todo: 'Point the instance back at the old location, or use a new instance name for a new location. After a restore, leave the old node off, or start it without this instance.',
+      'An engine instance found a different directory or a wiped disk instead of the storage that holds its data. Or its archive was restored into another cluster, which now owns it. Or this node is a copy or a backup, and the original has used the store since. Or the data of an engine or broker belongs to a plug-in and `use` selects the built-in of the same name, or the reverse.',
+    todo: 'Point the instance back at the old location, or use a new instance name for a new location. After a restore, leave the old node off, or start it without this instance. To go back to a backup, start it once with node.takeOverStoresBefore, as the error says.',
   },
   STORE_UNAVAILABLE: {
     means: "An engine's store (S3, MinIO ...) is not responding, is too slow, or is throttling requests.",

@@ -1,7 +1,7 @@
 /** Loads the tables package once the cluster has a table. Until then, the node only watches for one. */
 import type { Schemas } from '@robustmq/broker-common';
 import { followTopics } from '@robustmq/broker-common/internal';
-import { StorageError, sleep } from '@robustmq/core';
+import { describeError, StorageError, sleep } from '@robustmq/core';
 import {
   Backoff,
   errorMessage,
@@ -164,10 +164,16 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
   const memoryBytes = parts.memoryPlan.sectionBytes(TABLES);
   const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
   const leases = parts.services.get(StoreLeases);
+  const onDirectoryLost = (error: Error): void => {
+    const detail = describeError(error);
+    common.logger.error({}, detail);
+    parts.readiness.warningSources.push(() => [{ code: 'TABLE_FAILING', where: 'tables.dir', detail }]);
+  };
   const stores = await tableStores({
     ...common,
     leases,
     clusterId,
+    onDirectoryLost,
     config,
     engines,
     storage,

@@ -24,44 +24,43 @@ export interface TableStoresOptions {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly random: Random;
+  /** Called if `tables.dir` belongs to a newer copy of this node. */
+  onDirectoryLost(error: Error): void;
 }
 
 export async function tableStores(options: TableStoresOptions): Promise<TableStores> {
   const { config, isCluster } = options;
-  const directory = new TableDirectory(config.tables?.dir ?? join(config.data, 'tables'), options);
+  const files = new TableDirectory(config.tables?.dir ?? join(config.data, 'tables'), options);
   // the default directory is copied together with the node
-  const openLeased = config.tables?.dir === undefined ? undefined : await withLease(directory, options);
+  const directory = config.tables?.dir === undefined ? files : await withLease(files, options);
   return async (name, topicName) => {
     if (name !== TABLE_DIRECTORY) return instanceStore(name, topicName, options);
     if (isCluster && config.tables?.dir === undefined) throw unsharedDirectoryError();
-    return openLeased?.() ?? directory;
+    return directory;
   };
 }
 
-/** Leaves the directory alone until a table uses it. */
 async function withLease(
   directory: TableDirectory,
-  { leases, clusterId }: TableStoresOptions,
-): Promise<() => TableStore> {
+  { leases, clusterId, onDirectoryLost }: TableStoresOptions,
+): Promise<TableStore> {
   const { url, readerConfig } = directory;
   const lease = await leases.open({
     id: 'tables',
     where: url,
+    lost: onDirectoryLost,
     get: (name) => directory.get(`.lease-${clusterId}-${name}`, MAX_LEASE_BYTES),
     put: (name, value) => directory.put(`.lease-${clusterId}-${name}`, value),
   });
-  const store: TableStore = {
+  // every node holds it, so that a failover does not wait; the next change reports a failure
+  lease.acquire().catch(() => {});
+  return {
     url,
     readerConfig,
     put: (file, bytes) => lease.confirm().then(() => directory.put(file, bytes)),
     get: (file, maxBytes) => directory.get(file, maxBytes),
     list: (folder) => directory.list(folder),
     delete: (file) => lease.confirm().then(() => directory.delete(file)),
-  };
-  return () => {
-    // idle tables need their owner too; the next change reports a failure
-    lease.acquire().catch(() => {});
-    return store;
   };
 }
 

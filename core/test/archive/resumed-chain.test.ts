@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest';
+import { resumedChain } from '../../src/archive/resumed-chain.ts';
+import { liveSegments, NEW_HEAD } from '../../src/shard/chain.ts';
+
+/** `1:lake:0-5` is segment 1 with five records. An open segment has no end. */
+function parse(text) {
+  return text.split(' ').map((word) => {
+    const [id, instance, base, end] = word.split(/[:-]/);
+    return {
+      id,
+      seq: Number(id),
+      instance,
+      base: Number(base),
+      end: Number(end || -1),
+      state: end ? 'SEALED' : 'OPEN',
+    };
+  });
+}
+
+const format = ({ id, instance, base, end, state }) =>
+  `${state === 'LOST' ? 'lost' : `${id}:${instance}`}:${base}-${end < 0 ? '' : end}`;
+
+test.each([
+  ['nothing new', '1:lake:0-5 2:disk:5-', '1:lake:0-5', '1:lake:0-5 2:disk:5-'],
+  ['a merge', '1:lake:0-5 2:lake:5-7 3:disk:7-', '9:lake:0-7', '9:lake:0-7 3:disk:7-'],
+  ['a merge with newer records', '1:lake:0-5 2:disk:5-', '9:lake:0-20', '9:lake:0-20'],
+  ['an open segment that was sealed', '1:lake:0-', '1:lake:0-5 2:lake:5-9', '1:lake:0-5 2:lake:5-9'],
+  ['a segment that is not listed yet', '1:lake:0-5 2:lake:5-7', '1:lake:0-5', '1:lake:0-5 2:lake:5-7'],
+  ['retention', '1:lake:0-5 2:disk:5-7', '9:lake:10-20', '2:disk:5-7 lost:7-10 9:lake:10-20'],
+  ['retention past an open segment in the store', '1:lake:0-', '9:lake:10-20', '9:lake:10-20'],
+  ['retention past an open segment on the disk', '1:disk:0-', '9:lake:10-20', '1:disk:0-'],
+  ["another copy's shorter segment", '1:disk:0-9', '9:lake:0-5', '1:disk:0-9'],
+])('a backup keeps its records after %s, also if it is interrupted after any row', (_, backup, manifest, expected) => {
+  const listed = parse(manifest);
+  const archived = { ...NEW_HEAD, shard: 0, nextSeq: 10, logStart: listed[0].base };
+  const options = { topicId: 't', archived, listed, hasManifest: (name) => name === 'lake' };
+  const resume = (before, written) => {
+    const { head, changed } = resumedChain(before.head, before.rows, options);
+    const bySeq = new Map([...before.rows, ...changed.slice(0, written)].map((row) => [row.seq, row]));
+    return { head, rows: [...bySeq.values()] };
+  };
+  for (let written = 0; written < 5; written++) {
+    const { rows } = resume(resume({ head: NEW_HEAD, rows: parse(backup) }, written));
+    expect(liveSegments(rows).map(format).join(' ')).toBe(expected);
+  }
+});
