@@ -1,4 +1,6 @@
 /** A node with an `azure` instance on Azurite. The engine's own tests are in engines/azure/. */
+import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterAll, expect, test } from 'vitest';
 import { sasFor } from '../../engines/azure/test/support/sas.ts';
@@ -38,6 +40,14 @@ test('archives a topic, verifies the archive without the node, and restores a sn
   expect(await site.names()).toEqual(['one']);
   const node = await site.restored('one');
   expect([await recordsOf(node, 'orders'), await recordsOf(node, 'local')]).toEqual(records);
+});
+
+test('a copy of the node is refused once the original has used the container again', async () => {
+  const site = await Site.open([instance({ container: 'copied', createContainer: true })]);
+  await (await site.start()).stop();
+  await cp(join(site.cwd, 'old'), join(site.cwd, 'copy'), { recursive: true });
+  await site.start();
+  await expect(site.start('copy')).rejects.toThrow('a copy or a backup');
 });
 
 test('verifies and restores a topic whose colder tier is in another container', async () => {
