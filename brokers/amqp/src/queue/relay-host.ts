@@ -26,6 +26,7 @@ import type { UnackedDelivery } from './unacked-delivery.ts';
 export function serveRelays(shared: QueueServices, served: (queue: string) => ServedQueue | undefined): () => void {
   /** Each remote node has one session per queue. */
   const sessions = new Map<string, RelaySession>();
+  const isUp = livenessOf(shared);
   const handleRequest = async (
     { queue, session: id, isFirst, orders }: RelayRequest,
     from: number,
@@ -34,7 +35,16 @@ export function serveRelays(shared: QueueServices, served: (queue: string) => Se
     const target = isFirst === true ? served(queue) : undefined;
     if (target !== undefined) {
       sessions.get(key)?.end(true);
-      sessions.set(key, new RelaySession(shared, id, target, () => sessions.delete(key)));
+      sessions.set(
+        key,
+        new RelaySession(
+          shared,
+          id,
+          target,
+          () => isUp(from),
+          () => sessions.delete(key),
+        ),
+      );
     }
     const session = sessions.get(key);
     if (session?.id !== id) return null;
@@ -44,6 +54,20 @@ export function serveRelays(shared: QueueServices, served: (queue: string) => Se
   return () => {
     unregister();
     for (const session of sessions.values()) session.end(true);
+  };
+}
+
+/** Whether a node is up. Every delivery asks, so a burst of them shares one list of the nodes. */
+function livenessOf({ storage }: QueueServices): (node: number) => boolean {
+  let up: readonly number[] | undefined;
+  return (node) => {
+    if (up === undefined) {
+      up = storage.nodes?.().map(({ id }) => id) ?? [];
+      queueMicrotask(() => {
+        up = undefined;
+      });
+    }
+    return up.includes(node);
   };
 }
 
@@ -57,6 +81,7 @@ class RelaySession {
   readonly id: string;
   readonly #shared: QueueServices;
   readonly #queue: ServedQueue;
+  readonly #isNodeUp: () => boolean;
   readonly #onEnded: () => void;
   readonly #consumers = new Map<number, RemoteConsumer>();
   readonly #held = new Map<number, UnackedDelivery>();
@@ -66,11 +91,15 @@ class RelaySession {
   #wake: (() => void) | undefined;
   #idleTimer: Timer;
   #isEnded = false;
+  #wasUpAtLastListen: boolean;
+  #isSuspended = false;
 
-  constructor(shared: QueueServices, id: string, queue: ServedQueue, ended: () => void) {
+  constructor(shared: QueueServices, id: string, queue: ServedQueue, isNodeUp: () => boolean, ended: () => void) {
     this.id = id;
     this.#shared = shared;
     this.#queue = queue;
+    this.#isNodeUp = isNodeUp;
+    this.#wasUpAtLastListen = isNodeUp();
     this.#onEnded = ended;
     this.#idleTimer = shared.clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
   }
@@ -88,6 +117,11 @@ class RelaySession {
     const { clock } = this.#shared;
     this.#idleTimer.cancel();
     this.#idleTimer = clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
+    this.#wasUpAtLastListen = this.#isNodeUp();
+    if (this.#isSuspended) {
+      this.#isSuspended = false;
+      this.#pumpAll();
+    }
     if (this.#events.length === 0 && !this.#isOver()) {
       const timer = clock.timer(LISTEN_TIMEOUT_MS, () => this.#wake?.());
       await new Promise<void>((resolve) => {
@@ -100,7 +134,7 @@ class RelaySession {
     const wasFull = this.#eventBytes >= MAX_RELAY_BYTES;
     const events = takeBatch(this.#events);
     for (const event of events) this.#eventBytes -= bytesOf(event);
-    if (wasFull) for (const { subscription } of this.#consumers.values()) subscription?.pump();
+    if (wasFull) this.#pumpAll();
     return events;
   }
 
@@ -116,6 +150,19 @@ class RelaySession {
     for (const { subscription } of this.#consumers.values()) void subscription?.cancel(isReplaced);
     for (const delivery of this.#held.values()) delivery.settle('requeue');
     this.#wake?.();
+  }
+
+  #pumpAll(): void {
+    for (const { subscription } of this.#consumers.values()) subscription?.pump();
+  }
+
+  /**
+   * A node that is declared down gets no messages until it listens again. Its session stays, because the node may be
+   * alive, and ending the session would delete its auto-delete queues.
+   */
+  #creditOf({ limit, sent }: RemoteConsumer): number {
+    this.#isSuspended ||= this.#wasUpAtLastListen && !this.#isNodeUp();
+    return this.#isSuspended || this.#eventBytes >= MAX_RELAY_BYTES ? 0 : limit - sent;
   }
 
   #isOver(): boolean {
@@ -190,7 +237,7 @@ class RelaySession {
       exclusive,
       arguments: decodeTable(table),
       cancelled() {},
-      credit: () => (this.#eventBytes >= MAX_RELAY_BYTES ? 0 : remote.limit - remote.sent),
+      credit: () => this.#creditOf(remote),
       deliver: (delivery) => {
         remote.sent++;
         this.#emit({ consumer: id, ...this.#hold(delivery as UnackedDelivery) }); // created by a dispatcher

@@ -1,6 +1,6 @@
 import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
 
@@ -93,6 +93,29 @@ test('a relaying node does not requeue its unacknowledged messages when it learn
   remote.queue.close();
   await all[1].store.close();
   expect([await local.ready(), other.bodies()]).toEqual([0, []]);
+});
+
+test('the consumers of a node that is declared down get no new messages', async () => {
+  const { all, declare } = await start([1, 2]);
+  const [local, remote] = await declare('q', {}, { node: 1 });
+  await remote.consume();
+  await remote.ready();
+  await all[1].kill();
+  await expect.poll(() => all[0].storage.nodes().length).toBe(1);
+  const consumer = await local.consume();
+  await local.putAll('1234');
+  await expect.poll(() => consumer.got.length).toBe(4);
+  expect(consumer.bodies()).toEqual([...'1234']);
+});
+
+test('a node that is declared down but still polls keeps its consumers', async () => {
+  const { all, declare } = await start([1, 2]);
+  const [local, remote] = await declare('q', {}, { node: 1 });
+  const consumer = await remote.consume();
+  await remote.ready();
+  vi.spyOn(all[0].storage, 'nodes').mockReturnValue([{ id: 1, listeners: {} }]);
+  await local.putAll('12');
+  await expect.poll(consumer.bodies).toEqual([...'12']);
 });
 
 test('when the owner dies, consumers continue and immediately receive its unacknowledged messages', async () => {
