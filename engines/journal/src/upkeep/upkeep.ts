@@ -31,6 +31,7 @@ export class Upkeep {
   #configs: SegmentConfigs | undefined;
   #working: Promise<void> | undefined;
   #isRepairDue = false;
+  #isFirstRepair = true;
 
   constructor(options: UpkeepOptions, movedBytes: Counter) {
     this.#options = options;
@@ -157,19 +158,22 @@ export class Upkeep {
       await this.#repairIfDue();
       await this.#scrub();
       await this.#verifyRestored();
-    } while (!this.#closing.signal.aborted && (await this.#rebalancer.step()));
+    } while (!this.#closing.signal.aborted && ((await this.#rebalancer.step()) || this.#isRepairDue));
   }
 
   async #repairIfDue(): Promise<void> {
     if (!this.#isRepairDue) return;
+    this.#isRepairDue = false;
     const { replica } = this.#options;
     try {
       await this.#forEach([...replica.suspects], (id) => this.#checkSuspect(id));
       await this.#forEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
       await this.#forEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
     } finally {
-      // cleared last, so that slow repairs leave the rest of a round to the scrubber
-      this.#isRepairDue = false;
+      // Cleared again, so that slow repairs leave the rest of a round to the scrubber. But the first pass may begin
+      // before this node knows the others' addresses, so the round that follows their arrival must not be dropped.
+      if (!this.#isFirstRepair) this.#isRepairDue = false;
+      this.#isFirstRepair = false;
     }
   }
 
