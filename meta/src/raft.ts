@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hasRole, type Random } from '@robustmq/core';
+import { hasRole, type Random, RobustError } from '@robustmq/core';
 import type { LevelMeta } from './level-meta.ts';
 import type { MetaMember } from './meta-member.ts';
 import type { FormerClusterOptions } from './raft/former-cluster.ts';
@@ -33,7 +33,14 @@ export async function isRaftMember(dir: string): Promise<boolean> {
 export async function openRaftMeta(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   if (!hasRole(options, 'meta')) return (await import('./grpc/open-client.ts')).openClient(options);
   const { openMember } = await import('./raft/open.ts');
-  return openMember(options);
+  try {
+    return await openMember(options);
+  } catch (error) {
+    if (!(error instanceof RobustError && error.code === 'MEMBER_REMOVED')) throw error;
+    const { setAsideIfReplaced } = await import('./raft/returned-volume.ts');
+    if (!(await setAsideIfReplaced(options))) throw error;
+    return await openMember(options);
+  }
 }
 
 /**

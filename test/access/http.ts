@@ -73,6 +73,7 @@ const node = [
   route('POST /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 3, body: { force: true }, audit: 'nodes/3/drain' }),
   route('DELETE /api/v1/cluster/nodes/{id}/drain', ALTER, { params: 1, audit: 'nodes/1/drain' }),
   route('POST /api/v1/cluster/nodes/{id}/remove', ALTER, { params: 3, body: { machineIsOff: true }, status: 400 }),
+  route('POST /api/v1/cluster/nodes/{id}/confirm', ALTER, { params: 3, status: 400 }),
   route('POST /api/v1/cluster/move', ALTER, { body: { topic: 't-shared', shard: 0, to: 1 }, audit: '"to":1' }),
   route('POST /api/v1/cluster/balance', ALTER, { audit: 'balance' }),
   route('POST /api/v1/cluster/rules/apply', ALTER, { audit: 'rules/apply' }),

@@ -7,6 +7,7 @@ import { machineWarnings } from './machine-warnings.ts';
 import { countSpareMembers, memberWarnings } from './member-warnings.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
+import { unconfirmedMembers } from './replacements.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
 import type { NodeRow } from './rows.ts';
 
@@ -149,6 +150,11 @@ export class ClusterMonitor {
       'robust_cluster_nodes_restoring',
       'New nodes that are taking over the replicas and the vote of a removed node',
       count(({ restoring }) => restoring === true),
+    );
+    metrics.gauge(
+      'robust_cluster_unconfirmed_members',
+      'Members that have rejoined with an empty disk, and wait for `cluster confirm`',
+      () => unconfirmedMembers(cluster.nodes()).length,
     );
     metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
       const healthy = healthyOf(cluster.registered());

@@ -12,7 +12,7 @@ import { readDisposableIds } from './disposable-rows.ts';
 import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
-import { Replacements } from './replacements.ts';
+import { Replacements, unconfirmedMembers } from './replacements.ts';
 import { type ReplicaCensus, statusCensus } from './replica-census.ts';
 import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
 import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
@@ -38,6 +38,8 @@ export interface NodeInCluster extends NodeTraits {
   readonly segmentsAtRisk?: number;
   /** It is taking over the replicas and the vote of a removed node. */
   readonly isRestoring?: boolean;
+  /** It has returned with an empty disk, and no operator has confirmed that disk yet. */
+  readonly isUnconfirmed?: boolean;
   /** Set if the node sends heartbeats but cannot serve. */
   readonly impaired?: Impairment;
   /** The number of recent failures. From the second one on, the node waits longer before it gets shards again. */
@@ -88,9 +90,14 @@ export interface ClusterOperator {
   remove(node: number, options?: { readonly acceptDataLoss?: boolean }): Promise<void>;
   /**
    * Removes a node that has returned with an empty disk, if healthy nodes have all its records.
+   * @param successor its new id, which stays unconfirmed until `confirm`
    * @returns why it was not removed
    */
-  removeReplaced?(node: number): Promise<string | undefined>;
+  removeReplaced?(node: number, successor?: number): Promise<string | undefined>;
+  /** The members that have replaced their former selves. While there is one, no other member is replaced. */
+  unconfirmed?(): readonly number[];
+  /** Records that an unconfirmed member keeps its disk across reboots. @throws INVALID_ARGUMENT for another node */
+  confirm?(node: number): Promise<void>;
   /** The cluster-wide topic rules and defaults, and those in this node's configuration. */
   rules(): { readonly shared: TopicPolicy; readonly own: TopicPolicy; readonly areSame: boolean };
   /** Makes the rules in this node's configuration the cluster-wide ones. */
@@ -139,7 +146,9 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     undrain: (node) => undrainNode(options, node),
     handOverShards: (timeoutMs) => handOverShards(options, timeoutMs),
     remove: (node, how = {}) => removeNode(options, node, how),
-    removeReplaced: (node) => replacements.remove(node),
+    removeReplaced: (node, successor) => replacements.remove(node, successor),
+    unconfirmed: () => unconfirmedMembers(cluster.nodes()),
+    confirm: (node) => replacements.confirm(node),
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
     balance: async () => {
@@ -191,6 +200,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
     return impaired === undefined ? {} : { impaired };
   };
   const disks = disksByNode(options);
+  const unconfirmed = unconfirmedMembers(cluster.nodes());
   const nodes = [...cluster.nodes()].map(
     ([
       id,
@@ -204,6 +214,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
       ...impairment(id),
       ...(decommissioning === true && { isDecommissioning: true }),
       ...(restoring === true && { isRestoring: true }),
+      ...(unconfirmed.includes(Number(id)) && { isUnconfirmed: true }),
       ...(segmentsAtRisk !== undefined && { segmentsAtRisk }),
       ...(failures !== undefined && { failures }),
       listeners,

@@ -1,17 +1,22 @@
+import { StorageError } from '../errors.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import type { Logger } from '../world.ts';
 import { registeredNodes } from './cluster.ts';
 import { type DepartureOptions, lossesOfRemoval } from './departure.ts';
 import { isSendingHeartbeats } from './member.ts';
-import { healthyOf } from './quorums.ts';
+import { healthyOf, quorumsOf } from './quorums.ts';
 import { countSegments } from './replica-census.ts';
-import { NODES, type NodeRow, nodeCodec } from './rows.ts';
+import { CLUSTER_KEY, NODES, type NodeRow, nodeCodec } from './rows.ts';
 
 /** How long a refusal is repeated without a new check, which reads the row of every segment. */
 const RECHECK_MS = 5000;
 
 type Options = DepartureOptions & { readonly logger: Logger };
 
-/** Removes members that have returned with an empty disk, if the other nodes have all their records. */
+/**
+ * Removes members that have returned with an empty disk, if the other nodes have all their records. The empty disk may
+ * be a mount point that the next boot hides, so only one such member may be unconfirmed at a time (decision 099).
+ */
 export class Replacements {
   readonly #options: Options;
   readonly #checks = new Map<number, Promise<string | undefined>>();
@@ -21,28 +26,59 @@ export class Replacements {
   }
 
   /** Implements `ClusterOperator.removeReplaced`. */
-  async remove(node: number): Promise<string | undefined> {
-    const { meta, clock } = this.#options;
+  async remove(node: number, successor?: number): Promise<string | undefined> {
+    const { cluster, meta, clock } = this.#options;
     const found = await meta.get(`${NODES}${node}`);
     // a member whose first start failed has no row
     const row: NodeRow = found ? nodeCodec.decode(found.value, found.key) : { session: '', state: 'down' };
-    if (row.state === 'removed') return undefined;
+    if (row.state === 'removed') {
+      // a join that is retried may get another id
+      if (successor !== undefined && (row.unconfirmedSuccessor ?? successor) !== successor)
+        await cluster.changeNode(node, () => ({ ...row, unconfirmedSuccessor: successor }));
+      return undefined;
+    }
     if (row.state === 'up') return 'the cluster has not declared it down';
     const check =
       this.#checks.get(node) ??
-      this.#removeUnlessNeeded(node, row, found?.revision ?? 0).finally(() => {
+      this.#removeUnlessNeeded(node, row, found?.revision ?? 0, successor).finally(() => {
         clock.timer(RECHECK_MS, () => this.#checks.delete(node));
       });
     this.#checks.set(node, check);
-    return await check;
+    return (await check) ?? (await this.remove(node, successor));
   }
 
-  async #removeUnlessNeeded(node: number, row: NodeRow, revision: number): Promise<string | undefined> {
+  /** Implements `ClusterOperator.confirm`. */
+  async confirm(node: number): Promise<void> {
+    const rows = await this.#nodeRows();
+    if (!unconfirmedMembers(rows).includes(node))
+      throw new StorageError('INVALID_ARGUMENT', `node ${node} needs no confirmation`, {
+        hint: '`robust-server status` names the member that does, if there is one',
+      });
+    for (const [id, { unconfirmedSuccessor, ...row }] of rows)
+      if (unconfirmedSuccessor === node) await this.#options.cluster.changeNode(Number(id), () => row);
+  }
+
+  async #removeUnlessNeeded(
+    node: number,
+    row: NodeRow,
+    revision: number,
+    successor?: number,
+  ): Promise<string | undefined> {
     const { meta, random, logger } = this.#options;
     const key = `${NODES}${node}`;
+    // every replacement rewrites this row, so that two members cannot each allow one at the same time
+    const lock = await meta.get(CLUSTER_KEY);
+    if (lock === undefined) return 'the cluster has not been founded yet';
+    const guards = [
+      { key, revision },
+      { key: lock.key, revision: lock.revision },
+    ];
     const put = async (next: NodeRow): Promise<boolean> => {
-      const puts = [{ key, value: nodeCodec.encode(next) }];
-      return (await meta.commit({ id: random.uuid(), guards: [{ key, revision }], puts })).ok;
+      const puts = [
+        { key, value: nodeCodec.encode(next) },
+        { key: lock.key, value: lock.value },
+      ];
+      return (await meta.commit({ id: random.uuid(), guards, puts })).ok;
     };
     const segmentsAtRisk = countSegments(await lossesOfRemoval(this.#options, node, await this.#runningNodes()));
     if (segmentsAtRisk > 0) {
@@ -50,9 +86,41 @@ export class Replacements {
       // no topic names: the waiting node cannot check who may see them
       return `no healthy node has all records of ${segmentsAtRisk} of its segments. Start or repair the other nodes, and see \`robust-server cluster status\``;
     }
-    if (!(await put({ session: row.session, state: 'removed' }))) return 'its state has just changed';
+    const risk = await this.#riskOfReboot(node);
+    if (risk !== undefined) {
+      const { segmentsAtRisk: outdated, ...rest } = row;
+      if (outdated !== undefined) await put(rest);
+      return risk;
+    }
+    const unconfirmed = successor !== undefined && { unconfirmedSuccessor: successor };
+    if (!(await put({ session: row.session, state: 'removed', ...unconfirmed }))) return 'its state has just changed';
     logger.warn({ node }, 'removed a member that has returned with an empty data directory');
     return undefined;
+  }
+
+  /** Why unconfirmed members could form a quorum after `node` is replaced. */
+  async #riskOfReboot(node: number): Promise<string | undefined> {
+    const { meta, engines, topics } = this.#options;
+    const unconfirmed = unconfirmedMembers(await this.#nodeRows());
+    if (unconfirmed.includes(node)) return undefined;
+    const [other] = unconfirmed;
+    if (other !== undefined)
+      return `node ${other} has also returned with an empty disk. If node ${other} is on the right volume, run \`robust-server cluster confirm ${other}\``;
+    // Meta needs no check: it has a majority without `node`
+    const quorums = quorumsOf({ nodes: await registeredNodes(meta), voters: [], engines, topics: topics() });
+    const wouldAcknowledgeAlone = [...quorums.cluster, ...quorums.topics].some(
+      ({ kind, members, needed }) => kind === 'journal nodes' && needed === 1 && members.includes(node),
+    );
+    return wouldAcknowledgeAlone
+      ? 'a topic has a write quorum of 1, so its records could be on this disk alone'
+      : undefined;
+  }
+
+  async #nodeRows(): Promise<[string, NodeRow][]> {
+    const rows: [string, NodeRow][] = [];
+    for await (const { key, value } of rowsOf(this.#options.meta, NODES))
+      rows.push([key.slice(NODES.length), nodeCodec.decode(value, key)]);
+    return rows;
   }
 
   /** A node that has lost its disk in the same incident may still be listed as up. */
@@ -62,4 +130,12 @@ export class Replacements {
     const isRunning = await Promise.all(listed.map((node) => isSendingHeartbeats(meta, node, clock)));
     return listed.filter((_, index) => isRunning[index]);
   }
+}
+
+/** See {@link NodeRow.unconfirmedSuccessor}. */
+export function unconfirmedMembers(nodes: Iterable<[string, NodeRow]>): number[] {
+  const rows = new Map(nodes);
+  return [...rows.values()]
+    .flatMap(({ unconfirmedSuccessor }) => unconfirmedSuccessor ?? [])
+    .filter((id) => rows.get(`${id}`)?.state !== 'removed');
 }

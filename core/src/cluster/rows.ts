@@ -46,6 +46,11 @@ export interface NodeRow extends NodeTraits {
   readonly segmentsAtRisk?: number;
   /** The node has joined after another was removed, and has not taken over its replicas and its vote yet. */
   readonly restoring?: boolean;
+  /**
+   * On a removed node: the member that replaced it automatically, until an operator confirms that member's disk. It is
+   * stored here because earlier releases never rewrite the row of a removed node.
+   */
+  readonly unconfirmedSuccessor?: number;
   /** Set if the node cannot serve, so that other nodes take its shards over. */
   readonly impaired?: Impairment;
   /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */

@@ -24,6 +24,8 @@ export interface MemberAnswer {
   readonly isEstablished: boolean;
   /** Whether it replaces a member whose address a joining node has. Earlier releases would keep both. */
   readonly canReplace?: boolean;
+  /** The directories that were replaced automatically. Releases that omit this do not limit replacements either. */
+  readonly replaced?: readonly { readonly address: string; readonly disk: string }[];
   readonly members: readonly { readonly id: number; readonly address: string; readonly disk: string }[];
 }
 
@@ -109,6 +111,7 @@ export class Founding {
         (a, b) =>
           Number(b.hasLeader) - Number(a.hasLeader) ||
           Number(b.canReplace === true) - Number(a.canReplace === true) ||
+          Number(b.replaced !== undefined) - Number(a.replaced !== undefined) ||
           b.commit - a.commit,
       );
     if (hasOwnData && newest !== undefined) return { kind: 'refuse', reason: `a cluster exists at ${newest.at}` };
@@ -174,6 +177,24 @@ export class Founding {
     if (address !== former.address) return `this node advertises another address, ${address}`;
     return canReplace === true ? undefined : 'the members run an older release';
   }
+}
+
+/**
+ * What a removed member does. It rejoins only if it was replaced automatically, and an operator has removed neither it
+ * nor its successor since. Without a leader it waits, because its directory may be needed for a recovery.
+ * @returns `undefined` if no answer tells
+ */
+export function decideReturn(
+  { address, disk }: Pick<Candidate, 'address' | 'disk'>,
+  answers: readonly Answer[],
+): 'rejoin' | 'wait' | 'stay-out' | undefined {
+  const [newest] = answers
+    .flatMap((answer) => (answer.kind === 'member' && answer.replaced !== undefined ? answer : []))
+    .sort((a, b) => b.commit - a.commit);
+  if (newest === undefined) return undefined;
+  const wasReplaced = newest.replaced?.some((one) => one.disk === disk && one.address === address) === true;
+  if (!wasReplaced || !newest.members.some((member) => member.address === address)) return 'stay-out';
+  return newest.hasLeader ? 'rejoin' : 'wait';
 }
 
 /** Explains to a node with an empty data directory why it has not replaced the member `id`. */

@@ -42,6 +42,7 @@ export function answerOf(member: Member | undefined, links: NodeLinks, listed: n
     kind: 'member',
     commit,
     canReplace: true,
+    replaced: member.replacedRows,
     // a new member hears from the leader before it has the list of members, and a learner never forgets a dead leader
     hasLeader: leader !== 0 && voters.length > 0 && links.lastError(leader) === undefined,
     isEstablished: isEstablished(listed, { voters: voters.length, isVoter: voters.some(({ id }) => id === own) }),

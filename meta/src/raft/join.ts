@@ -51,7 +51,7 @@ export interface JoinRules {
    * Removes a node whose address a new member has taken, unless that could lose records.
    * @returns why it was not removed
    */
-  readonly removeReplaced?: (id: number) => Promise<string | undefined>;
+  readonly removeReplaced?: (id: number, successor?: number) => Promise<string | undefined>;
 }
 
 export interface Admission {
@@ -122,12 +122,12 @@ export async function admit(
     if (row?.address === address) return { id, seeds };
     const rows: [number, MemberRow][] = [[id, { address, disk }]];
     for (const [other, { disk: lost }] of former) {
-      const obstacle = await replace(other, request, removeReplaced);
+      const obstacle = await replace(other, id, request, removeReplaced);
       if (obstacle !== undefined)
         return {
           refused: { code: 'META_UNAVAILABLE', message: describeFormer(other, address, obstacle), retryable: true },
         };
-      rows.push([other, { address, disk: lost, isRemoved: true }]);
+      rows.push([other, { address, disk: lost, isRemoved: true, isReplaced: true }]);
     }
     const guards = rows.map(([one]) => ({ key: `${MEMBER_PREFIX}${one}`, revision: members.get(one)?.revision ?? 0 }));
     const result = await meta.commit({
@@ -143,11 +143,12 @@ export async function admit(
 /** @returns why the requesting node cannot replace the member `id` */
 async function replace(
   id: number,
+  successor: number,
   { isAtAddress }: JoinRequest,
   remove: JoinRules['removeReplaced'],
 ): Promise<string | undefined> {
   if (isAtAddress !== true) return 'the members do not reach this node at that address, or it runs an older release';
-  return remove === undefined ? 'the members cannot check its records' : await remove(id);
+  return remove === undefined ? 'the members cannot check its records' : await remove(id, successor);
 }
 
 /** The id after the highest one of a node that is not disposable, but none that the counter has passed. */
@@ -184,7 +185,7 @@ export async function removeMember(
     throw new StorageError('INVALID_ARGUMENT', `node ${id} is the only member that has a vote`, {
       hint: 'Let others join, and wait until they vote',
     });
-  const row = memberCodec.decode(found.value, key);
+  const { isReplaced, ...row } = memberCodec.decode(found.value, key);
   const value = memberCodec.encode({ ...row, isRemoved: true });
   const result = await client.commit({
     id: random.uuid(),
@@ -214,7 +215,7 @@ export function removed(id: number): ErrorJson {
   return {
     code: 'MEMBER_REMOVED',
     message: `node ${id} was removed from the cluster`,
-    hint: 'It can join again as a new node: with an empty data directory, and without node.id or with one that was never used',
+    hint: 'It can join again as a new node: with an empty data directory, and without node.id or with one that was never used. Keep the old data until the cluster has all its replicas',
   };
 }
 

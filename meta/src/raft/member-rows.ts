@@ -30,15 +30,24 @@ export interface MemberRow {
   readonly disk: string;
   /** Removal is permanent: the id is never reused. */
   readonly isRemoved?: boolean;
+  /** It was removed because an empty directory took its address, and not by an operator. */
+  readonly isReplaced?: boolean;
   /** A disposable broker's row is deleted when it is removed. */
   readonly isDisposable?: boolean;
 }
 
 export { MEMBER_PREFIX };
 
-export const memberCodec: RowCodec<MemberRow> = rowCodec('E', 1, ({ address, disk, isRemoved, isDisposable }) => {
+export const memberCodec: RowCodec<MemberRow> = rowCodec('E', 1, (json) => {
+  const { address, disk, isRemoved, isReplaced, isDisposable } = json;
   if (typeof address !== 'string' || typeof disk !== 'string') throw new Error('address or disk is missing');
-  return { address, disk, ...(isRemoved === true && { isRemoved }), ...(isDisposable === true && { isDisposable }) };
+  return {
+    address,
+    disk,
+    ...(isRemoved === true && { isRemoved }),
+    ...(isReplaced === true && { isReplaced }),
+    ...(isDisposable === true && { isDisposable }),
+  };
 });
 
 /** All member rows, by node id. */

@@ -296,6 +296,10 @@ export class Member {
     return this.#rows.get(id)?.address;
   }
 
+  get replacedRows(): { readonly address: string; readonly disk: string }[] {
+    return [...this.#rows.all.values()].filter(({ isReplaced }) => isReplaced);
+  }
+
   diskOf(id: number): string | undefined {
     return this.#rows.get(id)?.disk;
   }

@@ -21,6 +21,7 @@ export const DATA_FORMAT = 1;
  *     meta/               the Meta Service's database
  *     raft/               the metadata and Raft state of a cluster member
  *     engines/<instance>/ the data of each engine instance
+ *     replaced-node-<id>/ the data of a member that was replaced while this volume was missing
  *     tables/             Iceberg tables, unless `tables.dir` is set
  */
 export interface DataDirectory {

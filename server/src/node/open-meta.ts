@@ -26,6 +26,8 @@ export interface MetaDependencies {
   readonly opening?: (meta: Pick<LevelMeta, 'health'>) => void;
   /** Makes the node a member of a cluster, if it is not one yet. */
   readonly begin?: Bootstrap | undefined;
+  /** See `RaftMetaOptions.setAside`. */
+  readonly setAside?: (id: number) => Promise<void>;
 }
 
 /**

@@ -14,6 +14,7 @@ import { refuseSecondCluster } from './empty-disk.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openMeta } from './open-meta.ts';
+import { setAside } from './set-aside.ts';
 import type { LocalParts } from './start-local.ts';
 
 export interface StartedMeta {
@@ -38,6 +39,13 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
       logger,
       signal: expedite.signal,
       begin: world.begin,
+      setAside: async (id) => {
+        const path = await setAside(config, id);
+        logger.warn(
+          { path },
+          `node ${id} was replaced while this volume was missing: its data is kept, and it rejoins`,
+        );
+      },
       opening: (waiting) => {
         readiness.meta = waiting;
       },
@@ -76,9 +84,9 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
     await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
   member?.letIn({
     maxNodes: config.cluster.maxNodes,
-    removeReplaced: async (id) => {
+    removeReplaced: async (id, successor) => {
       const remove = readiness.storage?.cluster?.removeReplaced;
-      return remove === undefined ? `node ${parts.nodeId} is still starting` : await remove(id);
+      return remove === undefined ? `node ${parts.nodeId} is still starting` : await remove(id, successor);
     },
   });
   return { meta, fence, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };

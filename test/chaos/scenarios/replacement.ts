@@ -31,7 +31,7 @@ export const REPLACEMENTS: Scenarios = {
       }),
   },
   'wiped-members-rejoin': {
-    what: 'each node returns with an empty disk at its address, as soon as the previous one passes its probe',
+    what: 'each node returns with an empty disk at its address, as soon as the previous one passes its probe and is confirmed',
     run: (stage) =>
       stage.workload.withoutLocal(async () => {
         const { nodes, workload } = stage;
@@ -45,6 +45,7 @@ export const REPLACEMENTS: Scenarios = {
             until(`node ${id} to pass its probe`, () => nodes.admin(id, 'GET', '/readyz/node').then(() => true)),
           );
           assert.deepEqual(await votersAt(stage, id), nodes.ids);
+          await nodes.admin(id, 'POST', `cluster/nodes/${id}/confirm`);
         }
         await workload.readAgain('journal');
       }),

@@ -12,7 +12,9 @@ export const REJOINS = {
     await world.begin(3);
     for (const node of cluster.ids) {
       cluster.kill(node);
-      await world.untilReady(await world.rejoin(node));
+      const successor = await world.rejoin(node);
+      await world.untilReady(successor);
+      await cluster.ask(successor, (storage) => storage.cluster.confirm(successor));
     }
   },
   'a volume with an unreplicated shard is not mounted at first': async (world, cluster) => {
@@ -68,6 +70,42 @@ export const REJOINS = {
     await cluster.start(broker);
     await cluster.pause(RESTORE_MS);
   },
+  'two members in a row boot without their volumes, which are back at the next boot': async (world, cluster) => {
+    await world.begin(cluster.pick([3, 3, 5]));
+    const first = cluster.pick(cluster.ids);
+    const second = cluster.pick(cluster.ids.filter((node) => node !== first));
+    const successors = [];
+    for (const node of [first, second]) {
+      await cluster[cluster.pick(['kill', 'stop'])](node);
+      if (!(await world.isRemovedWithin(15_000, node))) continue;
+      successors.push(await world.rejoin(node));
+      await world.untilReady(successors.at(-1));
+    }
+    // the volumes hide what the successors have stored
+    for (const node of successors) cluster.kill(node);
+    if (cluster.ids.includes(second)) await cluster.start(second);
+    for (const node of successors) await world.untilReady(await world.rejoin(node));
+  },
+  'two members with empty disks ask different nodes at the same time': async (world, cluster) => {
+    await world.begin(5, { replicas: 5 });
+    for (const node of [1, 2]) await cluster.stop(node);
+    const ask = (node) => cluster.machines.get(node + 2).storage.cluster.removeReplaced(node, node + 5);
+    const obstacles = await Promise.all([1, 2].map(ask));
+    if (obstacles.filter(Boolean).length !== 1) throw new Error(`not exactly one was replaced: ${obstacles}`);
+    const [replaced, refused] = obstacles[0] === undefined ? [1, 2] : [2, 1];
+    await cluster.start(refused);
+    const successor = await world.rejoin(replaced);
+    await world.untilReady(successor);
+    if (!(await cluster.nodeStatus(successor)).isUnconfirmed) cluster.violation('the successor counts as confirmed');
+  },
+  'a member boots without its volume while a topic has a write quorum of 1': async (world, cluster) => {
+    await world.begin(3);
+    const overrides = { shards: 1, engineSettings: { replicas: 1 } };
+    await cluster.ask(1, (storage) => storage.createTopic('empty', { overrides }));
+    cluster.kill(2);
+    if (await world.isRemovedWithin(20_000, 2)) throw new Error('an unconfirmed member can acknowledge alone');
+    await cluster.start(2);
+  },
 };
 
 /** Members return with empty disks. Each is replaced if no record is lost, and is ready once it has its replicas. */
@@ -110,7 +148,7 @@ export class RejoinWorld {
   /** @returns the new id */
   async rejoin(node) {
     const cluster = this.#cluster;
-    if (!(await this.#isRemovedWithin(REJOIN_MS, node))) throw new Error(`node ${node} was not replaced`);
+    if (!(await this.isRemovedWithin(REJOIN_MS, node))) throw new Error(`node ${node} was not replaced`);
     const { traits } = cluster.machines.get(node);
     cluster.machines.delete(node);
     return await cluster.join(traits);
@@ -118,7 +156,7 @@ export class RejoinWorld {
 
   async expectRefusal(node) {
     const cluster = this.#cluster;
-    if (await this.#isRemovedWithin(20_000, node)) throw new Error(`node ${node} was removed with its records`);
+    if (await this.isRemovedWithin(20_000, node)) throw new Error(`node ${node} was removed with its records`);
     const blocked = cluster.machines.get(cluster.running[0]).metric('robust_cluster_blocked_rejoins');
     if (!this.#warns('REJOIN_BLOCKED') || blocked !== 1) cluster.violation('the refusal is not reported');
   }
@@ -148,11 +186,11 @@ export class RejoinWorld {
   }
 
   /** Asks as a joining node does. */
-  #isRemovedWithin(ms, node) {
+  isRemovedWithin(ms, node) {
     const cluster = this.#cluster;
     return cluster.within(ms, async () => {
       const { storage } = cluster.machines.get(cluster.pick(cluster.running));
-      return (await storage.cluster.removeReplaced(node)) === undefined;
+      return (await storage.cluster.removeReplaced(node, cluster.nextId)) === undefined;
     });
   }
 
@@ -169,6 +207,9 @@ const mutant = (name, file, from, to) => ({ name, changes: [{ file: `cluster/${f
 
 export const REJOIN_MUTANTS = [
   mutant('a member is replaced despite its records', 'replacements.ts', 'segmentsAtRisk > 0', 'false'),
+  mutant('several members may be unconfirmed', 'replacements.ts', 'other !== undefined', 'false'),
+  mutant('replacements run concurrently', 'replacements.ts', '{ key: lock.key, revision: lock.revision },', ''),
+  mutant('an unconfirmed member may be a quorum', 'replacements.ts', 'needed === 1', 'false'),
   mutant('a replacement is ready at once', 'restoration.ts', 'return this.#isWaiting &&', 'return false &&'),
   mutant('a restart ends the restoration', 'member.ts', 'restoring === true && { restoring }', 'false'),
   mutant(

@@ -110,6 +110,10 @@ export class SimCluster {
     await this.pause(1000);
   }
 
+  get nextId() {
+    return this.#lastId + 1;
+  }
+
   /** @returns the new node's id */
   async join(traits, node = ++this.#lastId) {
     const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: noopMetrics };

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Founding, LISTEN_MS } from '../../../src/raft/founding.ts';
+import { decideReturn, Founding, LISTEN_MS } from '../../../src/raft/founding.ts';
 
 const addrs = ['a:1', 'b:1', 'c:1'];
 const LATER = 10 * LISTEN_MS;
@@ -68,4 +68,20 @@ it('a node asks a member of this release to replace its former self, unless node
   expect(node('a').decide(answers, LATER)).toEqual({ kind: 'join', at: 'c:1' });
   expect(node('a').decide([empty('a'), older, older], LATER)).toEqual(waits('older release'));
   expect(node('a', { nodeId: 7 }).decide(answers, LATER)).toEqual(waits('Unset node.id'));
+});
+
+it('a node prefers a member that limits replacements to one of c070b21f', () => {
+  const answers = [empty('a'), member({ canReplace: true, commit: 6 }), member({ canReplace: true, replaced: [] })];
+  expect(node('a').decide(answers, LATER)).toEqual({ kind: 'join', at: 'c:1' });
+});
+
+it('a replaced directory rejoins only at its address, and while its successor is a member', () => {
+  const self = { address: 'a:1', disk: 'volume' };
+  const known = member({ replaced: [self], members: [{ id: 4, address: 'a:1', disk: 'root' }] });
+  expect(decideReturn(self, [silent, member({ commit: 6 }), known])).toBe('rejoin');
+  expect(decideReturn(self, [{ ...known, hasLeader: false }])).toBe('wait');
+  expect(decideReturn(self, [known, { ...known, commit: 6, members: [] }])).toBe('stay-out');
+  expect(decideReturn({ ...self, address: 'b:1' }, [known])).toBe('stay-out');
+  expect(decideReturn({ ...self, disk: 'foreign' }, [known])).toBe('stay-out');
+  expect(decideReturn(self, [silent, member()])).toBeUndefined();
 });

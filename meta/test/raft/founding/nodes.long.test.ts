@@ -105,7 +105,8 @@ it.each(['addrs', 'join'])('with %s, only a node that listens at the address of 
   await rename(nodes[2].dir, unmounted.dir);
   await expect(waiting.opened).rejects.toThrow('was replaced while this node waited');
 
-  const wiped = start(await node({ ...joining, port: nodes[2].port }));
+  const empty = await node({ ...joining, port: nodes[2].port });
+  const wiped = start(empty);
   await expect.poll(wiped.detail).toContain(obstacle);
   obstacle = undefined;
   const replacement = await wiped.opened;
@@ -113,4 +114,18 @@ it.each(['addrs', 'join'])('with %s, only a node that listens at the address of 
 
   await replacement.close();
   await expect(start(unmounted).opened).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
+
+  const aside = (options) => ({ ...options, setAside: (id) => rename(options.dir, `${options.dir}.${id}`) });
+  const expectRefusal = (options) =>
+    expect(start(aside(options)).opened).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
+  await expectRefusal({ ...unmounted, nodeId: third.member.nodeId });
+  const returned = await start(aside(unmounted)).opened;
+  await expect.poll(() => votersOf(first)).toEqual([1, second.member.nodeId, 5]);
+  await returned.close();
+
+  // what an operator has removed stays out, whether or not it was replaced before
+  await first.member.remove(4);
+  await expectRefusal(empty);
+  await first.member.remove(5);
+  await expectRefusal(unmounted);
 });

@@ -68,6 +68,13 @@ type ById = { Params: { id: string } };
 export const feature: NodeFeature = (app, context, parts) => {
   clusterRoutes(app, context);
   addMetaMetrics(context.metrics, { member: context.member, clock: parts.machineClock });
+  context.readiness.warningSources.push(() =>
+    (parts.readiness.storage?.cluster?.unconfirmed?.() ?? []).map((id) => ({
+      code: 'MEMBER_UNCONFIRMED',
+      where: `node ${id}`,
+      detail: `it has rejoined without its data, so a volume may have failed to mount. If it is on the right volume now, run: robust-server cluster confirm ${id}`,
+    })),
+  );
 };
 
 /** Cluster operations. Any node can serve them. */
@@ -167,6 +174,19 @@ function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
       // a member whose first start failed has never registered
       if (!isMember || nodes.some((one) => one.id === id)) await operator().remove(id, how);
       await member?.remove(id);
+      return reply.code(204).send();
+    },
+  );
+
+  app.post<ById>(
+    `${CLUSTER}/nodes/:id/confirm`,
+    documented({
+      summary: 'Confirms that a member that rejoined with an empty disk is on the right volume',
+      authorize: (request) => allow(request, 'alter'),
+      responses: { 204: 'done', 400: 'error' },
+    }),
+    async (request, reply) => {
+      await operator().confirm?.(idOf(request.params));
       return reply.code(204).send();
     },
   );

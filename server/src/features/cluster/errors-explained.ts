@@ -63,6 +63,11 @@ export const ERRORS: Explanations = {
     means: 'A member has returned with an empty data directory, and its old one had records that no healthy node has.',
     todo: 'Mount its disk, or start the other nodes. If the records are lost, delete their topics or run `cluster remove ID --machine-is-off --accept-data-loss`. The node then joins by itself.',
   },
+  MEMBER_UNCONFIRMED: {
+    means:
+      'A member has rejoined without its data. If its volume failed to mount, the next boot hides what it has stored since, so no other member is replaced automatically.',
+    todo: 'If its volume is missing, stop the node, mount the volume and start it. Once it is on the right volume, run `robust-server cluster confirm NODE`. Delete `replaced-node-*` in its data directory when `cluster status` shows no missing replicas.',
+  },
   NODE_RESTORING: {
     means: 'A new node is taking over the replicas and the vote of a removed one. It fails `/readyz/node` meanwhile.',
     todo: 'Wait before you stop another member. If it lasts, start the nodes that are down, including a broker, and read the log of the new node.',

@@ -114,12 +114,16 @@ function replacementsText({ nodes, meta }: ClusterJson): string {
   const isVoter = (node: number): boolean | undefined => meta?.members.find(({ id }) => id === node)?.isVoter;
   const hasSpare = meta?.leader !== 0 && nodes.some(({ id, state }) => state === 'up' && isVoter(id) === false);
   const lines: string[] = [];
-  for (const { id, state, segmentsAtRisk, isRestoring } of nodes) {
+  for (const { id, state, segmentsAtRisk, isRestoring, isUnconfirmed } of nodes) {
     if (state === 'down' && hasSpare && isVoter(id) === true)
       lines.push(`\nNode ${id} is down. A learner takes its vote after meta.replaceAfterMs.\n`);
     if (segmentsAtRisk !== undefined)
       lines.push(
         `\nNode ${id} has returned with an empty disk. Replacing it would lose ${segmentsAtRisk} segments: see \`robust-server explain REJOIN_BLOCKED\`.\n`,
+      );
+    if (isUnconfirmed === true)
+      lines.push(
+        `\nNode ${id} has rejoined without its data. If it is on the right volume, run \`robust-server cluster confirm ${id}\`.\n`,
       );
     if (state !== 'down' && isRestoring === true)
       lines.push(`\nNode ${id} is taking over from a removed node. Do not stop another member yet.\n`);

@@ -34,6 +34,19 @@ export const clusterMembers: Command = {
   },
 };
 
+export const clusterConfirm: Command = {
+  name: 'cluster confirm',
+  summary: 'Confirm that a member that rejoined with an empty disk is on the right volume',
+  operands: 'NODE',
+  flags: FLAGS,
+  notes: ['Until then, no other member with an empty disk is replaced automatically.'],
+  async run(call) {
+    const node = parseNodeId(clusterConfirm, call.operands[0]);
+    await new AdminClient(call).json('POST', `${CLUSTER}/nodes/${node}/confirm`);
+    return printResult(call, { node }, () => `Node ${node} is confirmed.\n`);
+  },
+};
+
 export const clusterMove: Command = {
   name: 'cluster move',
   summary: 'Move a shard to another node',
@@ -109,6 +122,7 @@ export const clusterCommands: readonly Command[] = [
   clusterMembers,
   clusterDrain,
   clusterRemove,
+  clusterConfirm,
   clusterMove,
   clusterBalance,
   clusterRules,

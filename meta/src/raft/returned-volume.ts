@@ -1,0 +1,60 @@
+/** Lets a member rejoin whose volume is back after an empty directory has replaced it. See decision 099. */
+import { MessageChannel } from 'node:worker_threads';
+import { silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { NodeLinks } from '@robustmq/proto';
+import { Channel } from '../grpc/channel.ts';
+import { seedsOf, usesAddrs } from './begin.ts';
+import { decideReturn } from './founding.ts';
+import { inquire } from './inquiry.ts';
+import { MemberDirectory, nameOfCluster } from './member-directory.ts';
+import type { RaftMetaOptions } from './options.ts';
+
+const ROUND_MS = 300;
+const WAITING =
+  'this node was replaced while its volume was missing, and rejoins once the cluster has a leader. Start the other members with their volumes. If one is lost, start this node without its volume again';
+
+/** For a member that was refused as removed. @returns whether its directory is now empty, and may join */
+export async function setAsideIfReplaced(options: RaftMetaOptions): Promise<boolean> {
+  const { dir, alone, setAside, nodeId, begin, tokenFile } = options;
+  const directory = new MemberDirectory(dir, alone);
+  const canJoin = nodeId === undefined && (begin?.kind === 'join' || (usesAddrs(options) && tokenFile !== undefined));
+  if (setAside === undefined || !canJoin || !(await directory.isMember())) return false;
+  if (!(await mayRejoin(directory, options))) return false;
+  await setAside((await directory.identity()).id);
+  return true;
+}
+
+async function mayRejoin(directory: MemberDirectory, options: RaftMetaOptions): Promise<boolean> {
+  const { tls, signal, logger, clock = systemClock, random = systemRandom } = options;
+  const self = { disk: (await directory.identity()).disk, address: (await directory.lastAddress()) ?? '' };
+  const addresses = [...new Set([...seedsOf(options), ...Object.values(await directory.lastPeers())])];
+  const token = await directory.token();
+  const links = new NodeLinks({
+    self: { cluster: nameOfCluster(token), node: 0, session: random.uuid(), secret: token },
+    clock,
+    random,
+    ...(tls && { tls }),
+    logger: silentLogger,
+    address: () => undefined,
+  });
+  options.renewable?.((now) => links.useTls(now));
+  const connect = (address: string): Channel => new Channel(address, { token, node: 0, tls, clock, random });
+  // the clock's timers do not keep a process alive
+  const { port1: keepAlive } = new MessageChannel();
+  keepAlive.ref();
+  try {
+    for (let isFirst = true; ; isFirst = false) {
+      const answers = await Promise.all(addresses.map((address) => inquire(address, { links, signal, connect })));
+      const decision = decideReturn(self, answers) ?? (isFirst ? 'stay-out' : 'wait');
+      if (decision !== 'wait') return decision === 'rejoin';
+      if (isFirst) {
+        logger.warn({}, WAITING);
+        options.opening?.({ health: () => ({ status: 'failed', detail: WAITING }) });
+      }
+      await sleep({ clock, ...(signal && { signal }) }, ROUND_MS);
+    }
+  } finally {
+    keepAlive.close();
+    await links.close();
+  }
+}
