@@ -35,6 +35,27 @@ export interface Hello extends Omit<Identity, 'secret'> {
   /** With a secret: the challenge that the peer's proof must cover. */
   readonly nonce?: string;
   readonly proof?: string;
+  /** For the peer's {@link PeerCheck}. Commit c070b21f and nodes that have not joined yet send none. */
+  readonly claims?: Claims | undefined;
+  /** The sender's {@link PeerCheck} refuses the peer. It comes with the proof, so that both sides can trust it. */
+  readonly refusal?: string | undefined;
+}
+
+type Claims = Readonly<Record<string, unknown>>;
+type ClaimingPeer = Pick<Hello, 'node' | 'session' | 'to'> & { readonly claims: Claims };
+
+/** Tells apart nodes that know the same secret. A peer that sends no claims is not checked. */
+export interface PeerCheck {
+  /** What this node tells a peer, as JSON of up to 1 KiB. */
+  claims(peer: number | undefined): Claims;
+  /** Why the peer is refused, and what to do. Called in the handshake, and before each request that the peer sends. */
+  refusal(peer: ClaimingPeer): string | undefined;
+  /** Called once a connecting peer has proven the secret, and before each of its requests. */
+  heard?(peer: ClaimingPeer, refusal: string | undefined): void;
+}
+
+export function hasClaims(hello: Hello): hello is Hello & ClaimingPeer {
+  return hello.claims !== undefined;
 }
 
 /** Why a peer was rejected, and how to fix it. */
@@ -44,7 +65,7 @@ export interface Refusal extends Pick<ErrorDetails, 'hint'> {
 
 export function encodeHello(
   { cluster, node, session }: Identity,
-  more: Pick<Hello, 'to' | 'credit' | 'nonce' | 'proof'>,
+  more: Pick<Hello, 'to' | 'credit' | 'nonce' | 'proof' | 'claims' | 'refusal'>,
 ): Uint8Array {
   const hello: Hello & { magic: string } = { magic: MAGIC, ...VERSIONS, cluster, node, session, ...more };
   return Buffer.from(JSON.stringify(hello));
@@ -69,9 +90,8 @@ export function isProof(received: unknown, expected: string): boolean {
 export function decodeHello(bytes: Uint8Array): Hello {
   const json: unknown = JSON.parse(Buffer.from(bytes).toString());
   if (typeof json !== 'object' || json === null) throw new Error('the hello is not an object');
-  const { magic, cluster, node, session, lowest, highest, to, credit, nonce, proof } = json as Readonly<
-    Record<string, unknown>
-  >;
+  const { magic, cluster, node, session, lowest, highest, to, credit, nonce, proof, claims, refusal } =
+    json as Readonly<Record<string, unknown>>;
   if (magic !== MAGIC || typeof cluster !== 'string' || typeof session !== 'string')
     throw new Error('the hello is not from a RobustMQ node');
   return {
@@ -84,6 +104,8 @@ export function decodeHello(bytes: Uint8Array): Hello {
     ...(credit !== undefined && { credit: requireInteger(credit) }),
     ...(nonce !== undefined && { nonce: String(nonce) }),
     ...(proof !== undefined && { proof: String(proof) }),
+    ...(typeof claims === 'object' && claims !== null && { claims: { ...claims } }),
+    ...(typeof refusal === 'string' && { refusal }),
   };
 }
 

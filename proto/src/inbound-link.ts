@@ -8,9 +8,11 @@ import {
   encodeHello,
   encodeRefusal,
   type Hello,
+  hasClaims,
   type Identity,
   isProof,
   NO_SECRET,
+  type PeerCheck,
   proofOf,
   type Refusal,
   validateHello,
@@ -25,6 +27,7 @@ const HANDSHAKE_TIMEOUT_MS = 5000;
 export interface InboundLinkOptions {
   readonly self: Identity;
   readonly services: Services;
+  readonly peerCheck?: PeerCheck | undefined;
   readonly clock: Clock;
   readonly random: Random;
   /** Called with each first hello, before it is validated. */
@@ -64,6 +67,7 @@ export class InboundLink {
     const { kind, correlation, body } = message;
     const { services } = this.#options;
     if (this.#hello === undefined) this.#handshake(message);
+    else if (!this.#passesCheck(this.#hello)) return;
     else if (kind === KIND.request) void this.#handleRequest(correlation, body, this.#hello);
     else if (kind === KIND.cancel) this.#calls.get(correlation)?.abort();
     else if (kind === KIND.message) {
@@ -74,11 +78,11 @@ export class InboundLink {
 
   #handshake({ kind, body }: Message): void {
     if (kind !== KIND.hello) throw new Error('it did not begin with a hello');
-    const { self, random } = this.#options;
+    const { self, random, peerCheck } = this.#options;
     const hello = decodeHello(body);
     if (this.#unproven !== undefined) {
-      if (isProof(hello.proof, this.#unproven.proof)) this.#accept(this.#unproven.hello);
-      else this.#refuse(NO_SECRET);
+      if (!isProof(hello.proof, this.#unproven.proof)) this.#refuse(NO_SECRET);
+      else if (this.#passesCheck(this.#unproven.hello, hello.refusal)) this.#accept(this.#unproven.hello);
       return;
     }
     this.#options.called?.(hello);
@@ -91,7 +95,11 @@ export class InboundLink {
       this.#connection.send({
         kind: KIND.hello,
         correlation: 0,
-        body: encodeHello(self, { credit: CREDIT_BYTES, ...more }),
+        body: encodeHello(self, {
+          credit: CREDIT_BYTES,
+          ...(hasClaims(hello) && { claims: peerCheck?.claims(hello.node), refusal: peerCheck?.refusal(hello) }),
+          ...more,
+        }),
       });
     if (self.secret === undefined) {
       greet({});
@@ -104,6 +112,16 @@ export class InboundLink {
     this.#unproven = { hello, proof: proofOf(self.secret, 'who connects', nonces) };
   }
 
+  /** Closes the connection if not. Repeated, because a starting node may learn only later who its peers are. */
+  #passesCheck(hello: Hello, refusalOfPeer?: string): boolean {
+    const { peerCheck } = this.#options;
+    if (peerCheck === undefined || !hasClaims(hello)) return true;
+    const refusal = refusalOfPeer ?? peerCheck.refusal(hello);
+    peerCheck.heard?.(hello, refusal);
+    if (refusal !== undefined) this.#refuse({ message: refusal });
+    return refusal === undefined;
+  }
+
   #accept(hello: Hello): void {
     this.#handshakeTimer.cancel();
     this.#hello = hello;
@@ -112,7 +130,7 @@ export class InboundLink {
 
   #refuse(refusal: Refusal): void {
     const { message, hint } = refusal;
-    this.#connection.close(new Error(`${message}. ${hint}`), {
+    this.#connection.close(new Error(hint === undefined ? message : `${message}. ${hint}`), {
       kind: KIND.refusal,
       correlation: 0,
       body: encodeRefusal(refusal),

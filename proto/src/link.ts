@@ -11,8 +11,10 @@ import {
   decodeHello,
   decodeRefusal,
   encodeHello,
+  hasClaims,
   type Identity,
   isProof,
+  type PeerCheck,
   proofOf,
   validateHello,
   versionWith,
@@ -30,6 +32,7 @@ const MAX_MESSAGES_BYTES = MAX_MESSAGE_BYTES;
 
 export interface LinkOptions {
   readonly self: Identity;
+  readonly peerCheck?: PeerCheck;
   /** `undefined` accepts any node at the address. */
   readonly to: number | undefined;
   /** The node's current address; `undefined` if it has not advertised one or is gone. */
@@ -235,7 +238,7 @@ export class Link {
 
   #connect(): void {
     if (this.#connection !== undefined) return;
-    const { address, clock, random, to, tls, self } = this.#options;
+    const { address, clock, random, to, tls, self, peerCheck } = this.#options;
     const isBackingOff = clock.monotonic() < this.#backoffUntil;
     const target = this.#isClosed || isBackingOff ? undefined : address();
     if (target === undefined) {
@@ -273,7 +276,7 @@ export class Link {
       connection.send({
         kind: KIND.hello,
         correlation: 0,
-        body: encodeHello(self, { ...nonce, ...(to !== undefined && { to }) }),
+        body: encodeHello(self, { ...nonce, ...(to !== undefined && { to }), claims: peerCheck?.claims(to) }),
       }),
     );
     handshakeTimer = clock.timer(HANDSHAKE_TIMEOUT_MS, () =>
@@ -282,7 +285,7 @@ export class Link {
   }
 
   #completeHandshake(connection: Connection, { kind, body }: Message, nonce: string | undefined): void {
-    const { self, to, logger } = this.#options;
+    const { self, to, logger, peerCheck } = this.#options;
     if (kind === KIND.refusal) throw refused(body);
     if (kind !== KIND.hello) throw new Error('it did not begin with a hello');
     const hello = decodeHello(body);
@@ -295,7 +298,13 @@ export class Link {
       if (!isProof(hello.proof, proofOf(self.secret, 'who answers', nonces)))
         throw new Error(`node ${hello.node} does not know the secret of the cluster`);
       const proof = proofOf(self.secret, 'who connects', nonces);
-      connection.send({ kind: KIND.hello, correlation: 0, body: encodeHello(self, { proof }) });
+      const why = hello.refusal ?? (hasClaims(hello) ? peerCheck?.refusal(hello) : undefined);
+      const last = { kind: KIND.hello, correlation: 0, body: encodeHello(self, { proof, refusal: why }) };
+      if (why !== undefined) {
+        connection.close(new Error(why), last);
+        return;
+      }
+      connection.send(last);
     }
     // With a wrong MTU, each new connection would otherwise work until its first large message.
     if (to !== undefined) connection.send({ kind: KIND.alive, correlation: 0, body: MTU_PROBE });

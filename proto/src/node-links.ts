@@ -14,7 +14,7 @@ import {
 import { bindError, registerPools } from '@robustmq/core/internal';
 import type { Address } from './address.ts';
 import { type Body, bytesOf } from './frame.ts';
-import type { Identity } from './hello.ts';
+import type { Identity, PeerCheck } from './hello.ts';
 import { detectHttp2 } from './http2.ts';
 import { handleLocally, InboundLink } from './inbound-link.ts';
 import { Link } from './link.ts';
@@ -31,6 +31,8 @@ const REFUSAL_LOG_INTERVAL_MS = 60_000;
 
 export interface NodeLinksOptions {
   readonly self: Identity;
+  /** Needs `self.secret`. */
+  readonly peerCheck?: PeerCheck;
   /** Another node's current address; `undefined` if it has not advertised one or is gone. */
   address(node: number): Address | undefined;
   /** Certificate, key and the cluster's CA, which must sign nothing else. TLS is mutual. */
@@ -92,6 +94,7 @@ export class NodeLinks implements Nodes {
         clock,
         random,
         services: this.#services,
+        peerCheck: this.#options.peerCheck,
         called: (hello) => this.#options.called?.(hello),
         refused: (peer, why) => this.#refused(peer, why),
       });

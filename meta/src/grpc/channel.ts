@@ -22,6 +22,8 @@ export interface ChannelOptions {
   readonly token: string;
   /** This node's id; 0 if it has none yet. */
   readonly node: number;
+  /** The id of the data directory, once it has joined. Only the cluster that admitted it then answers. */
+  readonly disk?: string;
   readonly tls?: SecureContextOptions | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -70,13 +72,14 @@ export class Channel {
   }
 
   async #handshake(timeoutMs: number): Promise<Metadata> {
-    const { token, node, random } = this.#options;
+    const { token, node, disk, random } = this.#options;
     const hello = { cluster: nameOfCluster(token), node, nonce: random.uuid(), ...VERSIONS };
     const { nonce, proof } = await this.#send('Hello', hello, new Metadata(), timeoutMs);
     const nonces = [hello.nonce, nonce];
     if (!isProof(proof, proofOf(token, 'who answers', nonces))) throw otherToken('there');
     const headers = new Metadata();
     headers.set(HEADERS.node, `${node}`);
+    if (disk !== undefined) headers.set(HEADERS.disk, disk);
     headers.set(HEADERS.nonce, hello.nonce);
     headers.set(HEADERS.proof, proofOf(token, 'who connects', nonces));
     return headers;

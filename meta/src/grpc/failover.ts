@@ -11,6 +11,8 @@ export const RETRY_MS = 50;
 export class Failover {
   /** `host:port` of the members. */
   addresses: readonly string[];
+  /** Set if another cluster has refused this node, and no member has answered since. */
+  foreignRefusal: RobustError | undefined;
   /** Addresses from the configuration. They are tried after `addresses`, which may all be out of date. */
   readonly #seeds: readonly string[];
   #options: ChannelOptions;
@@ -54,11 +56,15 @@ export class Failover {
     if (this.#terminalError !== undefined) throw this.#terminalError;
     const channel = this.#channel;
     try {
-      return await send(channel);
+      const answer = await send(channel);
+      this.foreignRefusal = undefined;
+      return answer;
     } catch (error) {
       if (error instanceof RobustError && ['MEMBER_REMOVED', 'NODE_TWICE'].includes(error.code)) this.end(error);
       if (this.#terminalError !== undefined) throw this.#terminalError;
-      if (!isMemberSpecific(error)) throw error;
+      // the member may be the one with the wrong volume
+      if (error instanceof RobustError && error.code === 'DATA_FOREIGN') this.foreignRefusal = error;
+      else if (!isMemberSpecific(error)) throw error;
       // another call may have failed over already
       if (channel === this.#channel) this.#failOver(error.message);
       return undefined;

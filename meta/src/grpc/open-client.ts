@@ -26,7 +26,7 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   // the token file may have been removed
   const tokenFile = given?.tokenFile ?? options.tokenFile;
   const token = tokenFile === undefined ? stored : await readToken(tokenFile).catch(() => stored);
-  const members = new Failover(addresses, { token, node: id, tls, clock, random }, seedsOf(options));
+  const members = new Failover(addresses, { token, node: id, disk, tls, clock, random }, seedsOf(options));
   const session = `${id}-${random.uuid()}`;
   let isOwnCluster = false;
   let saving = Promise.resolve();
@@ -42,7 +42,9 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
     options.renewable?.((now) => members.useTls(now));
     options.opening?.(meta);
     await retryUntilReady(options, async () => {
-      await refuseForeignDirectory(meta, id, disk);
+      await refuseForeignDirectory(meta, id, disk).catch((error: unknown) => {
+        throw members.foreignRefusal ?? error;
+      });
       // this returns once the member's node has started, which must happen first after a recovery
       await members.call('Join', { id, disk, address: '', roles });
       if (await isSendingHeartbeats(meta, id, clock)) throw duplicateNodeError(id);
@@ -99,6 +101,7 @@ async function requestAdmission(directory: MemberDirectory, options: RaftMetaOpt
   return { ...found.admission, disk: found.disk, token: found.token };
 }
 
+/** A member of c070b21f does not check this itself. */
 async function refuseForeignDirectory(meta: RemoteMeta, id: number, disk: string): Promise<void> {
   const found = await meta.get(`${MEMBER_PREFIX}${id}`);
   if (found !== undefined && memberCodec.decode(found.value, found.key).disk === disk) return;

@@ -47,7 +47,12 @@ export type CallName = keyof Calls;
 export type Request<Name extends CallName> = Readonly<Calls[Name][0]>;
 export type Response<Name extends CallName> = Readonly<Calls[Name][1]>;
 
-export const HEADERS = { node: 'robustmq-node', nonce: 'robustmq-nonce', proof: 'robustmq-proof' } as const;
+export const HEADERS = {
+  node: 'robustmq-node',
+  disk: 'robustmq-disk',
+  nonce: 'robustmq-nonce',
+  proof: 'robustmq-proof',
+} as const;
 const FAILURE = 'robustmq-failure-bin';
 
 const SOURCE = readFileSync(META_PROTO, 'utf8');

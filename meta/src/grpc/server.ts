@@ -31,6 +31,9 @@ export type Handlers = {
   readonly [Name in Exclude<CallName, 'Hello'>]: (request: Request<Name>, caller: Caller) => Promise<Response<Name>>;
 };
 
+/** Rejects if the data directory is not that of the cluster's node with this id. */
+type DiskCheck = (node: number, disk: string) => Promise<void>;
+
 /** Serves gRPC on injected connections, to callers that know the cluster token. */
 export class GrpcServer {
   readonly #self: Required<Identity>;
@@ -38,10 +41,10 @@ export class GrpcServer {
   readonly #server = new Server(SETTINGS);
   readonly #injector: ConnectionInjector;
 
-  constructor(self: Required<Identity>, handlers: Handlers, random: Random) {
+  constructor(self: Required<Identity>, handlers: Handlers, random: Random, checkDisk: DiskCheck) {
     this.#self = self;
     this.#salt = random.uuid();
-    const guarded = Object.entries(handlers).map(([name, handler]) => [name, this.#guarded(handler)]);
+    const guarded = Object.entries(handlers).map(([name, handler]) => [name, this.#guarded(handler, checkDisk)]);
     this.#server.addService(METHODS, {
       ...Object.fromEntries(guarded),
       Hello: unary<Request<'Hello'>>(async (call) => this.#hello(call.request, call.getPeer())),
@@ -73,10 +76,16 @@ export class GrpcServer {
     return `${this.#salt} ${peer}`;
   }
 
-  #guarded(handler: (request: never, caller: Caller) => Promise<object>): handleUnaryCall<never, object> {
-    const answer = unary<never>((call) =>
-      handler(call.request, { node: Number(call.metadata.get(HEADERS.node)[0]), isGone: () => call.cancelled }),
-    );
+  #guarded(
+    handler: (request: never, caller: Caller) => Promise<object>,
+    checkDisk: DiskCheck,
+  ): handleUnaryCall<never, object> {
+    const answer = unary<never>(async (call) => {
+      const node = Number(call.metadata.get(HEADERS.node)[0]);
+      const [disk] = call.metadata.get(HEADERS.disk);
+      if (disk !== undefined) await checkDisk(node, String(disk));
+      return await handler(call.request, { node, isGone: () => call.cancelled });
+    });
     return (call, done) => {
       const nonces = [call.metadata.get(HEADERS.nonce)[0], this.#nonceFor(call.getPeer())];
       const proof = proofOf(this.#self.secret, 'who connects', nonces);

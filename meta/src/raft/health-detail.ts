@@ -3,6 +3,7 @@ import type { NodeLinks } from '@robustmq/proto';
 import type { AddressBook } from './address-book.ts';
 import { removed } from './join.ts';
 import type { Member } from './member.ts';
+import { isForeignRefusal } from './peer-check.ts';
 
 /** An election takes less than three seconds, unless something is wrong. */
 const NO_LEADER_MS = 4000;
@@ -41,6 +42,8 @@ export function healthDetail({
   if (silentMs < NO_LEADER_MS) return '';
   const describe = (id: number): string =>
     `${id} at ${addresses.addressOf(id) ?? 'an unknown address'} (${describeLinkError(links, id)})`;
+  if (otherIds().some((id) => isForeignRefusal(links.lastError(id))))
+    return `there is no leader, and nodes of two clusters refuse each other. The other members are ${otherIds().map(describe).join(', ')}`;
   const { waitingFor } = member;
   if (waitingFor !== undefined)
     return `the metadata of this node may be restored from a backup, so it does not vote until it has compared logs and caught up. It is waiting for ${waitingFor.map((id) => `node ${describe(id)}`).join(', ') || 'the other members'}. Start them. If they are lost for good, start this node once with \`--set node.restoreCheck=off\`: what was acknowledged after the backup may then be lost`;

@@ -13,13 +13,14 @@ import {
   type Logger,
   type Random,
   type RestoreCheck,
+  RobustError,
   StorageError,
   type Timer,
 } from '@robustmq/core';
 import { type Address, NodeLinks } from '@robustmq/proto';
 import { ChangeFeed } from '../grpc/change-feed.ts';
 import { Channel } from '../grpc/channel.ts';
-import { metaHandlers } from '../grpc/handlers.ts';
+import { duplicateNodeError, metaHandlers } from '../grpc/handlers.ts';
 import { GrpcServer } from '../grpc/server.ts';
 import { AddressBook } from './address-book.ts';
 import { checkRows, isDamageOf, replaceRows } from './damaged-rows.ts';
@@ -35,6 +36,7 @@ import { addressOf } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
 import { fromJson, GREET, greet, isListeningAt, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
+import { isDuplicateRefusal, peerCheck, refuseForeignClient } from './peer-check.ts';
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -47,6 +49,9 @@ const COPY_TIMEOUT_MS = 600_000;
 const ANNOUNCE_MS = 2000;
 /** Short, because a node with an empty disk listens only briefly for its former cluster before it starts a new one. */
 const REDIAL_MS = 250;
+/** Well above the time for which the others take a process that has lost power to be running. */
+const DUPLICATE_POLLS = 16;
+const REFUSAL_LOG_INTERVAL_MS = 60_000;
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
@@ -100,6 +105,8 @@ export class MemberHost {
   #reopen = { revision: -1, delayMs: FIRST_RETRY_MS };
   #isRemoved = false;
   #isAnnouncing = false;
+  #duplicatePolls = 0;
+  #refusalLoggedAt = Number.NEGATIVE_INFINITY;
   #health = '';
   #pollTimer: Timer;
   #opening: Promise<void> | undefined;
@@ -128,12 +135,13 @@ export class MemberHost {
       feed: this.#feed,
       clock,
     });
-    this.#grpc = new GrpcServer(self, handlers, random);
+    this.#grpc = new GrpcServer(self, handlers, random, (node, disk) => this.#checkClient(node, disk));
     this.#links = new NodeLinks({
       address: (id) => addressOf(this.#addresses.addressOf(id)),
       maxRedialMs: REDIAL_MS,
       lost: (id) => this.#member?.peerDisconnected(id),
       self,
+      peerCheck: peerCheck(identity, () => this.#member),
       http2: (socket) => this.#grpc.accept(socket),
       clock,
       random,
@@ -199,6 +207,20 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(JOIN, async (request) => toJson(await this.#admit(fromJson(request))));
+  }
+
+  async #checkClient(node: number, disk: string): Promise<void> {
+    const { clock, logger } = this.#options;
+    try {
+      await refuseForeignClient(this.#serving(), node, disk);
+    } catch (err) {
+      const isForeign = err instanceof RobustError && err.code === 'DATA_FOREIGN';
+      if (isForeign && clock.monotonic() - this.#refusalLoggedAt >= REFUSAL_LOG_INTERVAL_MS) {
+        this.#refusalLoggedAt = clock.monotonic();
+        logger.warn({ why: `${err.message}. ${err.hint}` }, 'a node of another cluster was refused');
+      }
+      throw err;
+    }
   }
 
   async #admit(request: JoinRequest): Promise<JoinAnswer> {
@@ -379,7 +401,18 @@ export class MemberHost {
       this.#savingPeers = undefined;
     });
     this.#search();
+    this.#giveWayToOriginal();
     void this.#announce();
+  }
+
+  /** A clone that only waited would take the original's place at its next restart. */
+  #giveWayToOriginal(): void {
+    const { id } = this.#identity;
+    const isRefused =
+      this.#member?.hasLeader === false &&
+      this.#others().some((other) => isDuplicateRefusal(this.#links.lastError(other.id), id));
+    this.#duplicatePolls = isRefused ? this.#duplicatePolls + 1 : 0;
+    if (this.#duplicatePolls >= DUPLICATE_POLLS) this.#failed(duplicateNodeError(id));
   }
 
   #search(): void {

@@ -20,6 +20,9 @@ import type { Location } from './voter-spread.ts';
 /** The `disk` of the row that reserves the next disposable broker's id. */
 export const PLACEHOLDER_DISK = 'next disposable broker';
 
+/** The server writes it before the founder admits any node. */
+const CLUSTER_ID_KEY = 'cluster/id';
+
 export interface MemberRow {
   /**
    * The `host:port` at which the other members reach this node. Empty for a node without the role meta, whose row only
@@ -94,6 +97,7 @@ export function nextChange(
 
 /** This member's view of the membership rows, which may be stale. */
 export class MemberRows {
+  clusterId: string | undefined;
   #rows = new Map<number, MemberRow>();
   #disposableIds = { next: 0 };
   #locations = new Map<number, Location>();
@@ -120,6 +124,8 @@ export class MemberRows {
   }
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {
+    const cluster = await replica.get(CLUSTER_ID_KEY);
+    this.clusterId = cluster && Buffer.from(cluster.value).toString();
     const ids = await replica.get(DISPOSABLE_IDS_KEY);
     const locations = new Map<number, Location>();
     for await (const { key, value } of rowsOf(replica, NODES)) noteLocation(locations, key, value);
@@ -132,6 +138,7 @@ export class MemberRows {
     for (const { events } of commits)
       for (const event of events) {
         const { key } = event;
+        if (event.type === 'put' && key === CLUSTER_ID_KEY) this.clusterId = Buffer.from(event.value).toString();
         if (event.type === 'put' && key === DISPOSABLE_IDS_KEY)
           this.#disposableIds = disposableIdsCodec.decode(event.value, key);
         if (key.startsWith(NODES)) noteLocation(this.#locations, key, event.type === 'put' ? event.value : undefined);

@@ -175,6 +175,14 @@ export class Member {
     return this.#replica.revision;
   }
 
+  get clusterId(): string | undefined {
+    return this.#rows.clusterId;
+  }
+
+  get hasLeader(): boolean {
+    return this.#status.leader !== 0;
+  }
+
   /** Whether this member's database has stopped storing committed entries. */
   get isStalled(): boolean {
     return this.#disk.isStalled;
@@ -279,12 +287,14 @@ export class Member {
       isCopy: this.#backup.quarantine !== undefined,
       syncMs: this.#disk.syncMs,
       isStalled: this.#disk.isStalled,
+      session: this.#options.session,
     };
   }
 
   /** Called when the connection to another member has closed. */
   peerDisconnected(id: number): void {
     this.#disconnected.add(id);
+    this.#reports.lost(id);
     if (id !== this.#status.leader || this.#isLeaderSuspect || this.#isClosed) return;
     this.#isLeaderSuspect = true;
     // a random delay, because all followers notice at the same moment and would split the vote
@@ -294,6 +304,15 @@ export class Member {
   /** Where another member is reached. */
   addressOf(id: number): string | undefined {
     return this.#rows.get(id)?.address;
+  }
+
+  sessionOf(id: number): string | undefined {
+    return this.#reports.sessionOf(id);
+  }
+
+  /** Called when a member of another running cluster has dialed this one as its peer. */
+  expectedBy(stranger: number): void {
+    this.#rejectsUnknownSender(stranger);
   }
 
   diskOf(id: number): string | undefined {

@@ -26,7 +26,8 @@ export function isOlderLog(failure: unknown): boolean {
 
 /** The error to report to the node if the failure is permanent. */
 export function permanentFailure(failure: unknown): ErrorJson | undefined {
-  if (failure instanceof RobustError && failure.code === 'CLUSTER_EXISTS') return errorToJson(failure);
+  if (failure instanceof RobustError && ['CLUSTER_EXISTS', 'NODE_TWICE'].includes(failure.code))
+    return errorToJson(failure);
   if (!isStorageError(failure, 'CORRUPT') || failure.hint === undefined) return undefined;
   const { code, message, hint } = failure;
   return hint === REPLACE_MEMBER_HINT || isForkedLog(failure) ? { code, message, hint } : undefined;

@@ -22,6 +22,8 @@ export interface Report {
   /** Median duration of its recent log writes. */
   readonly syncMs?: number | undefined;
   readonly isStalled?: boolean;
+  /** Identifies its process. */
+  readonly session?: string;
 }
 
 /** Polls the other members. Raft itself tells only the leader who is up, and tells nobody about logs and disks. */
@@ -32,6 +34,8 @@ export class PeerReports {
   readonly #answeredAt = new Map<number, number>();
   /** When each member was last polled; infinite while a request is in flight. */
   readonly #requestedAt = new Map<number, number>();
+  /** Members that have disconnected or failed to answer since their last report. */
+  readonly #lost = new Set<number>();
 
   constructor(ask: (id: number) => Promise<Report>, clock: Clock) {
     this.#request = ask;
@@ -49,6 +53,15 @@ export class PeerReports {
     return this.#clock.monotonic() - answeredAt < FRESH_MS ? this.#latest.get(id) : undefined;
   }
 
+  /** The process that currently answers as this member. */
+  sessionOf(id: number): string | undefined {
+    return this.#lost.has(id) ? undefined : this.fresh(id)?.session;
+  }
+
+  lost(id: number): void {
+    this.#lost.add(id);
+  }
+
   /** Requests a report from each of `ids` that was not polled within `intervalMs`. */
   poll(ids: Iterable<number>, intervalMs: number): void {
     const now = this.#clock.monotonic();
@@ -58,9 +71,10 @@ export class PeerReports {
       this.#request(id)
         .then((report) => {
           this.#latest.set(id, report);
+          this.#lost.delete(id);
           this.#answeredAt.set(id, this.#clock.monotonic());
         })
-        .catch(() => {}) // its report becomes stale
+        .catch(() => this.lost(id)) // its report becomes stale
         .finally(() => this.#requestedAt.set(id, now));
     }
   }

@@ -1,7 +1,9 @@
+import { createHmac } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
 import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
 import type { Clock, ClusterNode, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { NodeLinks, RemotePeer, serveStorage } from '@robustmq/proto';
+import { NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
 
 const SETTING = 'cluster.port';
 
@@ -20,6 +22,8 @@ export interface OpenLinksOptions {
   readonly node: { readonly id: number; readonly clusterId: string };
   /** The secret shared by all nodes of the cluster. */
   readonly secret: string;
+  /** The node's copy of the token; absent with etcd. */
+  readonly tokenFile?: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -34,13 +38,14 @@ export async function openLinks(
   world: OpenLinksOptions,
 ): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
-  const { node, secret, clock, random, logger, metrics, isRunning } = world;
+  const { node, secret, tokenFile, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
   const nodes = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
     isRunning,
+    ...(tokenFile !== undefined && { peerCheck: await incarnationCheck(node.id, secret, tokenFile) }),
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',
@@ -91,4 +96,21 @@ export async function openLinks(
 export function addressOf(advertised: string): { readonly host: string; readonly port: number } {
   const colon = advertised.lastIndexOf(':');
   return { host: advertised.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(advertised.slice(colon + 1)) };
+}
+
+/** A recovered cluster has the id, the secret and the node addresses of the original. Only its token differs. */
+async function incarnationCheck(
+  own: number,
+  secret: string,
+  tokenFile: string,
+): Promise<NonNullable<NodeLinksOptions['peerCheck']>> {
+  const token = (await readFile(tokenFile, 'utf8')).trim();
+  const incarnation = createHmac('sha256', secret).update(`incarnation ${token}`).digest('hex').slice(0, 16);
+  return {
+    claims: () => ({ incarnation }),
+    refusal: ({ node, claims }) =>
+      claims.incarnation === incarnation
+        ? undefined
+        : `node ${node} is in incarnation ${claims.incarnation} of the cluster, and node ${own} in ${incarnation}: one of them has the token that \`cluster recover\` created. Stop the recovered copy or, if the original is lost, restart its remaining nodes with the new token`,
+  };
 }

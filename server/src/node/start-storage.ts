@@ -30,7 +30,17 @@ export async function startLinks(parts: NodeParts, { node, common: { meta } }: N
     const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
     const secret = await clusterSecretOf(meta, random);
     const isRunning = (): boolean => readiness.phase === 'running';
-    return await openLinks(config, { node, secret, clock: machineClock, random, logger, metrics, isRunning });
+    const tokenFile = parts.member?.tokenFile;
+    return await openLinks(config, {
+      node,
+      secret,
+      tokenFile,
+      clock: machineClock,
+      random,
+      logger,
+      metrics,
+      isRunning,
+    });
   });
   parts.links = opened;
   shutdown.add('links to other nodes', () => opened.close());

@@ -1,0 +1,90 @@
+import { cp } from 'node:fs/promises';
+import { silentLogger } from '@robustmq/core';
+import { expect, it } from 'vitest';
+import { put } from '../port-suite.ts';
+import { realNodes } from './real-nodes.ts';
+
+const { node, open, opening, createCluster, three } = realNodes();
+
+const POLL = { timeout: 30_000 };
+const closeAll = (metas) => Promise.all(metas.map((meta) => meta.close()));
+const name = (meta, id) => meta.commit(put('name', 'cluster/id', id));
+const nameOf = async (meta) => Buffer.from((await meta.get('cluster/id')).value).toString();
+
+function recordWarnings() {
+  const lines = [];
+  const warn = (fields, text) => lines.push(`${text} ${fields.err?.message} ${fields.why}`);
+  return { logger: { ...silentLogger, warn }, logged: () => lines.join('\n') };
+}
+
+it('a member of an earlier cluster with the same token and addresses is refused, and neither cluster changes', async () => {
+  const earlier = await three();
+  await name(earlier.metas[0], 'earlier');
+  for (const meta of earlier.metas) await meta.list({ prefix: '' });
+  await closeAll(earlier.metas);
+  const { logger, logged } = recordWarnings();
+  const { one, begin } = await createCluster({ port: earlier.nodes[0].port, logger });
+  await name(one, 'current');
+  const two = await open(await node({ begin, port: earlier.nodes[1].port }));
+
+  const stranger = opening(earlier.nodes[2]);
+  const refusal = /node 3 has the data of cluster earlier, and node 1 that of cluster current.*empty data directory/;
+  await expect.poll(stranger.detail, POLL).toMatch(refusal);
+  expect(logged()).toMatch(refusal);
+  expect(await two.commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
+  for (const meta of [one, two]) expect(await nameOf(meta)).toBe('current');
+
+  await closeAll([one, two]);
+  await open(earlier.nodes[0]);
+  expect(await nameOf(await stranger.opened)).toBe('earlier');
+  expect(await (await stranger.opened).get('k')).toBeUndefined();
+});
+
+it('a single voter stops when a running cluster expects one of its own members at that address', async () => {
+  const { nodes, metas } = await three();
+  const second = await createCluster();
+  await closeAll([metas[0], second.one]);
+  const use = async (meta) => await (await meta).get('');
+  const opened = open({ ...second.first, port: nodes[0].port });
+  await expect.poll(() => use(opened).catch(({ code }) => code), POLL).toBe('CLUSTER_EXISTS');
+  expect(await metas[1].commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
+});
+
+it('a running node without the role meta is not served by another cluster at the address of its own', async () => {
+  const { logger, logged } = recordWarnings();
+  const other = await createCluster({ logger });
+  await name(other.one, 'other');
+  await (await open(await node({ begin: other.begin, roles: ['broker'] }))).close();
+  await other.one.member.remove(2);
+  await other.one.close();
+  const { first, one, begin } = await createCluster({ port: other.first.port });
+  await name(one, 'own');
+  const options = await node({ begin, roles: ['broker'] });
+  const broker = await open(options);
+  await one.close();
+
+  const stranger = await open(other.first);
+  const refusal = /node 2 does not belong to cluster other/;
+  await expect.poll(() => broker.health().detail, POLL).toMatch(refusal);
+  expect(logged()).toMatch(refusal);
+  await expect(open(options)).rejects.toMatchObject({ code: 'DATA_FOREIGN' });
+  await stranger.close();
+  await open(first);
+  expect(await nameOf(broker)).toBe('own');
+});
+
+it('a clone that advertises the address of a running member gives way, and causes no election', async () => {
+  const { nodes, metas } = await three();
+  await metas[2].close();
+  const clone = await node({ advertised: `127.0.0.1:${nodes[2].port}` });
+  await cp(nodes[2].dir, clone.dir, { recursive: true });
+  const votersUp = () => Promise.all(metas.slice(0, 2).map(async ({ member }) => (await member.status()).votersUp));
+  await expect.poll(votersUp, POLL).toEqual([2, 2]);
+  const original = await open(nodes[2]);
+  await expect.poll(votersUp, POLL).toEqual([3, 3]);
+  const { term } = await original.member.status();
+
+  await expect(opening(clone).opened).rejects.toMatchObject({ code: 'NODE_TWICE' });
+  expect(await original.commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
+  expect(await original.member.status()).toMatchObject({ term });
+}, 60_000);
