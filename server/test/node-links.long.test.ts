@@ -1,9 +1,16 @@
-import { writeFile } from 'node:fs/promises';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { copyFileSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { connect } from 'node:tls';
 import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
+import { tlsOf } from '../../meta/test/raft/real-nodes.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { openLinks } from '../src/node/node-links.ts';
-import { inFolder } from './node-fixture.ts';
+import { openMeta } from '../src/node/open-meta.ts';
+import { configIn, inFolder } from './node-fixture.ts';
 
 const WORLD = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
 
@@ -18,6 +25,56 @@ test('a recovered copy cannot call the original cluster, but a release that send
       /incarnation.*Stop the recovered/,
     );
   }));
+
+test.each([
+  ['cluster.port', openClusterPort],
+  ['meta.port', openMetaPort],
+])('%s uses a certificate that is renewed while it opens', (_, open) =>
+  inFolder(async (folder) => {
+    const tls = { certificate: join(folder, 'cert'), key: join(folder, 'key'), clientAuthorities: pem('authority') };
+    const install = (name) => {
+      copyFileSync(pem(name), tls.certificate);
+      copyFileSync(pem(`${name}-key`), tls.key);
+    };
+    install('server');
+    const { port, close } = await open(tls, () => install('renewed'), folder);
+    try {
+      const { fingerprint } = new X509Certificate(tlsOf('renewed', 'authority').cert);
+      await expect.poll(() => fingerprintAt(port), { timeout: 20_000, interval: 500 }).toBe(fingerprint);
+    } finally {
+      await close();
+    }
+  }),
+);
+
+async function openClusterPort(tls, meanwhile) {
+  const opening = start(1, {}, tls);
+  meanwhile();
+  const { listener, close } = await opening;
+  return { port: listener.port, close };
+}
+
+async function openMetaPort(tls, meanwhile, folder) {
+  const port = await freePort();
+  const config = await configIn(folder, [`meta.port=${port}`]);
+  const data = { metaDir: join(folder, 'meta'), raftDir: join(folder, 'raft') };
+  await mkdir(data.metaDir);
+  const opening = openMeta({ ...config, cluster: { tls } }, { ...WORLD, data, begin: { kind: 'init' } });
+  meanwhile();
+  return { port, close: (await opening).close };
+}
+
+function pem(name) {
+  return join(import.meta.dirname, `../../test/certificates/${name}.pem`);
+}
+
+async function fingerprintAt(port) {
+  const socket = connect({ ...tlsOf('server', 'authority'), host: '127.0.0.1', port });
+  await once(socket, 'secureConnect');
+  const { fingerprint } = socket.getPeerCertificate();
+  socket.destroy();
+  return fingerprint;
+}
 
 async function start(id, world, tls?) {
   const links = await openLinks(

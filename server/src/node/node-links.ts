@@ -1,9 +1,10 @@
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
+import { needsCertificate } from '@robustmq/broker-common';
 import type { Clock, ClusterNode, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
+import { readAndWatchTls } from './cluster-tls.ts';
 
 const SETTING = 'cluster.port';
 
@@ -41,26 +42,30 @@ export async function openLinks(
   const { node, secret, tokenFile, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
-  const nodes = new NodeLinks({
+  const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
+  const watched = tls && readAndWatchTls(tls, { clock, logger, changed: (now) => nodes.useTls(now) });
+  const unwatch = watched?.unwatch;
+  const nodes: NodeLinks = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
     isRunning,
-    ...(tokenFile !== undefined && { peerCheck: await incarnationCheck(node.id, secret, tokenFile) }),
+    ...(peerCheck && { peerCheck }),
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',
         "Bytes sent and received on the connections that this node opened to other nodes, by its own and the other node's zone. The sum over all nodes counts each byte once. Excludes the metadata group",
         { node_zone: self.zone ?? '', peer_zone: find(other)?.zone ?? '' },
       ),
-    ...(tls !== undefined && { tls: readTlsFiles(tls, 'cluster.tls') }),
+    ...(watched && { tls: watched.context }),
     clock,
     random,
     logger,
     metrics,
   });
-  const bound = await nodes.listen({ host, port, setting: 'cluster' });
-  const unwatch =
-    tls && watchTlsFiles(tls, { setting: 'cluster.tls', clock, logger, changed: (now) => nodes.useTls(now) });
+  const bound = await nodes.listen({ host, port, setting: 'cluster' }).catch((error: unknown) => {
+    unwatch?.();
+    throw error;
+  });
   const peers = new Map<number, Peer>();
   return {
     listener: {

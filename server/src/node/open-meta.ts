@@ -1,5 +1,4 @@
 import type { SecureContextOptions } from 'node:tls';
-import { readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
 import { type Clock, hasRole, type Logger, NODE_ROLES, type Random, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
@@ -10,9 +9,8 @@ import {
   openLevelMeta,
   openRaftMeta,
 } from '@robustmq/meta';
+import { readAndWatchTls } from './cluster-tls.ts';
 import type { DataDirectory } from './data-directory.ts';
-
-const TLS = 'cluster.tls';
 
 export interface MetaDependencies {
   readonly data: Pick<DataDirectory, 'metaDir' | 'raftDir'>;
@@ -50,15 +48,14 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
   }
   const isNodeIdExplicit = draft.exactOrigin(['node', 'id']).kind !== 'default';
   const { tls } = cluster;
-  let unwatch = (): void => {};
   let renewed: SecureContextOptions | undefined;
   let useTls: ((now: SecureContextOptions) => void) | undefined;
+  const changed = (now: SecureContextOptions): void => {
+    renewed = now;
+    useTls?.(now);
+  };
+  const watched = tls && readAndWatchTls(tls, { ...rest, changed });
   const renewable = (use: (now: SecureContextOptions) => void): void => {
-    const changed = (now: SecureContextOptions): void => {
-      renewed = now;
-      useTls?.(now);
-    };
-    if (tls !== undefined && useTls === undefined) unwatch = watchTlsFiles(tls, { setting: TLS, changed, ...rest });
     useTls = use;
     // the certificates may have been renewed while the node waited for its cluster
     if (renewed !== undefined) use(renewed);
@@ -80,15 +77,15 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     isDisposable: node.disposable === true,
     restoreCheck: node.restoreCheck,
     replaceAfterMs: meta.replaceAfterMs,
-    ...(tls && { tls: readTlsFiles(tls, TLS) }),
+    ...(watched && { tls: watched.context }),
   }).catch((error: unknown) => {
-    unwatch();
+    watched?.unwatch();
     throw error;
   });
-  if (tls === undefined) return opened;
+  if (watched === undefined) return opened;
   const close = opened.close.bind(opened);
   opened.close = () => {
-    unwatch();
+    watched.unwatch();
     return close();
   };
   return opened;
