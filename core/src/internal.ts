@@ -82,7 +82,7 @@ export { errorMessage } from './error-message.ts';
 export { errorToJson } from './errors.ts';
 export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { blockBytesOf } from './fs/block-size.ts';
-export { openDirectoryMarker } from './fs/directory-marker.ts';
+export { type DatedMarker, openDirectoryMarker } from './fs/directory-marker.ts';
 export { openFile } from './fs/open-file.ts';
 export { recordedEngine } from './guard/incarnation.ts';
 export { metaOfInstance, scopedMeta } from './guard/scoped-meta.ts';

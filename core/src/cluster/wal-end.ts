@@ -5,8 +5,8 @@
  */
 import { Loop } from '../async/loop.ts';
 import { isStorageError } from '../errors.ts';
+import type { DirectoryMarker } from '../fs/directory-marker.ts';
 import { rowCodec } from '../meta/row.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { Logger } from '../world.ts';
 import { addGaps, type MetaWriter } from './restored-disk.ts';
 
@@ -14,12 +14,18 @@ import { addGaps, type MetaWriter } from './restored-disk.ts';
 export interface WalEndContext {
   /** @param durableEnd the position below which the engine's log is durable; it never decreases, even in a restart */
   trackWalEnd?(durableEnd: () => number): void;
+  /**
+   * Like `markDirectory`, for an engine with replicas. The directory also counts as a copy if its log has lost records.
+   */
+  markWalDirectory?(dir: string, wal: { readonly incarnation: string; durableEnd(): number }): Promise<DirectoryMarker>;
 }
 
 interface WalEndOptions extends MetaWriter {
   readonly logger: Logger;
   readonly node: number;
-  readonly instance: EngineInstance;
+  readonly instance: { readonly name: string; readonly engine: { readonly incarnation: string } };
+  /** Replaces the offset gaps, if other nodes have the lost records. */
+  onLoss?(): Promise<void>;
   durableEnd(): number;
   /** False while the consumers' positions are in the same log, and so are lost together with its records. */
   isNeeded(): boolean;
@@ -46,11 +52,14 @@ export async function followWalEnd(options: WalEndOptions): Promise<() => void> 
   const found = await meta.get(key);
   const known = found && codec.decode(found.value, key);
   if (known?.incarnation === incarnation && known.end > stored) {
-    const shards = await addGaps(options, (row) => row.incarnation === incarnation && (row.node ?? node) === node);
-    logger.warn(
-      { engine: instance.name, shards },
-      'the write-ahead log was restored or truncated: open shards continue after an offset gap',
-    );
+    if (options.onLoss !== undefined) await options.onLoss();
+    else {
+      const shards = await addGaps(options, (row) => row.incarnation === incarnation && (row.node ?? node) === node);
+      logger.warn(
+        { engine: instance.name, shards },
+        'the write-ahead log was restored or truncated: open shards continue after an offset gap',
+      );
+    }
     await store(stored);
   }
   const round = async (): Promise<void> => {

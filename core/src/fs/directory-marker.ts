@@ -24,6 +24,8 @@ export interface DirectoryMarker {
 export interface DatedMarker extends DirectoryMarker {
   /** For a directory that was opened as a copy: a wall time in ms before which it was made. Long ago if unknown. */
   readonly copiedBefore: number | undefined;
+  /** Sets `isCopy` at once, unless the check is `off`. For a directory that other nodes know to be out of date. */
+  distrust(): Promise<void>;
 }
 
 const FILE = 'MARKER';
@@ -81,6 +83,11 @@ export async function openDirectoryMarker(
     },
     trust: async () => {
       isCopy = false;
+      if (isRunning) await save();
+    },
+    distrust: async () => {
+      if (check === 'off') return;
+      isCopy = true;
       if (isRunning) await save();
     },
     close: async () => {

@@ -7,7 +7,7 @@ import {
   type StorageEngine,
   StorageError,
 } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
+import { registerPools, type WalEndContext } from '@robustmq/core/internal';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
 import { Census } from './census.ts';
 import { DiskProbe } from './disk-probe.ts';
@@ -25,8 +25,17 @@ import { SpaceGauge } from './space.ts';
 import { Upkeep } from './upkeep/upkeep.ts';
 
 /** Opens this node's disk and serves it to the other nodes. */
-export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>): Promise<StorageEngine> {
-  const store = await openSegmentStore(ctx, { name: 'journal', onGroup: () => {} }).catch((cause: unknown) => {
+export async function openJournal(
+  ctx: EngineContext<Partial<JournalSettings>> & WalEndContext,
+): Promise<StorageEngine> {
+  let durableEnd = (): number => 0;
+  const tracked: typeof ctx = {
+    ...ctx,
+    trackWalEnd: (read) => {
+      durableEnd = read;
+    },
+  };
+  const store = await openSegmentStore(tracked, { name: 'journal', onGroup: () => {} }).catch((cause: unknown) => {
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
     // Replace the store's hint: it assumes that there is no other replica, and following it would lose records.
     throw new StorageError('CORRUPT', cause.message, {
@@ -43,7 +52,8 @@ export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>):
     await marker?.close();
   };
   try {
-    marker = await ctx.markDirectory?.(dir);
+    marker = await (ctx.markWalDirectory?.(dir, { incarnation: store.incarnation, durableEnd }) ??
+      ctx.markDirectory?.(dir));
     return await openOn(ctx, {
       store,
       marker,

@@ -1,5 +1,6 @@
 import type { Configuration } from './configuration.ts';
 import type { MemberOptions } from './member-options.ts';
+import type { Progress } from './peer-progress.ts';
 import type { LogEnd, PeerReports, Report } from './peer-reports.ts';
 import { type Comparison, Quarantine } from './quarantine.ts';
 import { enterTerm } from './raft-message.ts';
@@ -23,6 +24,8 @@ export class BackupCheck {
   readonly #options: MemberOptions;
   readonly #member: CheckedMember;
   #isChangingTerm = false;
+  #hasCompared = false;
+  #savingMarker: Promise<void> | undefined;
 
   constructor(options: MemberOptions, member: CheckedMember) {
     this.#options = options;
@@ -38,6 +41,17 @@ export class BackupCheck {
     } else logger.warn({}, 'the metadata may be restored from a backup: comparing it with the other members');
   }
 
+  /** Starts the quarantine if another member has seen this one further ahead, as before a block-level restore. */
+  checkProgress(from: number, seen: Progress): void {
+    const { id, log, marker, logger } = this.#options;
+    if (this.quarantine !== undefined || this.#hasCompared) return;
+    if (seen.commit <= log.last() && seen.term <= (log.hardState?.term ?? 0)) return;
+    this.#savingMarker = marker?.distrust();
+    if (marker?.isCopy !== true) return;
+    this.quarantine = new Quarantine(id, this.#member.reports.latest);
+    logger.warn({ from, seen }, 'the metadata is older than another member remembers: comparing it with the others');
+  }
+
   compare(quarantine: Quarantine): void {
     const own = this.#member.report();
     this.#member.reports.poll(quarantine.peers(own), 2 * this.#member.tickMs);
@@ -47,6 +61,7 @@ export class BackupCheck {
 
   endQuarantine(): void {
     this.quarantine = undefined;
+    this.#hasCompared = true;
     this.#options.logger.info(this.#member.logEnd(), 'the metadata of this node is trusted again');
     void this.#options.marker?.trust();
   }
@@ -57,6 +72,8 @@ export class BackupCheck {
    */
   async #changeTerm(quarantine: Quarantine, comparison: Comparison): Promise<void> {
     this.#isChangingTerm = true;
+    // once the log grows, only the marker shows that it is incomplete
+    await this.#savingMarker;
     const reports = [...this.#member.reports.latest];
     const [leader, led] = reports.find(([, { isLeader, term }]) => isLeader && term + 1 === comparison.term) ?? [];
     const successor = led?.members.voters.find(

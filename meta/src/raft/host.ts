@@ -8,7 +8,6 @@ import { isDeepStrictEqual } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import {
   type Clock,
-  type DirectoryMarker,
   isStorageError,
   type Logger,
   type Random,
@@ -17,6 +16,7 @@ import {
   StorageError,
   type Timer,
 } from '@robustmq/core';
+import type { DatedMarker } from '@robustmq/core/internal';
 import { type Address, NodeLinks } from '@robustmq/proto';
 import { ChangeFeed } from '../grpc/change-feed.ts';
 import { Channel } from '../grpc/channel.ts';
@@ -37,6 +37,7 @@ import type { MemberStatus } from './member-status.ts';
 import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
 import { fromJson, GREET, greet, isListeningAt, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
 import { isDuplicateRefusal, peerCheck, refuseForeignClient } from './peer-check.ts';
+import { PeerProgress } from './peer-progress.ts';
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -46,6 +47,7 @@ const MAX_RETRY_MS = 5000;
 const COPY_PART_TIMEOUT_MS = 30_000;
 /** Timeout for a whole copy. */
 const COPY_TIMEOUT_MS = 600_000;
+const SAVE_PROGRESS_MS = 5000;
 const ANNOUNCE_MS = 2000;
 /** Short, because a node with an empty disk listens only briefly for its former cluster before it starts a new one. */
 const REDIAL_MS = 250;
@@ -88,7 +90,7 @@ export class MemberHost {
   readonly #addresses: AddressBook;
   readonly #token: string;
   #tls: SecureContextOptions | undefined;
-  #marker: DirectoryMarker | undefined;
+  #marker: DatedMarker | undefined;
   readonly #feed: ChangeFeed;
   readonly #grpc: GrpcServer;
   #member: Member | undefined;
@@ -97,6 +99,8 @@ export class MemberHost {
   /** The other members' addresses, as stored in the directory. */
   #peers: Identity['seeds'] = {};
   #savingPeers: Promise<void> | undefined;
+  readonly #progress = new PeerProgress();
+  #savedProgress = { all: this.#progress.all, at: Number.NEGATIVE_INFINITY };
   #hasDamagedRows = false;
   /** The member that was asked for its rows. */
   #rowsSource: number | undefined;
@@ -141,7 +145,7 @@ export class MemberHost {
       maxRedialMs: REDIAL_MS,
       lost: (id) => this.#member?.peerDisconnected(id),
       self,
-      peerCheck: peerCheck(identity, () => this.#member),
+      peerCheck: peerCheck(identity, () => this.#member, this.#progress),
       http2: (socket) => this.#grpc.accept(socket),
       clock,
       random,
@@ -160,6 +164,8 @@ export class MemberHost {
     if (identity.hasForkedLog === true) throw forkedLog();
     const host = new MemberHost(options, identity, await directory.token());
     try {
+      host.#progress.all = await directory.lastProgress();
+      host.#savedProgress.all = host.#progress.all;
       await host.#links.listen({ ...listen, setting: 'meta' });
       await refuseDuplicate(host.#links, directory, identity.id, options.address);
       host.#peers = await directory.lastPeers();
@@ -244,6 +250,7 @@ export class MemberHost {
     this.#closing.abort();
     await this.#savingPeers;
     await this.#savePeers();
+    await this.#saveProgress(0);
     await this.#opening?.catch(() => {}); // already logged
     await this.#member?.resign();
     await this.#member?.close();
@@ -271,7 +278,11 @@ export class MemberHost {
           send: (to, kind, bytes) => this.#links.send(to, kind === 'raft' ? RAFT : PROPOSE, bytes),
           copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_PART_TIMEOUT_MS }),
           transfer: (leader, to) => this.#links.call(leader, TRANSFER, toJson([to])),
-          report: (to) => requestReport(this.#links, to, () => this.#channelTo(to)),
+          report: async (to) => {
+            const report = await requestReport(this.#links, to, () => this.#channelTo(to));
+            this.#progress.record(to, report);
+            return report;
+          },
         },
         committed: (commits) => {
           this.#feed.committed(commits);
@@ -397,9 +408,11 @@ export class MemberHost {
     this.#service.expireCalls(this.#options.clock.monotonic(), this.#health);
     // keep connections open: followers exchange nothing until an election, whose first messages would be dropped
     for (const { id } of this.#others()) this.#links.prepare(id);
-    this.#savingPeers ??= this.#savePeers().finally(() => {
-      this.#savingPeers = undefined;
-    });
+    this.#savingPeers ??= this.#savePeers()
+      .then(() => this.#saveProgress(SAVE_PROGRESS_MS))
+      .finally(() => {
+        this.#savingPeers = undefined;
+      });
     this.#search();
     this.#giveWayToOriginal();
     void this.#announce();
@@ -435,6 +448,19 @@ export class MemberHost {
       this.#peers = peers;
     } catch (error) {
       this.#options.logger.debug({ err: error }, 'the addresses of the other members could not be written yet');
+    }
+  }
+
+  async #saveProgress(intervalMs: number): Promise<void> {
+    const { directory, clock, logger } = this.#options;
+    const { all } = this.#progress;
+    const at = clock.monotonic();
+    if (all === this.#savedProgress.all || at - this.#savedProgress.at < intervalMs) return;
+    try {
+      await directory.saveProgress(all);
+      this.#savedProgress = { all, at };
+    } catch (error) {
+      logger.debug({ err: error }, 'the progress of the other members could not be written yet');
     }
   }
 

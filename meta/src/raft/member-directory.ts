@@ -6,6 +6,7 @@
  *     raft/TOKEN    the secret that authenticates members and admits new ones
  *     raft/ADDRESS  this member's last advertised address
  *     raft/PEERS    the last known addresses of the others, for when the rows are unreadable
+ *     raft/PROGRESS how far the other voters had come, to notice one that was restored
  *     raft/MARKER   distinguishes the directory from a copy of it
  *     raft/log/     the Raft log
  *     raft/rows/    the database; formerly `meta/` if the node was standalone
@@ -18,18 +19,12 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import {
-  type Clock,
-  type DirectoryMarker,
-  nodeFileSystem,
-  type Random,
-  type RestoreCheck,
-  RobustError,
-} from '@robustmq/core';
-import { hasReference, openDirectoryMarker, openFile } from '@robustmq/core/internal';
+import { type Clock, nodeFileSystem, type Random, type RestoreCheck, RobustError } from '@robustmq/core';
+import { type DatedMarker, hasReference, openDirectoryMarker, openFile } from '@robustmq/core/internal';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';
+import type { PeerProgress } from './peer-progress.ts';
 import { Replica, type RowsPosition } from './replica.ts';
 
 export interface Identity {
@@ -136,11 +131,24 @@ export class MemberDirectory {
     await nodeFileSystem.syncDirectory(this.#dir);
   }
 
+  async lastProgress(): Promise<PeerProgress['all']> {
+    try {
+      return { ...JSON.parse(await readFile(join(this.#dir, 'PROGRESS'), 'utf8')) };
+    } catch {
+      return {};
+    }
+  }
+
+  async saveProgress(progress: PeerProgress['all']): Promise<void> {
+    await replace(join(this.#dir, 'PROGRESS'), `${JSON.stringify(progress)}\n`);
+    await nodeFileSystem.syncDirectory(this.#dir);
+  }
+
   token(): Promise<string> {
     return readToken(this.tokenFile);
   }
 
-  openMarker(check: RestoreCheck, clock: Clock): Promise<DirectoryMarker> {
+  openMarker(check: RestoreCheck, clock: Clock): Promise<DatedMarker> {
     return openDirectoryMarker(this.#dir, { check, clock });
   }
 

@@ -1,4 +1,5 @@
-import type { Clock, DirectoryMarker, Logger, Random } from '@robustmq/core';
+import type { Clock, Logger, Random } from '@robustmq/core';
+import type { DatedMarker } from '@robustmq/core/internal';
 import type { RowsDirectory } from './copy.ts';
 import type { PublishedCommit } from './entries.ts';
 import type { MemberLog } from './member-log.ts';
@@ -24,7 +25,7 @@ export interface MemberOptions {
   readonly log: MemberLog;
   readonly peers: Peers;
   /** Tells whether log and rows were restored from a backup. */
-  readonly marker?: Pick<DirectoryMarker, 'isCopy' | 'trust'> | undefined;
+  readonly marker?: Pick<DatedMarker, 'isCopy' | 'distrust' | 'trust'> | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

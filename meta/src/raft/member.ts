@@ -32,9 +32,10 @@ import { MemberRows } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { OfferedCopies } from './offered-copies.ts';
 import { explainOlderLog } from './older-log.ts';
+import type { Progress } from './peer-progress.ts';
 import { type LogEnd, PeerReports, type Report } from './peer-reports.ts';
 import { noLeaderError, Proposals } from './proposals.ts';
-import { decodeMessage, isVoteRequest } from './raft-message.ts';
+import { decodeMessage, isVoteRequest, MESSAGE_TYPES } from './raft-message.ts';
 import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
 import { tryPropose } from './unless-dropped.ts';
@@ -277,6 +278,12 @@ export class Member {
     await sendCopy(await this.#replica.nextCopy(), new Uint8Array(), (part) => this.#options.peers.copy(to, part));
   }
 
+  /** Call it with what another member remembers of this one, before passing on any of its messages. */
+  checkProgress(from: number, seen: Progress): void {
+    // a sole voter has already elected itself, so its log can no longer be compared
+    if (!this.#isInactive && !this.#config.isSoleVoter) this.#backup.checkProgress(from, seen);
+  }
+
   report(): Report {
     return {
       term: this.#status.term,
@@ -487,6 +494,7 @@ export class Member {
   #step(from: number, message: Uint8Array): void {
     try {
       const decoded = decodeMessage(message);
+      if (decoded.type === MESSAGE_TYPES.heartbeat) this.checkProgress(from, { term: 0, commit: decoded.commit });
       if (this.#backup.quarantine?.admits(from, decoded) === false || this.#rejectsUnknownSender(from)) return;
       if (contradicts(this.#log, decoded)) this.#fail(forkedLog());
       else this.#core.step(message);

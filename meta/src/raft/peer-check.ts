@@ -5,6 +5,7 @@
 import { RobustError } from '@robustmq/core';
 import type { NodeLinksOptions } from '@robustmq/proto';
 import type { Member } from './member.ts';
+import type { PeerProgress } from './peer-progress.ts';
 
 const FOREIGN_HINT =
   'Stop the node that has the wrong volume, and start it with its own or with an empty data directory';
@@ -13,9 +14,16 @@ const TWICE = 'another process already runs as node';
 export function peerCheck(
   own: { readonly id: number; readonly disk: string },
   member: () => Member | undefined,
+  progress: PeerProgress,
 ): NonNullable<NodeLinksOptions['peerCheck']> {
   return {
-    claims: () => ({ cluster: member()?.clusterId, disk: own.disk, hasLeader: member()?.hasLeader }),
+    claims: (peer = 0) => ({
+      cluster: member()?.clusterId,
+      disk: own.disk,
+      hasLeader: member()?.hasLeader,
+      seenTerm: progress.all[peer]?.term,
+      seenCommit: progress.all[peer]?.commit,
+    }),
     refusal: ({ node, session, claims }) => {
       // a new member has no rows yet, and relies on its peer's check
       const cluster = member()?.clusterId;
@@ -29,6 +37,9 @@ export function peerCheck(
       return undefined;
     },
     heard: ({ node, to, claims }, refusal) => {
+      const { seenTerm: term, seenCommit: commit } = claims;
+      if (refusal === undefined && typeof term === 'number' && typeof commit === 'number')
+        member()?.checkProgress(node, { term, commit });
       // an old disk that has no leader must not stop a healthy cluster
       if (isForeignRefusal(refusal) && to !== undefined && claims.hasLeader === true) member()?.expectedBy(node);
     },

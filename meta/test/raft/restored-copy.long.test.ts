@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';
 
-const { open, opening, createCluster, three } = realNodes();
+const { node, open, opening, createCluster, three } = realNodes();
 
 const backUp = ({ dir }) => cp(dir, `${dir}-backup`, { recursive: true });
 const closeAll = (metas) => Promise.all(metas.map((meta) => meta.close()));
@@ -13,6 +13,43 @@ async function restore({ dir }) {
   await rm(dir, { recursive: true });
   await rename(`${dir}-backup`, dir);
 }
+
+/** A missing marker is trusted, like the intact one of a block-level snapshot. */
+async function restoreBlocks(node) {
+  await restore(node);
+  await rm(`${node.dir}/MARKER`);
+}
+
+it('a member restored from a block-level snapshot is noticed by a restarted peer that lacks the last commits too', async () => {
+  const { nodes, metas } = await three();
+  await metas[1].close();
+  await backUp(nodes[1]);
+  await metas[2].close();
+  const later = await open(nodes[1]);
+  await later.commit(put('a', 'early', 'v'));
+  const witness = await open(nodes[2]);
+  await expect.poll(async () => (await witness.member.status()).votersUp).toBe(3);
+  await witness.close();
+  await later.commit(put('b', 'late', 'v'));
+  await closeAll([metas[0], later]);
+  await restoreBlocks(nodes[1]);
+
+  const [restored, away] = [opening(nodes[1]), opening(nodes[2])];
+  await expect.poll(restored.detail, { timeout: 20_000 }).toMatch(/backup.*waiting for node 1 /);
+  await open(nodes[0]);
+  for (const { opened } of [restored, away]) expect(await (await opened).get('late')).toBeDefined();
+});
+
+it('a learner restored from a block-level snapshot catches up with a leader that remembers its longer log', async () => {
+  const second = await node({ begin: (await createCluster()).begin });
+  await (await open(second)).close();
+  await backUp(second);
+  const later = await open(second);
+  for (const id of ['a', 'b', 'c']) await later.commit(put(id, 'late', id));
+  await later.close();
+  await restoreBlocks(second);
+  expect(await (await open(second)).get('late')).toBeDefined();
+});
 
 it('a restored member catches up with a leader that remembers its longer log, and then votes again', async () => {
   const { nodes, metas } = await three();

@@ -18,6 +18,7 @@ import { VERSION } from '../version.ts';
 import { clusterSecretOf } from './cluster-id.ts';
 import type { DataDirectory } from './data-directory.ts';
 import type { CommonContext, NodeContext } from './feature-steps.ts';
+import { isJournal } from './journal.ts';
 import { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
@@ -80,6 +81,8 @@ export async function startEngines(
       const sized = parts.memoryPlan.sized('engines', engine);
       const open = (more: WalEndContext): Promise<OpenEngineInstance> =>
         openEngine(sized, data, { ...common, ...identity, ...more, metrics: own, currentConfig }, usage);
+      if (isJournal(engine) && links !== undefined && config.node.disposable !== true)
+        return open(journalWalContext(parts, common, engine.name));
       const isUnreplicated = isBuiltIn(engine) && engine.definition.capabilities.placement === 'node';
       return isUnreplicated && config.node.disposable !== true ? openWithWalEnd(parts, common, open) : open({});
     },
@@ -189,6 +192,42 @@ async function openWithWalEnd(
     await close();
     throw error;
   }
+}
+
+/** Keeps a journal that was restored from a block-level snapshot from counting as a replica before it has caught up. */
+function journalWalContext(
+  { config, machineClock, nodeId }: NodeParts,
+  common: CommonContext,
+  name: string,
+): WalEndContext {
+  return {
+    markWalDirectory: async (dir, { incarnation, durableEnd }) => {
+      const marker = await openDirectoryMarker(dir, {
+        check: config.node.restoreCheck ?? 'copies',
+        clock: machineClock,
+      });
+      const { close, distrust: onLoss } = marker;
+      const instance = { name, engine: { incarnation } };
+      try {
+        const stop = await followWalEnd({
+          ...common,
+          node: nodeId,
+          instance,
+          durableEnd,
+          onLoss,
+          isNeeded: () => true,
+        });
+        marker.close = () => {
+          stop();
+          return close();
+        };
+        return marker;
+      } catch (error) {
+        await close();
+        throw error;
+      }
+    },
+  };
 }
 
 /** Keeps a node that was restored from a backup from reusing the offsets of its unreplicated topics. */

@@ -12,6 +12,8 @@ import { JOURNAL, waitForAllCopies } from './wipe.ts';
  * It is long enough for them to elect a leader and take over the witness's shards, if they wrongly would.
  */
 const WITHOUT_WITNESS_MS = 8000;
+/** Meta records the end of a journal's log every second. */
+const WAL_END_RECORDED_MS = 3000;
 
 export const RESTORES: Scenarios = {
   'restored-node': {
@@ -29,6 +31,10 @@ export const RESTORES: Scenarios = {
     // Meta is intact, so topics on other engines may be served. The history shows whether the journal has lost
     // anything.
     run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS)),
+  },
+  'journal-snapshot': {
+    what: 'like restored-journal, but from a block-level snapshot, which only the other nodes can notice',
+    run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS), true),
   },
   'three-copies': {
     what: 'all nodes are killed, and start together from copies of their data directories',
@@ -50,7 +56,12 @@ export const RESTORES: Scenarios = {
  * the third (the witness).
  * @param directory relative to the victim's data directory
  */
-function restore(stage: ScenarioContext, directory: string, withoutWitness: () => Promise<void>): Promise<void> {
+function restore(
+  stage: ScenarioContext,
+  directory: string,
+  withoutWitness: () => Promise<void>,
+  isBlockLevel = false,
+): Promise<void> {
   const { nodes, workload, victim } = stage;
   const [away = 0, witness = 0] = nodes.others(victim);
   const path = join(nodes.dataOf(victim), directory);
@@ -69,8 +80,11 @@ function restore(stage: ScenarioContext, directory: string, withoutWitness: () =
     nodes.node(victim).resume();
     // after the restore, only the witness has what is acknowledged now
     await expectOthersServe(stage);
+    if (isBlockLevel) await sleep(WAL_END_RECORDED_MS);
     await nodes.kill();
     await restoreBackup(stage, victim, path);
+    // a missing marker is trusted, like the intact one of a snapshot
+    if (isBlockLevel) await rm(join(path, 'MARKER'));
     await Promise.all([nodes.start(victim), nodes.start(away), startWitnessLast()]);
     await workload.waitUntilServed();
     await workload.readAgain('journal');

@@ -77,4 +77,24 @@ export const META_MUTANTS = [
     name: 'a leader with a slow or stalled disk does not hand over leadership',
     changes: [{ file: 'raft/member.ts', from: 'this.#duties.watchDisk();', to: '' }],
   },
+  {
+    name: "a peer's disk id is not checked",
+    changes: [{ file: 'raft/peer-check.ts', from: 'claims.disk !== disk', to: 'false' }],
+  },
+  {
+    name: "a peer's cluster id is not checked",
+    changes: [{ file: 'raft/peer-check.ts', from: 'claims.cluster !== cluster', to: 'false' }],
+  },
+  {
+    name: 'a member is not told what its peers remember of it',
+    changes: [{ file: 'raft/peer-check.ts', from: 'member()?.checkProgress(node, { term, commit })', to: 'void 0' }],
+  },
+  {
+    name: 'a heartbeat beyond the end of the log starts no quarantine',
+    changes: [{ file: 'raft/member.ts', from: 'decoded.type === MESSAGE_TYPES.heartbeat', to: 'false' }],
+  },
+  {
+    name: 'a clone of a running member is accepted',
+    changes: [{ file: 'raft/peer-check.ts', from: 'session !== running', to: 'false' }],
+  },
 ];

@@ -5,6 +5,8 @@ import { ByteReader } from '../../../src/raft/bytes.ts';
 import { RaftClient } from '../../../src/raft/client.ts';
 import { RaftLog } from '../../../src/raft/log/raft-log.ts';
 import { Member } from '../../../src/raft/member.ts';
+import { peerCheck } from '../../../src/raft/peer-check.ts';
+import { PeerProgress } from '../../../src/raft/peer-progress.ts';
 import { Replica } from '../../../src/raft/replica.ts';
 import { MemberService } from '../../../src/raft/service.ts';
 import { PowerDisk } from '../power-disk.ts';
@@ -29,6 +31,10 @@ export class Node {
   seeds = [];
   readonly marker = {
     isCopy: false,
+    distrust: async () => {
+      if (!this.wasRestored) this.world.blame(`${this.id} was never restored, but is quarantined`);
+      this.marker.isCopy = true;
+    },
     trust: async () => {
       this.marker.isCopy = false;
     },
@@ -38,6 +44,15 @@ export class Node {
   /** Database writes wait for this promise. */
   hang;
   hasMetFormerCluster = false;
+  wasRestored = false;
+  diskId;
+  /** Like c070b21f, it sends no claims. */
+  isOldRelease = false;
+  /** Survives a crash, like the file that `MemberHost` writes. */
+  readonly #progress = new PeerProgress();
+  #check;
+  #session;
+  #machine;
   #member;
   #addresses;
   /** Set when the member has dialed another member's outdated address. */
@@ -45,11 +60,14 @@ export class Node {
   #blockedUntil = 0;
   #starts = 0;
 
-  constructor(id, world) {
+  /** @param machine tells apart nodes with the same id */
+  constructor(id, world, machine = `${id}`) {
+    this.#machine = machine;
+    this.diskId = `${id}`;
     this.id = id;
     this.world = world;
     this.address = `a:${id}`;
-    Level.machines.set(`${id}`, this);
+    Level.machines.set(machine, this);
   }
 
   get isUp() {
@@ -65,8 +83,8 @@ export class Node {
   }
 
   /** @param voters the cluster's founders; if empty, the member waits to be admitted */
-  async prepare(voters) {
-    const [index, term] = voters.length === 0 ? [0, 0] : [1, 1];
+  async prepare(voters, position = 1) {
+    const [index, term] = voters.length === 0 ? [0, 0] : [position, position];
     const log = await this.#openLog();
     log.restart(index, term, { term, vote: 0, commit: index });
     const rows = await Replica.open(this.#path);
@@ -77,11 +95,13 @@ export class Node {
   async start() {
     const process = new Process();
     this.process = process;
-    Level.machines.set(`${this.id}`, this);
+    Level.machines.set(this.#machine, this);
     const own = process.clock(this.world.clock, 0);
     const clock = { ...own, monotonic: () => Math.max(own.monotonic(), this.#blockedUntil) };
     this.#addresses = this.#addressBook(process, clock);
-    const session = `${this.id}-${++this.#starts}`;
+    const session = `${this.id}-${this.#machine}-${++this.#starts}`;
+    this.#session = session;
+    this.#check = peerCheck({ id: this.id, disk: this.diskId }, () => this.#member, this.#progress);
     const [one, other] = this.#ports();
     const service = new MemberService(other, () => this.#member);
     this.client = new RaftClient(one, session, silentLogger);
@@ -106,15 +126,17 @@ export class Node {
 
   backUp() {
     const databases = new Map([...this.databases].map(([path, rows]) => [path, new Map(rows)]));
-    return { image: this.disk.left(KILLED), databases };
+    return { image: this.disk.left(KILLED), databases, progress: this.#progress.all };
   }
 
   /** Restores a stopped node from a backup. Each backup can be restored only once. */
-  restore({ image, databases }) {
+  restore({ image, databases, progress }, { isBlockLevel = false } = {}) {
     this.world.say(`${this.id} is restored from a backup`);
     this.disk = new PowerDisk(image);
-    this.databases = databases;
-    this.marker.isCopy = true;
+    this.databases = new Map([...databases].map(([path, rows]) => [path.replace(/[^/]+/, this.#machine), rows]));
+    this.#progress.all = progress;
+    this.wasRestored = true;
+    this.marker.isCopy = !isBlockLevel;
   }
 
   /** Kills the process. `survives` selects which unsynced data remains. */
@@ -135,7 +157,7 @@ export class Node {
   }
 
   get #path() {
-    return `/${this.id}/rows`;
+    return `/${this.#machine}/rows`;
   }
 
   #openLog() {
@@ -190,15 +212,29 @@ export class Node {
     return undefined;
   }
 
+  #hello(to) {
+    return { node: this.id, session: this.#session, to, claims: this.#check.claims(to) };
+  }
+
+  /** Runs the checks of both sides, as the handshake does. */
+  #connects(node, hello) {
+    if (node?.member === undefined) return false;
+    if (this.isOldRelease || node.isOldRelease) return true;
+    const refusal = node.#check.refusal(hello) ?? this.#check.refusal(node.#hello(this.id));
+    node.#check.heard(hello, refusal);
+    return refusal === undefined;
+  }
+
   #call(process, to, handle, timeoutMs = CALL_TIMEOUT_MS) {
     const { world, id } = this;
     return new Promise((resolve, reject) => {
       const fail = () => reject(new Error('no answer'));
       if (process.isDead) return;
       process.clock(world.clock, 0).timer(timeoutMs, fail);
+      const hello = this.#hello(to);
       const arrive = async () => {
         const node = world.nodes.get(to);
-        if (node.member === undefined) return fail();
+        if (!this.#connects(node, hello)) return fail();
         const answer = await handle(node);
         return world.carry(to, id, () => process.isDead || resolve(answer));
       };
@@ -237,14 +273,21 @@ export class Node {
         if (process.isDead || this.#dial(to) === undefined) return false;
         const copy = Uint8Array.from(bytes);
         const blockedMs = Math.max(0, this.#blockedUntil - world.clock.monotonic());
-        return world.carry(id, to, () => world.nodes.get(to)?.member?.take(id, kind, copy), blockedMs);
+        const hello = this.#hello(to);
+        const arrive = () =>
+          this.#connects(world.nodes.get(to), hello) && world.nodes.get(to).member.take(id, kind, copy);
+        return world.carry(id, to, arrive, blockedMs);
       },
       copy: (to, part) => {
         const copy = Uint8Array.from(part);
         return this.#call(process, this.#dial(to), ({ member }) => member.receiveCopy(id, copy), 5000);
       },
       transfer: (leader, to) => this.#call(process, this.#dial(leader), ({ member }) => member.resign(to)),
-      report: (to) => this.#call(process, this.#dial(to), ({ member }) => member.report()),
+      report: async (to) => {
+        const report = await this.#call(process, this.#dial(to), ({ member }) => member.report());
+        this.#progress.record(to, report);
+        return report;
+      },
     };
   }
 

@@ -9,6 +9,8 @@ import { KILLED, Node, REPLACE_AFTER_MS } from './node.ts';
 const RESUME_MS = 10_000;
 /** Long enough for several elections. */
 const IDLE_MS = 6000;
+/** An index and term that no run reaches. */
+const LONG_HISTORY = 100_000;
 
 export const SCENARIOS = [
   restoredBesideAbsentVoters,
@@ -21,6 +23,12 @@ export const SCENARIOS = [
   frozenLeader,
   voterStaysDead,
   spareDiesDuringReplacement,
+  foreignVolume,
+  foreignVolumeWithUnknownId,
+  snapshotBesideLaggingVoters,
+  snapshotBesideLeader,
+  swappedVolumes,
+  clonedVolume,
 ];
 
 /**
@@ -83,6 +91,8 @@ async function wipedNodeFoundsAgain(world) {
   kill([lost]);
   const wiped = new Node(lost.id, world);
   world.nodes.set(lost.id, wiped);
+  wiped.isOldRelease = world.random.next() < 0.5;
+  wiped.diskId = 'wiped';
   await wiped.prepare([lost.id]);
   await wiped.start();
   await world.expectWrites(others, RESUME_MS);
@@ -91,6 +101,94 @@ async function wipedNodeFoundsAgain(world) {
   kill([wiped]);
   world.nodes.set(lost.id, lost);
   await startAll(world);
+}
+
+/** A machine boots with its volume of an earlier cluster, which only its disk id gives away. */
+async function foreignVolume(world) {
+  const [own, ...others] = world.voters();
+  kill([own]);
+  const stranger = await startStranger(world, own.id, [own, ...others]);
+  world.nodes.set(own.id, stranger);
+  await world.pause(IDLE_MS);
+  await world.expectWrites(others, RESUME_MS);
+  if (stranger.status.leader !== 0) world.blame(`the foreign volume of ${own.id} takes part in the cluster`);
+  kill([stranger]);
+  world.nodes.set(own.id, own);
+  await startAll(world);
+}
+
+/** The leader of another cluster, with an id that this one never had, looks for its learners at these addresses. */
+async function foreignVolumeWithUnknownId(world) {
+  const name = ({ client }, id) => client.commit({ id, puts: [{ key: 'cluster/id', value: Buffer.from(id) }] });
+  await name(world.leader(), 'current');
+  await world.pause(1000);
+  const stranger = await startStranger(world, 9, [{ id: 9 }]);
+  await name(stranger, 'earlier');
+  for (const { id, address, diskId } of world.voters())
+    await admit(stranger.client, world.random, { id, address, disk: diskId });
+  await world.pause(IDLE_MS);
+  await world.expectWrites([...world.nodes.values()], 1000);
+  kill([stranger]);
+}
+
+async function startStranger(world, id, voters) {
+  const stranger = new Node(id, world, 'foreign');
+  stranger.diskId = 'foreign';
+  await stranger.prepare(
+    voters.map((voter) => voter.id),
+    LONG_HISTORY,
+  );
+  await stranger.start();
+  return stranger;
+}
+
+/** Like `restoredBesideAbsentVoters`, but only the voters that were down know that the disk went back in time. */
+async function snapshotBesideLaggingVoters(world) {
+  const [copy, ...others] = world.voters();
+  const absent = others.slice(0, others.length / 2);
+  const snapshot = copy.backUp();
+  await world.pause(3000);
+  kill(absent);
+  await world.expectWrites([copy], RESUME_MS);
+  await world.pause(2000);
+  kill(world.nodes.values());
+  copy.restore(snapshot, { isBlockLevel: true });
+  for (const node of [copy, ...absent]) await world.start(node);
+  await world.pause(IDLE_MS);
+  await startAll(world);
+}
+
+/** The snapshot is so recent that usually only the leader knows of later entries. */
+async function snapshotBesideLeader(world) {
+  const copy = world.voters().find((node) => node !== world.leader());
+  const snapshot = copy.backUp();
+  await world.expectWrites([copy], RESUME_MS);
+  await world.pause(10);
+  kill([copy]);
+  copy.restore(snapshot, { isBlockLevel: true });
+  await startAll(world);
+}
+
+/** Two machines boot with each other's volume. */
+async function swappedVolumes(world) {
+  const [one, other] = world.voters();
+  kill([one, other]);
+  [one.address, other.address] = [other.address, one.address];
+  await startAll(world);
+}
+
+/** A clone starts at another address, and tells the others that the member has moved there. */
+async function clonedVolume(world) {
+  const [original] = world.voters();
+  const clone = new Node(original.id, world, 'clone');
+  clone.address = 'clone:1';
+  clone.restore(original.backUp(), { isBlockLevel: true });
+  await clone.start();
+  for (let round = 0; round < 6; round++) {
+    await world.pause(1000);
+    await world.expectWrites([original], 500);
+  }
+  kill([clone]);
 }
 
 async function slowLeader(world) {
