@@ -35,7 +35,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'engines/segment-store/test/{idle-segments,incomplete-log,memory-copies,memory-faults,open,reads-from-wal}',
   'engines/segment-store/test/refusals',
   'meta/test/grpc/client',
-  'meta/test/raft/{dead-voter,former-cluster,member,new-addresses,older-log,open,port,restored-copy,slow-disk}',
+  'meta/test/raft/{dead-voter,former-cluster,member,new-addresses,older-log,open,port,restored-copy,slow-disk,strangers}',
   'meta/test/raft/wrong-mtu',
   'meta/test/raft/founding/nodes',
   'proto/test/storage',
