@@ -1,7 +1,10 @@
-import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
+import { createHmac } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { needsCertificate } from '@robustmq/broker-common';
 import type { Clock, ClusterNode, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { NodeLinks, RemotePeer, serveStorage } from '@robustmq/proto';
+import { NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
+import { readAndWatchTls } from './cluster-tls.ts';
 
 const SETTING = 'cluster.port';
 
@@ -20,6 +23,8 @@ export interface OpenLinksOptions {
   readonly node: { readonly id: number; readonly clusterId: string };
   /** The secret shared by all nodes of the cluster. */
   readonly secret: string;
+  /** The node's copy of the token; absent with etcd. */
+  readonly tokenFile?: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -34,28 +39,33 @@ export async function openLinks(
   world: OpenLinksOptions,
 ): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
-  const { node, secret, clock, random, logger, metrics, isRunning } = world;
+  const { node, secret, tokenFile, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
-  const nodes = new NodeLinks({
+  const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
+  const watched = tls && readAndWatchTls(tls, { clock, logger, changed: (now) => nodes.useTls(now) });
+  const unwatch = watched?.unwatch;
+  const nodes: NodeLinks = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
     isRunning,
+    ...(peerCheck && { peerCheck }),
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',
         "Bytes sent and received on the connections that this node opened to other nodes, by its own and the other node's zone. The sum over all nodes counts each byte once. Excludes the metadata group",
         { node_zone: self.zone ?? '', peer_zone: find(other)?.zone ?? '' },
       ),
-    ...(tls !== undefined && { tls: readTlsFiles(tls, 'cluster.tls') }),
+    ...(watched && { tls: watched.context }),
     clock,
     random,
     logger,
     metrics,
   });
-  const bound = await nodes.listen({ host, port, setting: 'cluster' });
-  const unwatch =
-    tls && watchTlsFiles(tls, { setting: 'cluster.tls', clock, logger, changed: (now) => nodes.useTls(now) });
+  const bound = await nodes.listen({ host, port, setting: 'cluster' }).catch((error: unknown) => {
+    unwatch?.();
+    throw error;
+  });
   const peers = new Map<number, Peer>();
   return {
     listener: {
@@ -91,4 +101,21 @@ export async function openLinks(
 export function addressOf(advertised: string): { readonly host: string; readonly port: number } {
   const colon = advertised.lastIndexOf(':');
   return { host: advertised.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(advertised.slice(colon + 1)) };
+}
+
+/** A recovered cluster has the id, the secret and the node addresses of the original. Only its token differs. */
+async function incarnationCheck(
+  own: number,
+  secret: string,
+  tokenFile: string,
+): Promise<NonNullable<NodeLinksOptions['peerCheck']>> {
+  const token = (await readFile(tokenFile, 'utf8')).trim();
+  const incarnation = createHmac('sha256', secret).update(`incarnation ${token}`).digest('hex').slice(0, 16);
+  return {
+    claims: () => ({ incarnation }),
+    refusal: ({ node, claims }) =>
+      claims.incarnation === incarnation
+        ? undefined
+        : `node ${node} is in incarnation ${claims.incarnation} of the cluster, and node ${own} in ${incarnation}: one of them has the token that \`cluster recover\` created. Stop the recovered copy or, if the original is lost, restart its remaining nodes with the new token`,
+  };
 }
