@@ -77,7 +77,7 @@ async function serverFor(login) {
   stub(DelayedMessages, later());
   stub(Queues, { list: async () => [{ name: 'q', members: 0 }] });
   const brokers = [{ groups: groups(), retained: retained() }];
-  const readiness = { nodeProblems: () => [], failures: () => [] };
+  const readiness = { nodeProblems: () => [], failures: () => [], warningSources: [] };
   const features = await nodeFeatures();
   const server = new AdminServer(
     { access, clock: systemClock, logger, status, readiness, reports, brokers, services, metrics, routes },
