@@ -3,12 +3,12 @@
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
-export { type ResumedStore, resumeFromBackup } from './archive/resume-from-backup.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { JobFailed, JobThread, type Task, threadError } from './async/job-thread.ts';
 export { KeyedLock } from './async/keyed-lock.ts';
 export { Loop } from './async/loop.ts';
+export { RecentCheck } from './async/recent-check.ts';
 export { renewing } from './async/renewing.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { settlesWithin } from './async/timeout.ts';
@@ -162,6 +162,7 @@ export {
   tableChunkBytes,
 } from './tables/sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './tables/store.ts';
+export { type ResumedStore, resumeFromBackup } from './takeover/resume-from-backup.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';

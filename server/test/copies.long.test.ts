@@ -76,7 +76,7 @@ test(
       let node = await start('original');
       await run(node, 'topic create t --shards 1 --engine lake --table-every 1s');
       await append(node, 't', ['before']);
-      await tableWith(node, 1);
+      await expect.poll(async () => (await readTable(join(cwd, 'tables/t'))).rows, POLL).toHaveLength(1);
       const stored = () => [dataIn(store), readdirSync(join(cwd, 'tables/t'), { recursive: true })];
       const before = stored();
       // this delays the answer to the copy, so that it gets to start
@@ -147,3 +147,67 @@ test(
     }),
   120_000,
 );
+
+test('a backup finds the segments that a key-value store has merged since', async () => {
+  const { start, copy, goBack } = await open(undefined, 'a key-value plug-in');
+  let node = await start('original');
+  await run(node, 'topic create t --shards 1 --engine lake');
+  const ids = async () => (await shardOf(node, 't').segments()).map(({ id }) => id);
+  await append(node, 't', ['before']);
+  const [first] = await ids();
+  await node.stop();
+  copy();
+  node = await start('original');
+  for (let count = 0; count < 8; count++) {
+    await append(node, 't', ['after']);
+    await shardOf(node, 't').log.rollNow();
+  }
+  await expect.poll(ids, POLL).not.toContain(first);
+  await node.stop();
+
+  node = await goBack();
+  await append(node, 't', ['new']);
+  expect((await valuesOf(node, 't')).filter((value) => value !== 'after')).toEqual(['before', 'new']);
+  await node.stop();
+});
+
+test('a backup gets the archived topics and shards that are newer, and reuses no schema id', () =>
+  withStore(async (store) => {
+    const { start, copy, goBack, archive } = await open(store);
+    const register = async (type) => {
+      const request = { method: 'POST', body: JSON.stringify({ schema: `"${type}"` }) };
+      const headers = { 'content-type': 'application/json' };
+      return (await (await fetch(`${urlOf(node)}/subjects/${type}/versions`, { ...request, headers })).json()).id;
+    };
+    const overrides = { shards: 1, archive: { to: 'lake', after: 1 } };
+    let node = await start('original');
+    await node.storage.createTopic('grown', { overrides });
+    copy();
+    await node.storage.createTopic('newer', { overrides });
+    await node.storage.alterTopic('grown', { shards: 2 });
+    await append(node, 'newer', ['kept']);
+    await append(node, 'grown', ['kept'], 1);
+    for (const topic of ['newer', 'grown'])
+      await expect.poll(async () => (await archive(`cat ${topic}`)).out, POLL).toBe('kept\n');
+    const id = await register('int');
+    await node.stop();
+
+    node = await goBack();
+    expect([await recordsOf(node, 'newer'), await recordsOf(node, 'grown', 1)]).toEqual([['0 kept'], ['0 kept']]);
+    expect(await register('string')).toBeGreaterThan(id);
+    await node.stop();
+  }));
+
+test('a copy does not get tables.dir by creating the first table', async () => {
+  const site = await Site.open([...FAST, 'tables.dir=./tables', 'node.drainTimeoutMs=1s']);
+  await (await site.start('original')).stop();
+  cpSync(join(site.cwd, 'original'), join(site.cwd, 'copy'), { recursive: true });
+  const [node, other] = [await site.start('original'), await site.start('copy')];
+  for (const one of [other, node]) {
+    await run(one, 'topic create t --shards 1 --table-every 1s');
+    await append(one, 't', ['row']);
+  }
+  await tableWith(node, 1);
+  expect(JSON.stringify(other.status().warnings)).toContain('a copy or a backup');
+  await Promise.all([node.stop(), other.stop()]);
+});

@@ -18,9 +18,9 @@ export async function hideProducers(
   const isKept = ({ producerId, first }: BegunTransaction): boolean =>
     first < (starts.get(producerId) ?? Number.POSITIVE_INFINITY);
   const segments = all.filter(({ end }) => end <= from);
-  const open = new Map<number, number>();
+  const open = new Map([...starts].filter(([, first]) => first < (all[0]?.base ?? 0)));
   for (const segment of all.slice(segments.length)) {
-    if (segment.base !== segments.at(-1)?.end) open.clear();
+    if (segment.base !== (segments.at(-1)?.end ?? segment.base)) open.clear();
     const aborted = segment.aborted?.filter(isKept) ?? [];
     const isIntact = await scanner.scan(segment, (header, bytes, at) => {
       const { producerId, baseOffset } = header;

@@ -331,7 +331,11 @@ function followsDefaultEngine({ name, settings }: ArchivedTopic, options: Restor
   return resolved.settings.engine === defaultEngine && resolved.origins.engine === 'default';
 }
 
-async function putTopic(options: RestoreOptions, topic: ArchivedTopic, followsDefault: boolean): Promise<void> {
+export async function putTopic(
+  options: Pick<RestoreOptions, 'meta' | 'random'>,
+  topic: ArchivedTopic,
+  followsDefault: boolean,
+): Promise<void> {
   const { meta, random } = options;
   const { id, name, shardCount, annotations } = topic;
   const unset = followsDefault && { engine: null, engineSettings: null };

@@ -8,86 +8,79 @@ import { MAX_OFFSET } from '../batch/check.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import {
-  chainPrefix,
   headCodec,
   headKey,
   isUnsealed,
   liveSegments,
-  NEW_HEAD,
   type SegmentRow,
   segmentCodec,
   segmentId,
   segmentKey,
 } from '../shard/chain.ts';
+import { readChain } from '../shard/read-chains.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import type { Random } from '../world.ts';
 import { skipDisposableIds } from './disposable-rows.ts';
 import { OWNERS, ownerCodec, shardName } from './rows.ts';
 
 const SKIPPED_OFFSETS: number = 2 ** 40;
-const SKIPPED_EPOCHS: number = 2 ** 20;
+export const SKIPPED_EPOCHS: number = 2 ** 20;
 const SKIPPED_SEGMENTS: number = 10 ** 6;
 const SKIPPED_PRODUCER_IDS: number = 10 ** 9;
 const SKIPPED_NODE_IDS: number = 10 ** 6;
 const COMMIT_BATCH_SIZE = 64;
+
+export interface SkippedShard {
+  readonly topicId: string;
+  readonly shard: number;
+  readonly keepsOffsets?: boolean;
+}
 
 /**
  * Must run before any shard is opened. Running it twice leaves two lost ranges, which is harmless.
  * @returns the number of shards
  */
 export async function skipLostCommits(meta: Meta, random: Random): Promise<number> {
-  let count = 0;
-  let mutations: MetaMutation[] = [];
-  for await (const { key, value, revision } of rowsOf(meta, OWNERS)) {
-    const name = key.slice(OWNERS.length);
-    const at = name.lastIndexOf('/');
-    const owner = ownerCodec.decode(value, key);
-    mutations.push({
-      id: random.uuid(),
-      guards: [{ key, revision }],
-      ...(await skipAhead(meta, name.slice(0, at), Number(name.slice(at + 1)), owner)),
-    });
-    count++;
-    if (mutations.length < COMMIT_BATCH_SIZE) continue;
-    await meta.commitEach(mutations);
-    mutations = [];
+  const shards: SkippedShard[] = [];
+  for await (const { key } of rowsOf(meta, OWNERS)) {
+    const at = key.lastIndexOf('/');
+    shards.push({ topicId: key.slice(OWNERS.length, at), shard: Number(key.slice(at + 1)) });
   }
-  await meta.commitEach(mutations);
-  await skipLostIds(meta, random);
-  return count;
+  await skipAhead(meta, random, shards);
+  return shards.length;
 }
 
-/** For one shard. On a single node it has no owner's row. */
-export async function skipLostCommitsOf(meta: Meta, random: Random, topicId: string, shard: number): Promise<void> {
-  const found = await meta.get(OWNERS + shardName(topicId, shard));
-  const owner = found && ownerCodec.decode(found.value, found.key);
-  await meta.commit({ id: random.uuid(), ...(await skipAhead(meta, topicId, shard, owner)) });
+/** @param times more than 1 if the lost commits include earlier skips */
+export async function skipAhead(meta: Meta, random: Random, shards: readonly SkippedShard[], times = 1): Promise<void> {
+  for (let at = 0; at < shards.length; at += COMMIT_BATCH_SIZE) {
+    const changes = await Promise.all(
+      shards.slice(at, at + COMMIT_BATCH_SIZE).map((one) => skipShard(meta, one, times)),
+    );
+    await meta.commitEach(changes.map((change) => ({ id: random.uuid(), ...change })));
+  }
+  await skipDisposableIds(meta, random, times * SKIPPED_NODE_IDS);
+  await skipProducerIds(meta, random, times * SKIPPED_PRODUCER_IDS);
 }
 
-export async function skipLostIds(meta: Meta, random: Random): Promise<void> {
-  await skipDisposableIds(meta, random, SKIPPED_NODE_IDS);
-  await skipProducerIds(meta, random, SKIPPED_PRODUCER_IDS);
-}
-
-async function skipAhead(
+async function skipShard(
   meta: Meta,
-  topicId: string,
-  shard: number,
-  owner: { readonly node: number; readonly epoch: number } | undefined,
-): Promise<Pick<MetaMutation, 'puts'>> {
-  const key = headKey(topicId, shard);
-  const found = await meta.get(key);
-  const head = found === undefined ? NEW_HEAD : headCodec.decode(found.value, key);
-  const rows: SegmentRow[] = [];
-  for await (const row of rowsOf(meta, chainPrefix(topicId, shard))) rows.push(segmentCodec.decode(row.value, row.key));
-  const epoch = Math.max(head.epoch, owner?.epoch ?? 0) + SKIPPED_EPOCHS;
-  const reserved = Math.min(head.reserved + SKIPPED_OFFSETS, MAX_OFFSET);
-  const next = { ...head, epoch, reserved, nextSeq: head.nextSeq + SKIPPED_SEGMENTS };
+  { topicId, shard, keepsOffsets }: SkippedShard,
+  times: number,
+): Promise<Omit<MetaMutation, 'id'>> {
+  const [key, ownerKey] = [headKey(topicId, shard), OWNERS + shardName(topicId, shard)];
+  // a single node has no owners
+  const found = await meta.get(ownerKey);
+  const owner = found && ownerCodec.decode(found.value, ownerKey);
+  const guards = [{ key: ownerKey, revision: found?.revision ?? 0 }];
+  const { head, rows } = await readChain(meta, topicId, shard);
+  const epoch = Math.max(head.epoch, owner?.epoch ?? 0) + times * SKIPPED_EPOCHS;
+  const reserved = keepsOffsets ? head.reserved : Math.min(head.reserved + times * SKIPPED_OFFSETS, MAX_OFFSET);
+  const next = { ...head, epoch, reserved, nextSeq: head.nextSeq + times * SKIPPED_SEGMENTS };
   const last = liveSegments(rows).at(-1);
-  const puts = owner
-    ? [{ key: OWNERS + shardName(topicId, shard), value: ownerCodec.encode({ ...owner, epoch }) }]
-    : [];
-  if (last === undefined) return { puts: [...puts, { key, value: headCodec.encode({ ...next, logStart: reserved }) }] };
+  const puts = owner ? [{ key: ownerKey, value: ownerCodec.encode({ ...owner, epoch }) }] : [];
+  if (keepsOffsets) return { guards, puts: [...puts, { key, value: headCodec.encode(next) }] };
+  if (last === undefined)
+    return { guards, puts: [...puts, { key, value: headCodec.encode({ ...next, logStart: reserved }) }] };
   // if a segment is open, its recovery determines where the lost range starts, and ends the range at the reserved
   // offset
   const isOpen = rows.some(isUnsealed);
@@ -107,6 +100,7 @@ async function skipAhead(
     appendMaxTs: last.appendMaxTs,
   };
   return {
+    guards,
     puts: [
       ...puts,
       { key, value: headCodec.encode(next) },

@@ -16,6 +16,8 @@ export interface Generation {
   readonly pollMs: number;
   /** All nodes had stopped cleanly. */
   readonly isReleased: boolean;
+  /** How often the store was taken over. */
+  readonly takeovers?: number | undefined;
 }
 
 export interface Holder {
@@ -34,6 +36,11 @@ export interface LeaseRow {
   readonly holders: readonly Holder[];
   /** The node that took the store over for a backup, until Meta has been updated from the store. */
   readonly takenBy?: number | undefined;
+  /** The store's takeovers, and those of them that Meta has been updated for. */
+  readonly takeovers?: number;
+  readonly resumed?: number | undefined;
+  /** When the store was last taken from an owner that may have had newer metadata, as wall time in ms. */
+  readonly seizedAt?: number;
 }
 
 export const NEW_LEASE: LeaseRow = { number: 0, seen: { number: 0, token: '' }, tokens: [], holders: [] };
@@ -49,7 +56,7 @@ export const leaseCodec: RowCodec<LeaseRow> = rowCodec('G', 1, (json) => {
   return json as unknown as LeaseRow; // the required fields were checked above
 });
 
-/** A damaged generation counts as missing, so that its owner can replace it. */
+/** @returns undefined if it is missing or damaged */
 export function parseGeneration(text = ''): Generation | undefined {
   try {
     const found: Generation = JSON.parse(text);

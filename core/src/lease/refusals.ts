@@ -14,6 +14,14 @@ export function outOfDateError(where: string, { by, at }: Generation, clock: Clo
   );
 }
 
+export function unreadableError(where: string, clock: Clock): StorageError {
+  return new StorageError(
+    'INSTANCE_CHANGED',
+    "The store's generation is damaged or in an offline storage class, so this node cannot tell whether its metadata is current. Nothing is written or deleted there",
+    { where, outcome: 'none', hint: `If no newer copy of this node exists, ${takeOverStep(clock.wall())}` },
+  );
+}
+
 export function unfinishedError(where: string, clock: Clock): StorageError {
   return new StorageError('INSTANCE_CHANGED', 'The takeover of the store has not finished', {
     where,

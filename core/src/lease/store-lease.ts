@@ -7,6 +7,7 @@
  */
 import { Condition } from '../async/condition.ts';
 import { Loop } from '../async/loop.ts';
+import { RecentCheck } from '../async/recent-check.ts';
 import { settlesWithin } from '../async/timeout.ts';
 import { StorageError } from '../errors.ts';
 import type { FollowedRows } from '../meta/followed-rows.ts';
@@ -23,7 +24,7 @@ import {
   withHolder,
   withWaitingAdmitted,
 } from './generation.ts';
-import { outOfDateError, unfinishedError } from './refusals.ts';
+import { outOfDateError, unfinishedError, unreadableError } from './refusals.ts';
 
 export interface LeasedStore {
   /** The same on all nodes and in all copies of them. */
@@ -32,6 +33,7 @@ export interface LeasedStore {
   /** These lengthen the intervals, for a store with a request budget. */
   readonly minPollMs?: number;
   readonly minAdvanceMs?: number;
+  /** Returns no bytes for a value that exists but cannot be read. */
   get(name: 'generation' | 'claim'): Promise<Uint8Array | undefined>;
   put(name: 'generation' | 'claim', value: Buffer): Promise<unknown>;
   /** Called once if the store turns out to belong to another process. */
@@ -53,6 +55,9 @@ export interface LeaseHost {
   read(): Promise<LeaseRow | undefined>;
   /** Whether the node will still update Meta from the stores that it takes over. */
   willResume(): boolean;
+  /** The first refusal by any of the node's stores. */
+  refusal(): StorageError | undefined;
+  refused(error: StorageError): void;
   closed(): void;
 }
 
@@ -68,21 +73,20 @@ export class StoreLease {
   readonly #host: LeaseHost;
   readonly #pollMs: number;
   readonly #loop: Loop;
+  readonly #checked: RecentCheck;
   readonly #changed = new Condition();
   #acquiring: Promise<void> | undefined;
-  #checking: Promise<unknown> | undefined;
   #isHeld = false;
   #ended: StorageError | undefined;
   #answeredClaim: string | undefined;
   #hasChanges = false;
   #advancedAt = 0;
-  /** By both clocks, because the monotonic one stops while a machine sleeps. */
-  #checkedAt = { monotonic: Number.NEGATIVE_INFINITY, wall: 0 };
 
   constructor(store: LeasedStore, options: LeaseOptions, host: LeaseHost) {
     this.#store = store;
     this.#options = options;
     this.#host = host;
+    this.#checked = new RecentCheck(options.clock);
     this.#pollMs = Math.ceil(Math.max(POLL_MS, store.minPollMs ?? 0));
     // those who need the store report its failures
     const round = (): Promise<void> =>
@@ -110,20 +114,18 @@ export class StoreLease {
   /** Call it before anything is deleted or overwritten. @throws as {@link acquire} */
   async confirm(): Promise<void> {
     await this.acquire();
-    const { clock } = this.#options;
-    const { monotonic, wall } = this.#checkedAt;
-    if (Math.max(clock.monotonic() - monotonic, Math.abs(clock.wall() - wall)) > CHECK_VALID * this.#pollMs) {
-      this.#checking ??= this.#check().finally(() => {
-        this.#checking = undefined;
-      });
-      await this.#checking;
-    }
+    await this.#checked.within(CHECK_VALID * this.#pollMs, () => this.#check());
     this.noteChange();
   }
 
   /** Copies of Meta from before this call become out of date at the next poll. */
   noteChange(): void {
     this.#hasChanges = true;
+  }
+
+  /** Whether the previous owner's data may still be wanted by an operator who notices a mistake. */
+  wasSeizedWithin(ms: number): boolean {
+    return Math.abs(this.#options.clock.wall() - (this.#row.seizedAt ?? Number.NEGATIVE_INFINITY)) < ms;
   }
 
   rowChanged(): void {
@@ -150,23 +152,38 @@ export class StoreLease {
   }
 
   async #acquire(): Promise<void> {
-    const { node, takeOverBefore, random, logger } = this.#options;
-    let found = parseGeneration(await this.#get('generation'));
+    const { node, takeOverBefore, clock, random, logger } = this.#options;
+    const text = await this.#get('generation');
+    let found = parseGeneration(text);
+    const isUnreadable = text !== undefined && found === undefined;
     const row = (await this.#host.read()) ?? NEW_LEASE;
     const foreign = found && !knows(row, found) ? found : undefined;
     if (foreign && foreign.at >= (takeOverBefore ?? 0)) this.#refuse(foreign);
     if (row.takenBy !== undefined && takeOverBefore === undefined)
-      this.#lose(unfinishedError(this.#store.where, this.#options.clock));
-    const isFree = foreign ? foreign.isReleased : isReleased(row) || this.#isAdmitted(row);
+      this.#lose(unfinishedError(this.#store.where, clock));
+    // without a generation, Meta may be a backup from an earlier clean stop
+    const isCurrent = found !== undefined || (row.number === 0 && !isUnreadable);
+    const isFree = foreign ? foreign.isReleased : (isCurrent && isReleased(row)) || this.#isAdmitted(row);
     const isAbandoned = !isFree && (await this.#claim(found, foreign));
+    // an idle store cannot tell that this node is a copy, but another one could
+    const refusal = this.#host.refusal();
+    if (isAbandoned && refusal) this.#lose(refusal);
+    const isUnproven = isAbandoned && isUnreadable;
+    if (isUnproven && takeOverBefore === undefined) this.#lose(unreadableError(this.#store.where, clock));
     // a store may deny access to a value that does not exist
-    const claim = (await this.#get('claim')) ?? (await this.#put('claim', random.uuid()));
+    const claim = (await this.#get('claim')) || (await this.#put('claim', random.uuid()));
     found = await this.#ownGeneration(foreign);
     this.#throwIfEnded();
     await this.#advance(found, 'running', (before) => {
-      const isTaken = found !== undefined && !knows(before, found);
+      const isTaken = isUnproven || (found !== undefined && !knows(before, found));
       const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
-      return { ...before, holders, ...(isTaken && this.#host.willResume() && { takenBy: node }) };
+      const takeovers = Math.max(before.takeovers ?? 0, found?.takeovers ?? 0) + 1;
+      return {
+        ...before,
+        holders,
+        ...((isTaken || isAbandoned) && { seizedAt: clock.wall() }),
+        ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
+      };
     });
     this.#throwIfEnded();
     if (foreign) logger.warn({ store: this.#store.where, from: foreign.by }, 'this node has taken over the store');
@@ -208,14 +225,15 @@ export class StoreLease {
   }
 
   async #check(): Promise<Generation | undefined> {
-    const { clock } = this.#options;
-    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
-    const claim = await this.#get('claim');
+    const succeeded = this.#checked.begin();
+    let claim = await this.#get('claim');
     const found = await this.#ownGeneration();
     this.#throwIfEnded();
+    // a lifecycle rule has taken it offline, and will do so with each generation that is not renewed
+    if (claim === '') claim = await this.#put('claim', this.#options.random.uuid());
     if (claim !== this.#answeredClaim) await this.#advance(found, 'running');
     this.#answeredClaim = claim;
-    this.#checkedAt = startedAt;
+    succeeded();
     return found;
   }
 
@@ -245,6 +263,7 @@ export class StoreLease {
         by: `node ${node} on ${host}`,
         pollMs: this.#pollMs,
         isReleased: isReleased(row),
+        takeovers: row.takeovers,
       };
       await this.#put('generation', JSON.stringify(generation));
     } catch (error) {
@@ -274,6 +293,7 @@ export class StoreLease {
 
   #lose(error: StorageError): never {
     if (this.#ended === undefined) this.#store.lost?.(error);
+    this.#host.refused(error);
     this.#end(error);
     throw error;
   }

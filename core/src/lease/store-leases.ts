@@ -1,4 +1,5 @@
 import { Condition } from '../async/condition.ts';
+import type { StorageError } from '../errors.ts';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -15,6 +16,8 @@ const LEASES = 'cluster/stores/';
 
 /** The leases of one node. */
 export class StoreLeases {
+  /** The first refusal by any store. */
+  refusal: StorageError | undefined;
   readonly #options: LeaseOptions & { readonly meta: Meta };
   readonly #leases = new Map<StoreLease, string>();
   readonly #changed = new Condition();
@@ -33,6 +36,10 @@ export class StoreLeases {
       rows: await this.#followRows(),
       read: () => this.#options.meta.get(key).then((found) => found && leaseCodec.decode(found.value, key)),
       willResume: () => this.#willResume,
+      refusal: () => this.refusal,
+      refused: (error) => {
+        this.refusal ??= error;
+      },
       closed: () => this.#leases.delete(lease),
     });
     this.#leases.set(lease, store.id);
@@ -42,15 +49,18 @@ export class StoreLeases {
   /**
    * Waits for all open leases. If a store was taken over, one node of the cluster runs `resume` while the others wait.
    * After a crash it runs again. Call it before the storage opens.
+   * @param resume gets the number of takeovers since the backup, including this one
    */
-  async finishTakeOver(resume: () => Promise<void>): Promise<void> {
+  async finishTakeOver(resume: (takeovers: number) => Promise<void>): Promise<void> {
     const { meta, node, logger } = this.#options;
     await Promise.all([...this.#leases.keys()].map((lease) => lease.acquired()));
     this.#willResume = false;
     const rows = await this.#followRows();
     const taken: { readonly id: string; readonly by: number; readonly revision: number }[] = [];
+    let missed = 1;
     for await (const { key, value, revision } of rowsOf(meta, LEASES)) {
-      const { takenBy } = leaseCodec.decode(value, key);
+      const { takenBy, takeovers = 0, resumed = 0 } = leaseCodec.decode(value, key);
+      missed = Math.max(missed, takeovers - resumed);
       if (takenBy !== undefined) taken.push({ id: key.slice(LEASES.length), by: takenBy, revision });
     }
     // its row is cleared last, so all nodes choose the same one
@@ -58,8 +68,9 @@ export class StoreLeases {
     if (last === undefined) return;
     logger.warn({ node: last.by }, 'the metadata is being updated from the stores that were taken over');
     if (last.by === node) {
-      await resume();
-      for (const { id } of taken) await rows.change(id, (row) => row && { ...row, takenBy: undefined });
+      await resume(missed);
+      for (const { id } of taken)
+        await rows.change(id, (row) => row && { ...row, takenBy: undefined, resumed: row.takeovers });
     }
     await this.#changed.until(
       () => rows.revisionOf(last.id) > last.revision && rows.get(last.id)?.takenBy === undefined,

@@ -73,7 +73,10 @@ export const DEFAULT_TUNING: StorageTuning = {
 };
 
 /** @throws ENGINE_UNKNOWN */
-export function instanceOf(environment: ShardEnvironment, name: string): EngineInstance {
+export function instanceOf(
+  environment: Pick<ShardEnvironment, 'engines' | 'nodeId' | 'isAddedInstance'>,
+  name: string,
+): EngineInstance {
   const instance = environment.engines.get(name);
   if (instance !== undefined) return instance;
   if (environment.isAddedInstance?.(name) === true)

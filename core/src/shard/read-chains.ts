@@ -2,7 +2,7 @@
 import type { Topic } from '../adapter.ts';
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { chainPrefix, headKey, type SegmentRow, segmentCodec } from './chain.ts';
+import { chainPrefix, type HeadRow, headCodec, headKey, NEW_HEAD, type SegmentRow, segmentCodec } from './chain.ts';
 
 /** A request to Meta costs about as much as listing the rows of this many shards. */
 const SHARDS_PER_REQUEST = 32;
@@ -38,6 +38,17 @@ export async function readChains(
   const prefixes = isSmallPart(topic, indexes) ? indexes.map((index) => chainPrefix(topic.id, index)) : [all];
   await Promise.all(prefixes.map(read));
   return chains;
+}
+
+export async function readChain(
+  meta: Meta,
+  topicId: string,
+  shard: number,
+): Promise<{ head: HeadRow; rows: SegmentRow[] }> {
+  const found = await meta.get(headKey(topicId, shard));
+  const rows: SegmentRow[] = [];
+  for await (const row of rowsOf(meta, chainPrefix(topicId, shard))) rows.push(segmentCodec.decode(row.value, row.key));
+  return { head: found === undefined ? NEW_HEAD : headCodec.decode(found.value, found.key), rows };
 }
 
 function isSmallPart({ shards }: Shards, indexes: readonly number[]): boolean {

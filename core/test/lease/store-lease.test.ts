@@ -100,3 +100,45 @@ test('an idle owner reads once every 10 s, and writes nothing', async () => {
   await clock.advance(3_600_000);
   expect(store).toMatchObject({ gets: 360, puts: 0 });
 });
+
+test.each([
+  ['deleted', 'running', REFUSED],
+  ['damaged', 'running', REFUSED],
+  ['damaged', 'stopped', REFUSED],
+  ['deleted', 'stopped', 'done'],
+])('with the generation %s and the original %s, a backup gets %s', async (what, state, expected) => {
+  const { owner, start, meta, store } = await withCopy();
+  await owner.stop();
+  const backup = await copyOf(meta);
+  const original = await start(meta, owner);
+  await original.change();
+  if (state === 'stopped') await original.stop();
+  store.values.set('generation', what === 'damaged' ? Buffer.from('{') : undefined);
+  expect(await (await start(backup)).change()).toBe(expected);
+  if (expected === REFUSED) expect(await (await start(meta, original)).change()).toBe('done');
+});
+
+test('an unreadable generation can be taken over, and an idle owner renews one that goes offline', async () => {
+  const { owner, start, meta, store, clock } = await withCopy();
+  const freeze = () => store.values.set('generation', Buffer.alloc(0)).set('claim', Buffer.alloc(0));
+  for (const _ of [1, 2]) {
+    freeze();
+    await clock.advance(60_000);
+    expect(store.values.get('generation')).not.toHaveLength(0);
+  }
+  await owner.stop();
+  freeze();
+  expect(await (await start(meta, { takeOverBefore: clock.wall() })).change()).toBe('done');
+});
+
+test('a copy that one store refuses does not take an idle one from a crashed owner', async () => {
+  const { owner, start, copy, meta, outcome } = await withCopy();
+  const values = new Map();
+  const busy = { id: 'busy', get: async (name) => values.get(name), put: async (name, one) => values.set(name, one) };
+  const useBusy = async ({ leases }) => outcome((await leases.open(busy)).confirm());
+  await useBusy(owner);
+  owner.kill();
+  const other = await start(copy);
+  expect([await other.change(0), await useBusy(other), await other.change()]).toEqual(['waiting', REFUSED, REFUSED]);
+  expect(await (await start(meta, owner)).change(0)).toBe('done');
+});

@@ -87,7 +87,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   tableFiles(usageId: string): Omit<BlobStore, 'close'> {
-    return this.#parts.tables.chargedTo(usageId, () => this.#parts.ownership.confirmLease());
+    return this.#parts.tables.chargedTo(usageId);
   }
 
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
@@ -208,7 +208,7 @@ export class ObjectEngine implements StorageEngine {
     await untilAborted(this.#maintain(options), options.signal);
   }
 
-  async #maintain({ requestBudget, signal, unfinished }: MaintainOptions): Promise<void> {
+  async #maintain({ requestBudget, signal, unfinished, eraseWithinMs = 0 }: MaintainOptions): Promise<void> {
     const { ownership, compaction, sweeper } = this.#parts;
     await ownership.confirmed();
     // Poll ownership only if something was written, so that an idle instance makes no requests. Ownership is checked
@@ -219,6 +219,7 @@ export class ObjectEngine implements StorageEngine {
     this.#writtenAtLastCheck = written;
     await ownership.writable();
     if (signal.aborted) return;
+    sweeper.sparesOldLogs = ownership.wasSeizedWithin(eraseWithinMs / 4);
     const doneBefore = sweeper.deleted + compaction.compacted;
     // deleting comes first: it is cheap, and a steady load always has segments to compact
     let left = requestBudget - (await sweeper.run(requestBudget, signal));

@@ -34,9 +34,10 @@ export function leasedStore({ store, names, id, settings, random, lost }: Leased
     put: (name, value) => blobs.put(objectOf(name), value),
     get: (name) =>
       blobs.get(objectOf(name), MAX_BYTES).catch(async (error: unknown) => {
-        // S3 denies access to a missing object if the user may not list the bucket
         const kind = storeErrorKindOf(error);
-        if (kind === 'frozen' || (kind === 'denied' && (await blobs.get(MARKER_OBJECT, MAX_BYTES)))) return undefined;
+        if (kind === 'frozen') return new Uint8Array(0);
+        // S3 denies access to a missing object if the user may not list the bucket
+        if (kind === 'denied' && (await blobs.get(MARKER_OBJECT, MAX_BYTES))) return undefined;
         throw error;
       }),
   };

@@ -8,7 +8,15 @@ import { HealthAggregator } from './health-aggregator.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { Images } from './images.ts';
-import { logObject, MARKER_OBJECT, ObjectNames, probeObjects, sharedObject, workFolder } from './keys.ts';
+import {
+  isManifestKey,
+  logObject,
+  MARKER_OBJECT,
+  ObjectNames,
+  probeObjects,
+  sharedObject,
+  workFolder,
+} from './keys.ts';
 import { leasedStore } from './lease.ts';
 import { GrowingFile } from './log/growing-file.ts';
 import { LogFile, LogObjects } from './log/log-target.ts';
@@ -49,14 +57,17 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   let checks = 0;
   let reportUnknownPut = (_object: string): void => {};
   let lost = (_error: StorageError): void => {};
+  let owner: StoreOwnership | undefined;
   const shared = { store: backend.store, settings, hints: backend.hints, budget, meter, clock, random };
-  const tables = new TableFiles(shared);
+  const tables = new TableFiles({ ...shared, beforeChange: (key) => owner?.beforeChange(key, true) });
   const { storeLeases }: EngineContext & LeaseContext = ctx;
   // its requests do not queue behind others, and do not affect the instance's health
   const leaseStore = storeLeases && new RetryingStore({ ...shared, isConditional: () => false });
   const store = new RetryingStore({
     ...shared,
     isConditional: () => isConditional,
+    // all other names are unique
+    beforeChange: (key, access) => owner?.beforeChange(key, access === 'delete' || isManifestKey(key)),
     // Check reads against the marker, the only object that always exists, because a store may deny access to a missing
     // object.
     checkKey: (access) => {
@@ -120,15 +131,16 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       },
       ...(backend.createPlace === undefined ? {} : { createPlace: withStorageErrors(backend.createPlace, backend) }),
       // runs once the store is reachable, before any data is put
-      prepare: async () => {
+      prepare: async (mayWrite) => {
         for (const object of probes) reportUnknownPut(object);
-        if (backend.creates === 'probed' && backend.skipsProbe !== true)
+        if (mayWrite && backend.creates === 'probed' && backend.skipsProbe !== true)
           isConditional = await probe(backend.store, { budget, meter, keys: probes.map(keyOf) });
         logger.info({ conditionalCreates: isConditional }, 'the store has been probed');
         const warning = await backend.warning?.(names.root);
         if (warning !== undefined) logger.warn({}, warning);
       },
     });
+    owner = ownership;
     await ownership.open().catch(async (error: unknown) => {
       await ownership.close();
       throw error;

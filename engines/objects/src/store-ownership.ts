@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, sleep } from '@robustmq/core';
-import { Backoff, machineTime, type StoreLease, settlesWithin } from '@robustmq/core/internal';
+import { Backoff, RecentCheck, type StoreLease, settlesWithin } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';
@@ -67,7 +67,7 @@ export interface OwnershipOptions {
   /** The marker cannot tell a cluster from its copies. Only a node provides a lease. */
   openLease(markerUid: string): Promise<StoreLease> | undefined;
   /** Called when the store has answered for the first time. */
-  prepare(): Promise<void>;
+  prepare(mayWrite: boolean): Promise<void>;
   /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
   onError(error: StorageError | undefined): void;
   /** Creates the container (a bucket), if the settings ask for it. */
@@ -87,18 +87,14 @@ export class StoreOwnership {
   /** The error that prevents confirmation, and since when, in monotonic ms. */
   #failure: { readonly error: StorageError; readonly since: number } | undefined;
   readonly #closing = new AbortController();
-  /**
-   * When ownership was last checked. Both clocks are recorded, because the monotonic clock stops while a machine
-   * sleeps.
-   */
-  #checkedAt = { monotonic: Number.NEGATIVE_INFINITY, wall: 0 };
-  #rechecking: Promise<void> | undefined;
+  readonly #checked: RecentCheck;
   /** Set when this cluster no longer owns the store. */
   #lost: StorageError | undefined;
   #lease: StoreLease | undefined;
 
   constructor(options: OwnershipOptions) {
     this.#options = options;
+    this.#checked = new RecentCheck(options.clock);
   }
 
   /** Makes the first ownership check. @throws INSTANCE_CHANGED, but none of the store's other errors */
@@ -154,11 +150,18 @@ export class StoreOwnership {
     this.#lease?.noteChange();
   }
 
-  /** Call this before a table's file is put or deleted. @throws INSTANCE_CHANGED */
-  async confirmLease(): Promise<void> {
-    if (this.#lease === undefined) return;
-    await this.confirmed();
-    await this.#lease.confirm();
+  /**
+   * Runs before each attempt of each request that changes the store, apart from the marker and the lease.
+   * @throws INSTANCE_CHANGED
+   */
+  beforeChange(key: string, mayDestroy: boolean): Promise<void> | undefined {
+    if (this.#lease === undefined || key === this.#options.names.keyOf(MARKER_OBJECT)) return undefined;
+    const lease = this.#lease;
+    return mayDestroy ? this.writable().then(() => lease.confirm()) : this.writable();
+  }
+
+  wasSeizedWithin(ms: number): boolean {
+    return this.#lease?.wasSeizedWithin(ms) === true;
   }
 
   /** Uses the result of the last check. @throws INSTANCE_CHANGED */
@@ -169,7 +172,6 @@ export class StoreOwnership {
   /** Call this before a deletion. @throws INSTANCE_CHANGED, or the error that prevents the ownership check */
   async deletable(): Promise<void> {
     await this.#ensureOwned(MAX_CHECK_AGE_MS);
-    await this.#lease?.confirm();
   }
 
   /** Call this periodically. @throws INSTANCE_CHANGED */
@@ -185,24 +187,16 @@ export class StoreOwnership {
 
   async #ensureOwned(withinMs: number): Promise<void> {
     await this.confirmed();
-    const { clock } = this.#options;
-    const { monotonic, wall } = this.#checkedAt;
-    const age = Math.max(clock.monotonic() - monotonic, Math.abs(machineTime(clock) - wall));
-    if (age > withinMs) {
-      this.#rechecking ??= this.#recheck().finally(() => {
-        this.#rechecking = undefined;
-      });
-      await this.#rechecking;
-    }
+    await this.#checked.within(withinMs, () => this.#recheck());
     this.throwIfLost();
   }
 
   async #recheck(): Promise<void> {
-    const { names, clock, onError } = this.#options;
-    const startedAt = { monotonic: clock.monotonic(), wall: machineTime(clock) };
+    const { names, onError } = this.#options;
+    const succeeded = this.#checked.begin();
     const { row } = await this.#loadRow();
     const mark = await this.#readMarker(names.keyOf(MARKER_OBJECT), row, { priority: 'upkeep' });
-    this.#checkedAt = startedAt;
+    succeeded();
     const before = this.#lost;
     this.#lost = mark === expectedMarker(row) ? undefined : this.#ownershipLostError(mark, row);
     if (before?.message !== this.#lost?.message) onError(this.#lost);
@@ -244,8 +238,8 @@ export class StoreOwnership {
   }
 
   async #check(options: RetryingOptions = {}): Promise<void> {
-    const { meta, store, names, random, place, clock } = this.#options;
-    const startedAt = { monotonic: clock.monotonic(), wall: machineTime(clock) };
+    const { meta, store, names, random, place } = this.#options;
+    const succeeded = this.#checked.begin();
     const { row, revision } = await this.#loadRow();
     const key = names.keyOf(MARKER_OBJECT);
     const mark = await this.#readMarkerOrCreate(key, row, options);
@@ -263,11 +257,12 @@ export class StoreOwnership {
         },
       );
     // a store that refuses writes can still be read, and each write asks for the lease again
-    await this.#lease?.acquire().catch((error: unknown) => {
+    const refusal = await this.#lease?.acquire().catch((error: unknown) => {
       if (!(error instanceof StorageError) || isFinal(error)) throw error;
+      return error;
     });
-    await this.#options.prepare();
-    this.#checkedAt = startedAt;
+    await this.#options.prepare(refusal === undefined);
+    succeeded();
     if (row.marked) return;
     await meta.commit({
       id: random.uuid(),

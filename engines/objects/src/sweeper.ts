@@ -58,6 +58,8 @@ export class Sweeper {
   deleted = 0;
   /** Since when no round has deleted all garbage, in monotonic ms. Infinite if the last one did. */
   dueSince: number = Number.POSITIVE_INFINITY;
+  /** Keeps the log objects of ended sessions, which a newer copy of Meta may know more of. */
+  sparesOldLogs = false;
   readonly #environment: Environment;
   readonly #compaction: Compaction;
   readonly #sessions: SessionWatch;
@@ -92,7 +94,7 @@ export class Sweeper {
       this.#liveSessionCount = (await this.#liveSessions()).size;
     }
     if (expedites > 0 || now - this.#scannedAt >= this.#scanIntervalMs) {
-      await this.#scan();
+      await this.#scan(this.sparesOldLogs);
       this.#scannedAt = now;
       this.#scanTookMs = this.#environment.clock.monotonic() - now;
     }
@@ -100,7 +102,7 @@ export class Sweeper {
     this.#pendingExpedites -= expedites;
     let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
-    used += await this.#deleteOrphans(requests - used, signal);
+    if (!this.sparesOldLogs) used += await this.#deleteOrphans(requests - used, signal);
     return used + (await this.#fileSizes.measure(requests - used, signal));
   }
 
@@ -208,7 +210,7 @@ export class Sweeper {
   /**
    * Scans all rows to find which objects of ended sessions are still referenced, and which work was left unfinished.
    */
-  async #scan(): Promise<void> {
+  async #scan(sparesOldLogs = false): Promise<void> {
     const { meta, objects, session } = this.#environment;
     const stored: StoredObject[] = [];
     const own = new Set<string>();
@@ -225,6 +227,7 @@ export class Sweeper {
     const inUse: StoredObject[] = [];
     for (const found of stored) {
       const { object, row, revision } = found;
+      if (sparesOldLogs && row.kind === 'log' && row.life !== session.name) continue;
       const mayGetReferences = row.isFinal !== true && revision >= (alive.get(row.life) ?? Number.POSITIVE_INFINITY);
       if ((row.life !== session.name && mayGetReferences) || own.has(object)) continue;
       if (row.strayed === true && !objects.isKnown(object)) this.#environment.mayArriveLate(object);

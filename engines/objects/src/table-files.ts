@@ -40,14 +40,14 @@ export class TableFiles {
     this.#parts = parts;
   }
 
-  chargedTo(segment: string, mayChange: () => Promise<void>): Files {
+  chargedTo(segment: string): Files {
     const { store, settings } = this.#parts;
     return {
       where: `${store.where}/${tablesFolder(settings)}/`,
-      put: (name, bytes) => mayChange().then(() => this.#run(segment, (files) => files.put(name, bytes))),
+      put: (name, bytes) => this.#run(segment, (files) => files.put(name, bytes)),
       get: (name, maxBytes) => this.#run(segment, (files) => files.get(name, maxBytes)),
       list: (folder) => this.#run(segment, (files) => files.list(folder)),
-      delete: (name) => mayChange().then(() => this.#run(segment, (files) => files.delete(name))),
+      delete: (name) => this.#run(segment, (files) => files.delete(name)),
     };
   }
 

@@ -1,6 +1,7 @@
 /** The steps of a node's startup that open Meta and load what is stored in it. */
 
 import { Schemas } from '@robustmq/broker-common';
+import { skipSchemaIds } from '@robustmq/broker-common/internal';
 import type { Meta } from '@robustmq/core';
 import { initCluster, refuseHalfRestored, refuseUnknownFeatures, skipLostCommits } from '@robustmq/core/internal';
 import { makeFirstAdmin, watchAdmins } from '../features/access/first-admin.ts';
@@ -77,6 +78,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
       { shards },
       'the other members are lost: shards continue beyond any offsets that those members may have assigned',
     );
+    await skipSchemaIds({ meta, random });
     await member.passed();
   }
   // other nodes may share this etcd, or join this member

@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
+import { skipSchemaIds } from '@robustmq/broker-common/internal';
 import { type Meta, openArchive, RobustError, readManifest } from '@robustmq/core';
 import { type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
@@ -21,9 +22,14 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
 
 /** Must run between the start of the engines and that of the storage. */
 export async function takeOverStores(parts: NodeParts, common: CommonContext, engines: NodeEngines): Promise<void> {
+  // an added instance that does not open leaves the node running, but a copy must not serve
+  const { refusal } = parts.services.get(StoreLeases);
+  if (refusal !== undefined) throw refusal;
   if (parts.config.node.takeOverStoresBefore === undefined) return;
   await parts.steps.run('the stores that node.takeOverStoresBefore waits for', () =>
-    parts.services.get(StoreLeases).finishTakeOver(() => resume(common, engines)),
+    parts.services
+      .get(StoreLeases)
+      .finishTakeOver((takeovers) => resume({ ...common, nodeId: parts.nodeId, takeovers }, engines)),
   );
 }
 
@@ -36,7 +42,10 @@ async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
   return hash('sha256', [boot, dev, ino, birthtimeNs].join()).slice(0, 24);
 }
 
-async function resume(common: CommonContext, engines: NodeEngines): Promise<void> {
+async function resume(
+  common: CommonContext & { nodeId: number; takeovers: number },
+  engines: NodeEngines,
+): Promise<void> {
   await using readers = new AsyncDisposableStack();
   const stores: ResumedStore[] = [];
   for (const { name: instance, definition, config } of engines.all) {
@@ -50,7 +59,11 @@ async function resume(common: CommonContext, engines: NodeEngines): Promise<void
       if (!(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY')) throw error;
     }
   }
-  const topics = await resumeFromBackup({ ...common, stores });
+  await skipSchemaIds(common, common.takeovers);
+  const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
   if (topics.length > 0)
-    common.logger.warn({ topics }, 'these archived topics are newer than the backup, and are not restored');
+    common.logger.warn(
+      { topics },
+      'these archived topics are not restored: the backup lacks their engines, or has their names',
+    );
 }

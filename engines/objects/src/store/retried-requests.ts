@@ -20,6 +20,8 @@ export interface RetryingParts {
   readonly random: Random;
   /** Whether the probe found that conditional creates may be used. */
   isConditional(): boolean;
+  /** Called before each attempt to write or delete, and may refuse it. */
+  beforeChange?(key: string, access: Access): Promise<void> | undefined;
   /** Returns a key that is safe to use for a health check request. */
   checkKey?(access: Access): string;
   /** Without it, the store's health is not tracked and no checks are sent. */
@@ -88,6 +90,8 @@ export class RetriedRequests {
     for (;;) {
       let failure: StoreError;
       try {
+        const permitted = MUTATING_ACCESS.has(access) && this.#parts.beforeChange?.(key, access);
+        if (permitted) await permitted;
         const result = await this.#attempt(request, options, signal, run);
         this.#health?.recordSuccess(access);
         return result;

@@ -66,11 +66,11 @@ export class YearCluster {
   readonly stores = new Map();
   readonly nodes = new Map();
   logger = silentLogger;
-  #hot;
+  hot;
 
-  constructor(random, kinds: Readonly<Record<string, StoreKind>>) {
+  constructor(random, kinds: Readonly<Record<string, StoreKind>>, clock = new SkippingClock(random)) {
     this.random = random;
-    this.clock = new SkippingClock(random);
+    this.clock = clock;
     for (const [name, kind] of Object.entries(kinds))
       this.stores.set(name, { kind, bucket: new Bucket(this), weather: NO_FAULTS, requests: 0, byMethod: {} });
   }
@@ -85,22 +85,24 @@ export class YearCluster {
     await this.clock.advance(2000);
   }
 
-  async start(id: number) {
+  /** `extend` adds to the context of engines, and `prepare` runs between their start and that of the storage. */
+  async start(id: number, { extend = (world) => world, prepare = async (_node, _world) => {} } = {}) {
     const { random } = this;
     const process = new CrashingProcess();
     const node = { id, process, engines: new Map(), storage: undefined };
     this.nodes.set(id, node);
     const clock = process.clock(this.clock, 0);
-    const world = { clock, random, meta: gated(this.meta, process), logger: this.logger, metrics: noopMetrics };
+    const world = extend({ clock, random, meta: gated(this.meta, process), logger: this.logger, metrics: noopMetrics });
     const limits = { config: { limitBytes: 2 ** 30 }, instance: 'hot', health: () => {} };
-    this.#hot ??= await memoryEngine.open({ ...world, ...limits });
-    const hot = persistentEngine('hot', 'cluster', { engine: this.#hot, clock: NO_DELAY, random, process });
+    this.hot ??= await memoryEngine.open({ ...world, ...limits });
+    const hot = persistentEngine('hot', 'cluster', { engine: this.hot, clock: NO_DELAY, random, process });
     const open = async (instance, definition, config) => {
       const options = { ...world, instance, config, node: id, dir: '/nowhere', signal: new AbortController().signal };
       node.engines.set(instance, await this.clock.run(openInstance(definition, options)));
     };
     await open('hot', hot, {});
     for (const name of this.stores.keys()) await open(name, objectEngine(this.#backend(name, process)), settingsOf());
+    await prepare(node, world);
     node.storage = await this.clock.run(
       openStorage({
         ...world,
@@ -161,18 +163,25 @@ export class YearCluster {
     const copy = new YearCluster(random, Object.fromEntries([...this.stores].map(([name, { kind }]) => [name, kind])));
     await copy.clock.skipTo(this.clock.monotonic());
     const { clock, meta } = copy;
-    const tiers = [];
-    for (const [instance, { bucket }] of this.stores) {
+    for (const [instance, { bucket }] of this.stores)
       for (const [key, object] of bucket.objects) copy.stores.get(instance).bucket.objects.set(key, object);
-      const ctx = { config: settingsOf(), clock, random, logger: silentLogger, signal: new AbortController().signal };
-      const reader = await clock.run(openObjectArchive(ctx, copy.#backend(instance, new Process())));
-      tiers.push({ instance, reader, manifest: await clock.run(readManifest(reader)) });
-    }
+    const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
     const engines = new Set(['hot', ...this.stores.keys()]);
     await clock.run(restoreArchive({ ...first, otherTiers, meta, clock, random, engines, defaultEngine: 'hot' }));
     await copy.start(1);
     return copy;
+  }
+
+  async tiers() {
+    const { clock, random } = this;
+    const ctx = { config: settingsOf(), clock, random, logger: silentLogger, signal: new AbortController().signal };
+    const tiers = [];
+    for (const instance of this.stores.keys()) {
+      const reader = await openObjectArchive(ctx, this.#backend(instance, new Process()));
+      tiers.push({ instance, incarnation: reader.cluster, reader, manifest: await readManifest(reader) });
+    }
+    return tiers;
   }
 
   #backend(name: string, process: Process) {

@@ -13,7 +13,7 @@ import {
   TABLES_DEFAULTS,
   tableSettingsOf,
 } from '@robustmq/core/internal';
-import type { Tables } from '@robustmq/tables';
+import type { TableStores, Tables } from '@robustmq/tables';
 import { TABLES } from '../../memory/pool-settings.ts';
 import type { CommonContext } from '../../node/feature-steps.ts';
 import type { NodeEngines } from '../../node/node-engines.ts';
@@ -79,10 +79,12 @@ export async function startTables(parts: NodeParts, given: TableParts): Promise<
   const service = parts.services.get(TableService);
   const stopping = new AbortController();
   const { signal } = stopping;
+  // without a lease from the start, a copy of this node that creates the first table would own the directory
+  const stores = parts.config.tables?.dir === undefined ? undefined : await openStores(parts, given);
   let failure: readonly Problem[] = [];
   const attempt = async (): Promise<void> => {
     try {
-      service.tables = await load(parts, given);
+      service.tables = await load(parts, given, stores ?? (await openStores(parts, given)));
     } catch (error) {
       const detail = `the tables cannot be opened: ${errorMessage(error)}`;
       failure = [{ code: 'TABLE_FAILING', where: 'tables', detail }];
@@ -155,21 +157,16 @@ async function watchRows({ meta, clock }: CommonContext, signal: AbortSignal, on
     }
 }
 
-async function load(parts: NodeParts, { common, storage, schemas, engines }: TableParts): Promise<Tables> {
-  const [{ openTables }, { tableStores }] = await Promise.all([
-    import('@robustmq/tables'),
-    import('./table-stores.ts'),
-  ]);
-  const { config, nodeId, clusterId, links } = parts;
-  const memoryBytes = parts.memoryPlan.sectionBytes(TABLES);
-  const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
+async function openStores(parts: NodeParts, { common, storage, engines }: TableParts): Promise<TableStores> {
+  const { tableStores } = await import('./table-stores.ts');
+  const { config, clusterId, links } = parts;
   const leases = parts.services.get(StoreLeases);
   const onDirectoryLost = (error: Error): void => {
     const detail = describeError(error);
     common.logger.error({}, detail);
     parts.readiness.warningSources.push(() => [{ code: 'TABLE_FAILING', where: 'tables.dir', detail }]);
   };
-  const stores = await tableStores({
+  return await tableStores({
     ...common,
     leases,
     clusterId,
@@ -179,6 +176,13 @@ async function load(parts: NodeParts, { common, storage, schemas, engines }: Tab
     storage,
     isCluster: links !== undefined,
   });
+}
+
+async function load(parts: NodeParts, { common, storage, schemas }: TableParts, stores: TableStores): Promise<Tables> {
+  const { openTables } = await import('@robustmq/tables');
+  const { config, nodeId, links } = parts;
+  const memoryBytes = parts.memoryPlan.sectionBytes(TABLES);
+  const { graceMs, maxSnapshots } = config.tables ?? TABLES_DEFAULTS;
   return await openTables({
     ...common,
     nodeId,

@@ -1,12 +1,15 @@
 /** Updates the chain of a backup from manifests that the original wrote later. Pure. */
+
+import type { ArchivedShard } from '../archive/manifest.ts';
+import type { RestoredChain } from '../archive/restored-chain.ts';
 import { type HeadRow, isUnsealed, liveSegments, type SegmentRow, segmentId } from '../shard/chain.ts';
 import { gapAfter } from '../shard/recovery.ts';
-import type { ArchivedShard } from './manifest.ts';
+import { firstOverlap } from './fork.ts';
 
 export interface ResumedChainOptions {
   readonly topicId: string;
-  readonly archived: ArchivedShard;
-  /** Its segments, as rows. */
+  readonly archived: Omit<ArchivedShard, 'segments'>;
+  /** In offset order. Each has all records of the rows that it overlaps. */
   readonly listed: readonly SegmentRow[];
   hasManifest(instance: string): boolean;
 }
@@ -16,7 +19,7 @@ export function resumedChain(
   before: HeadRow,
   rows: readonly SegmentRow[],
   { topicId, archived, listed, hasManifest }: ResumedChainOptions,
-): { readonly head: HeadRow; readonly changed: readonly SegmentRow[] } {
+): RestoredChain {
   const live = liveSegments(rows);
   const known = new Set(rows.filter((row) => !isUnsealed(row)).map(({ id }) => id));
   const listedIds = new Set(listed.map(({ id }) => id));
@@ -25,19 +28,14 @@ export function resumedChain(
     hasManifest(row.instance) &&
     row.base >= 0 &&
     (isUnsealed(row) ? row.base < Math.min(archived.logStart, listed[0]?.base ?? 0) : row.end <= archived.logStart);
-  // a segment that ends inside one of the backup's is from another copy's history
-  const newer = listed.filter(
-    (one) => !known.has(one.id) && !unlisted.some((row) => overlaps(row, one) && row.end > one.end),
-  );
-  // nothing can follow an open segment that stays, because its end is not known yet
-  const open = live.find(
-    (row) => isUnsealed(row) && row.base >= 0 && !isExpired(row) && !newer.some((one) => overlaps(row, one)),
-  );
+  const newer = listed.filter(({ id }) => !known.has(id));
+  // nothing can follow an open segment that stays, because it is sealed only when the shard opens
+  const open = live.find((row) => isUnsealed(row) && row.base >= 0 && !isExpired(row) && !firstOverlap(newer, row));
   const added = newer.filter(({ base }) => open === undefined || base < open.base);
   const knownEnd = live.reduce((end, row) => Math.max(end, row.base, row.end), 0);
   const isExtended = added.some(({ end }) => end > knownEnd);
   const replaced = new Set(
-    unlisted.filter((row) => (row.base < 0 ? isExtended : isExpired(row) || added.some((one) => overlaps(row, one)))),
+    unlisted.filter((row) => (row.base < 0 ? isExtended : isExpired(row) || firstOverlap(added, row))),
   );
   const deleting = [...replaced]
     .filter(({ id }) => !listedIds.has(id))
@@ -58,10 +56,13 @@ export function resumedChain(
     reserved: Math.max(before.reserved, archived.reserved),
     logStart: Math.max(before.logStart, chain[0]?.base ?? 0),
   };
-  return { head, changed: [...deleting, ...added, ...gaps] };
+  const sources = Map.groupBy(replaced, (row) => firstOverlap(added, row));
+  return { head, rows: [...deleting, ...added.map((row) => withOwnOutcomes(row, sources.get(row))), ...gaps] };
 }
 
-/** Of an open segment, only the first offset is known. */
-function overlaps(row: SegmentRow, sealed: SegmentRow): boolean {
-  return row.base < sealed.end && Math.max(row.end, row.base + 1) > sealed.base;
+/** An earlier takeover may have hidden transactions that this chain has whole, or the other way round. */
+function withOwnOutcomes(row: SegmentRow, sources: readonly SegmentRow[] = []): SegmentRow {
+  const last = sources.at(-1);
+  if (last?.state !== 'SEALED' || last.end !== row.end || row.compacted || sources[0]?.base !== row.base) return row;
+  return { ...row, aborted: sources.flatMap(({ aborted = [] }) => aborted), uncommitted: last.uncommitted ?? [] };
 }

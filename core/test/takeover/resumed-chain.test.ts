@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { resumedChain } from '../../src/archive/resumed-chain.ts';
 import { liveSegments, NEW_HEAD } from '../../src/shard/chain.ts';
+import { findFork } from '../../src/takeover/fork.ts';
+import { resumedChain } from '../../src/takeover/resumed-chain.ts';
 
 /** `1:lake:0-5` is segment 1 with five records. An open segment has no end. */
 function parse(text) {
@@ -29,13 +30,12 @@ test.each([
   ['retention', '1:lake:0-5 2:disk:5-7', '9:lake:10-20', '2:disk:5-7 lost:7-10 9:lake:10-20'],
   ['retention past an open segment in the store', '1:lake:0-', '9:lake:10-20', '9:lake:10-20'],
   ['retention past an open segment on the disk', '1:disk:0-', '9:lake:10-20', '1:disk:0-'],
-  ["another copy's shorter segment", '1:disk:0-9', '9:lake:0-5', '1:disk:0-9'],
 ])('a backup keeps its records after %s, also if it is interrupted after any row', (_, backup, manifest, expected) => {
   const listed = parse(manifest);
   const archived = { ...NEW_HEAD, shard: 0, nextSeq: 10, logStart: listed[0].base };
   const options = { topicId: 't', archived, listed, hasManifest: (name) => name === 'lake' };
   const resume = (before, written) => {
-    const { head, changed } = resumedChain(before.head, before.rows, options);
+    const { head, rows: changed } = resumedChain(before.head, before.rows, options);
     const bySeq = new Map([...before.rows, ...changed.slice(0, written)].map((row) => [row.seq, row]));
     return { head, rows: [...bySeq.values()] };
   };
@@ -43,4 +43,14 @@ test.each([
     const { rows } = resume(resume({ head: NEW_HEAD, rows: parse(backup) }, written));
     expect(liveSegments(rows).map(format).join(' ')).toBe(expected);
   }
+});
+
+test.each([
+  ['a longer segment', '1:disk:0-5', '9:lake:0-7', undefined],
+  ['the source of a merge in the chain', '1:lake:0-5 3:lake:0-9', '1:lake:0-5', undefined],
+  ['a shorter segment', '1:disk:0-9', '9:lake:0-5', 0],
+  ['a shorter segment than one in the store', '1:lake:0-9', '1:lake:0-5', 5],
+  ["a merge with an open segment on another node's disk", '1:lake:0-5 2:disk:5-', '9:lake:0-20', 5],
+])('a manifest with %s is used as far as it loses nothing', (_, backup, manifest, end) => {
+  expect(findFork(parse(backup), parse(manifest), (name) => name === 'lake')?.end).toBe(end);
 });

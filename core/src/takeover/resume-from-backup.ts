@@ -1,0 +1,137 @@
+/**
+ * Lets a backup of Meta continue in stores that the original has changed since. Segments that were merged, moved or
+ * sealed meanwhile are found through the newest manifests. It runs before any shard is opened, and can be repeated.
+ */
+import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from '../archive/manifest.ts';
+import { archivedBatches } from '../archive/read-segments.ts';
+import { putChain, putManifestRow, putTopic, type RestoreOptions } from '../archive/restore.ts';
+import { toSealedRow } from '../archive/restored-chain.ts';
+import { SegmentScanner } from '../archive/segment-scanner.ts';
+import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
+import { metaOfInstance } from '../guard/scoped-meta.ts';
+import type { Meta } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { isUnsealed, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import { readChain } from '../shard/read-chains.ts';
+import { TOPICS, topicCodec, topicKey } from '../topics/table.ts';
+import { instancesOf } from '../topics/tiers.ts';
+import type { Random } from '../world.ts';
+import { findFork, isSameSegment } from './fork.ts';
+import { hideNewerTransactions } from './newer-transactions.ts';
+import { resumedChain } from './resumed-chain.ts';
+import { copySegment, findReplacements, type SegmentAccess, withEnd } from './stored-segments.ts';
+
+export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'> {
+  readonly incarnation: string;
+}
+
+interface ResumeOptions extends SegmentAccess {
+  readonly meta: Meta;
+  readonly random: Random;
+  readonly stores: readonly ResumedStore[];
+  /** Since the backup, including this one. */
+  readonly takeovers: number;
+}
+
+interface TopicOptions extends ResumeOptions {
+  readonly topicId: string;
+  readonly engine: string;
+  readonly isMirror: boolean;
+  tierOf(segment: ArchivedSegment): ResumedStore;
+  hasManifest(instance: string): boolean;
+}
+
+/** @returns the names of the archived topics that cannot be added to the backup */
+export async function resumeFromBackup(options: ResumeOptions): Promise<string[]> {
+  const { meta, random, stores } = options;
+  const tierOf = tierLookup(stores);
+  const hasManifest = (name: string): boolean => stores.some(({ instance }) => instance === name);
+  const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
+  for (const topic of remaining.values()) await addNewerShards(options, topic);
+  const resumed: SkippedShard[] = [];
+  for await (const { key, value } of rowsOf(meta, TOPICS)) {
+    const { id: topicId, shards, mirror } = topicCodec.decode(value, key);
+    const topic = remaining.get(topicId);
+    remaining.delete(topicId);
+    const isMirror = mirror !== undefined;
+    const ofTopic = { ...options, topicId, engine: topic?.settings.engine ?? '', isMirror, tierOf, hasManifest };
+    const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
+    for (let shard = 0; shard < shards; shard++) {
+      await resumeFromManifests(ofTopic, archived.get(shard));
+      await resumeFromEngines(ofTopic, shard);
+      // a mirror fetches the same records again
+      resumed.push({ topicId, shard, keepsOffsets: isMirror });
+    }
+  }
+  await skipAhead(meta, random, resumed, options.takeovers);
+  for (const store of stores) await putManifestRow({ meta, random, ...store });
+  return [...remaining.values()].map(({ name }) => name);
+}
+
+/** Otherwise the next manifest would drop the topics and shards that were created after the backup. */
+async function addNewerShards(options: ResumeOptions, topic: ArchivedTopic): Promise<void> {
+  const { meta, random, engines } = options;
+  const key = topicKey(topic.name);
+  const found = await meta.get(key);
+  const row = found && topicCodec.decode(found.value, key);
+  if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
+    await putTopic(options, topic, false);
+  else if (row?.id === topic.id && row.shards < topic.shardCount) {
+    const value = topicCodec.encode({ ...row, shards: topic.shardCount });
+    await meta.commit({ id: random.uuid(), puts: [{ key, value }] });
+  }
+}
+
+async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard | undefined): Promise<void> {
+  if (archived === undefined) return;
+  const { meta, topicId, tierOf, hasManifest } = options;
+  const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
+  const listedTo = archived.segments.at(-1)?.end ?? 0;
+  const rows = await Promise.all(
+    stored.map((row) => (isUnsealed(row) && row.base < listedTo ? withEnd(options, row, head) : row)),
+  );
+  const fork = findFork(rows, archived.segments, hasManifest);
+  let segments: readonly ArchivedSegment[] = archived.segments.filter(({ base }) => base < (fork?.end ?? Infinity));
+  if (fork === undefined && !options.isMirror)
+    segments = await hideNewerTransactions(rows, segments, new SegmentScanner((one) => tierOf(one).reader));
+
+  let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
+  const byId = new Map(rows.map((row) => [row.id, row]));
+  const listed: SegmentRow[] = [];
+  for (const segment of segments) {
+    const row = toSealedRow(segment, options);
+    const part = fork?.segment === segment ? fork : undefined;
+    // after a fork, both sides may have used the same id
+    if (part === undefined && isSameSegment(byId.get(row.id) ?? row, row)) listed.push(row);
+    else {
+      const { reader } = tierOf(segment);
+      const opened = await reader.openReader(segment.place);
+      const state = await opened.state().finally(() => opened.close());
+      const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail };
+      const name = { seq: nextSeq, id: segmentId(topicId, archived.shard, nextSeq++) };
+      listed.push(await copySegment(options, { ...row, ...name, end: part?.end ?? row.end }, source));
+    }
+  }
+  const chain = resumedChain(head, rows, { ...options, archived: { ...archived, nextSeq }, listed });
+  const ids = new Set(
+    [...listed.filter(({ id }) => byId.has(id)), ...chain.rows.filter(({ state }) => state === 'SEALED')].map(
+      ({ id }) => id,
+    ),
+  );
+  const used = segments.filter(({ id }) => ids.has(id));
+  for (const [{ reader, instance }, own] of Map.groupBy(used, tierOf))
+    await reader.adopt(metaOfInstance(meta, instance), own);
+  await putChain(options, topicId, archived.shard, chain);
+}
+
+/** A shared key-value store has no manifest, but knows its segments without Meta. */
+async function resumeFromEngines(options: TopicOptions, shard: number): Promise<void> {
+  const { meta, topicId } = options;
+  const { head, rows } = await readChain(meta, topicId, shard);
+  const listed = await findReplacements(options, rows);
+  if (listed.length === 0) return;
+  const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
+  const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
+  await putChain(options, topicId, shard, resumedChain(head, rows, { ...options, archived, listed }));
+}

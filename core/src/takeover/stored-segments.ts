@@ -1,0 +1,139 @@
+/** What a takeover asks of the engines, before the storage is open. */
+
+import { withoutReplaced } from '../archive/join-tiers.ts';
+import { forEachBatch } from '../batch/check.ts';
+import { SKIPPED_EPOCHS } from '../cluster/lost-commits.ts';
+import type { SegmentReader, SegmentState } from '../engine.ts';
+import { isStorageError } from '../errors.ts';
+import { epochStarts, type HeadRow, liveSegments, type SegmentRow } from '../shard/chain.ts';
+import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
+import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
+import { epochsOf, firstOverlap } from './fork.ts';
+
+export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;
+
+interface Source {
+  readonly state: SegmentState;
+  batches(): AsyncIterable<Uint8Array>;
+  /** A segment whose remaining records are appended to the copy, if they still exist. */
+  readonly tail: SegmentRow | undefined;
+}
+
+const LIST_PAGE_SIZE = 1000;
+
+/** Seals an open segment in its engine. The row stays open, and gets no end if this node cannot find it out. */
+export async function withEnd(access: SegmentAccess, row: SegmentRow, head: HeadRow): Promise<SegmentRow> {
+  const engine = access.engines.get(row.instance)?.engine;
+  // another node's disk has another incarnation
+  if (engine?.incarnation !== row.incarnation) return isVolatile(access, row) ? { ...row, end: row.base } : row;
+  try {
+    const { end } = await engine.recover(row.id, { epoch: head.epoch + SKIPPED_EPOCHS });
+    return { ...row, end, base: row.base >= 0 ? row.base : await read(access, row, (one) => one.offsets().base) };
+  } catch (error) {
+    if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
+    if (!isStorageError(error) || engine.shelf !== undefined) throw error;
+    access.logger.warn({ segment: row.id, err: error }, 'archived records after this segment are not restored');
+    return row;
+  }
+}
+
+/** Stores the batches below the row's end as a new segment. */
+export async function copySegment(access: SegmentAccess, row: SegmentRow, source: Source): Promise<SegmentRow> {
+  const { state, tail } = source;
+  const { engine } = instanceOf(access, row.instance);
+  async function* batches(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of source.batches()) {
+      let length = 0;
+      forEachBatch(chunk, ({ baseOffset, bytes }) => {
+        if (baseOffset < row.end) length += bytes;
+      });
+      if (length > 0) yield chunk.subarray(0, length);
+    }
+    if (tail === undefined) return;
+    const reader = await instanceOf(access, tail.instance).engine.openReader(tail.id);
+    try {
+      for await (const { header, bytes, at } of batchesOf(reader, { from: row.end, end: tail.end }))
+        yield bytes.subarray(at, at + header.bytes);
+    } finally {
+      await reader.close();
+    }
+  }
+  const start = { ...row, epochs: epochsOf(row).filter(({ base }) => base < row.end) };
+  const copy = { ...row, ...epochFields(tail ? [start, tail] : [start]), end: tail?.end ?? row.end };
+  try {
+    await engine.ingest(row.id, { base: copy.base, end: copy.end, epoch: copy.epoch, state, uid: row.id }, batches());
+  } catch (error) {
+    if (tail === undefined || !isStorageError(error, 'SEGMENT_LOST', 'SEGMENT_UNKNOWN')) throw error;
+    access.logger.error({ segment: tail.id, from: row.end }, 'the rest of this segment was deleted from the store');
+    return await copySegment(access, row, { ...source, tail: undefined });
+  }
+  return await replayed(access, copy);
+}
+
+/**
+ * Looks for the merged and compacted successors of segments that are gone from a shared store without manifests.
+ */
+export async function findReplacements(access: SegmentAccess, stored: readonly SegmentRow[]): Promise<SegmentRow[]> {
+  const live = liveSegments(stored).filter(({ state, base }) => state !== 'LOST' && base >= 0);
+  const gone = new Set<SegmentRow>();
+  const found: SegmentRow[] = [];
+  for (const [name, own] of Map.groupBy(live, ({ instance }) => instance)) {
+    const { engine, capabilities } = access.engines.get(name) ?? {};
+    const [first] = own;
+    if (!first || engine?.incarnation !== first.incarnation || engine.shelf || capabilities?.placement !== 'cluster')
+      continue;
+    const prefix = first.id.slice(0, first.id.lastIndexOf('-') + 1);
+    const all: string[] = [];
+    for (let isFull = true; isFull; ) {
+      const page = await engine.list({ prefix, after: all.at(-1) ?? prefix, limit: LIST_PAGE_SIZE });
+      all.push(...page);
+      isFull = page.length === LIST_PAGE_SIZE;
+    }
+    const ids = new Set(all);
+    for (const row of own) if (!ids.has(row.id)) gone.add(row);
+    for (const { id } of stored) ids.delete(id);
+    for (const id of gone.size > 0 ? ids : []) {
+      const row = { ...first, id, seq: Number(id.slice(prefix.length)) };
+      const offsets = await read(access, row, (reader) => reader.offsets()).catch((error: unknown) => {
+        if (!isStorageError(error, 'SEGMENT_NOT_SEALED')) throw error;
+      });
+      if (offsets) found.push({ ...row, base: offsets.base, end: offsets.end });
+    }
+  }
+  const current = withoutReplaced(found);
+  const listed: SegmentRow[] = [];
+  for (const [row, sources] of Map.groupBy(live, (one) => firstOverlap(current, one)))
+    if (row !== undefined && sources.some((one) => gone.has(one)) && sources.every(({ end }) => end <= row.end))
+      listed.push(await replayed(access, { ...row, ...epochFields(sources), appendMaxTs: access.clock.wall() }));
+  return listed;
+}
+
+function isVolatile({ engines }: SegmentAccess, { instance }: SegmentRow): boolean {
+  return engines.get(instance)?.capabilities.durability === 'none';
+}
+
+function epochFields(rows: readonly SegmentRow[]): Required<Pick<SegmentRow, 'epoch' | 'epochs'>> {
+  const epochs = epochStarts(rows);
+  return { epochs, epoch: epochs.at(-1)?.epoch ?? 0 };
+}
+
+/** Derives all that the row says about its contents from the batches. */
+async function replayed(access: SegmentAccess, given: SegmentRow): Promise<SegmentRow> {
+  const { aborted, uncommitted, openFrom, endState, reset, compacted, records, deletions, ...row } = given;
+  const { id, base: from, end, appendMaxTs } = row;
+  const { stats, state } = await read(access, row, (reader) => replaySegment(reader, id, { from, end }, appendMaxTs));
+  return sealedRow(row, end, stats, state, appendMaxTs);
+}
+
+async function read<T>(
+  access: SegmentAccess,
+  { instance, id }: SegmentRow,
+  use: (reader: SegmentReader) => T | Promise<T>,
+): Promise<T> {
+  const reader = await instanceOf(access, instance).engine.openReader(id);
+  try {
+    return await use(reader);
+  } finally {
+    await reader.close();
+  }
+}
