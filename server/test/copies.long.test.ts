@@ -211,3 +211,33 @@ test('a copy does not get tables.dir by creating the first table', async () => {
   expect(JSON.stringify(other.status().warnings)).toContain('a copy or a backup');
   await Promise.all([node.stop(), other.stop()]);
 });
+
+test('a backup follows its records to a newer tier, and gets newer ones although its own have expired', () =>
+  withStore(async (store) => {
+    const { start, copy, archive } = await open(store);
+    const cold = `engines.cold=${JSON.stringify({ ...ENGINES.s3(store), prefix: 'cold/' })}`;
+    const toLake = { to: 'lake', after: 1, keepLocal: 0 };
+    const instances = async (topic) => (await shardOf(node, topic).segments()).map(({ instance }) => instance);
+    let node = await start('original');
+    await node.storage.createTopic('moved', { overrides: { archive: toLake } });
+    await node.storage.createTopic('expired');
+    for (const topic of ['moved', 'expired']) await append(node, topic, ['before']);
+    await expect.poll(() => instances('moved'), POLL).toEqual(['lake']);
+    copy();
+    const old = dataIn(store);
+    await node.stop();
+    node = await start('original', cold);
+    await append(node, 'expired', ['after']);
+    await shardOf(node, 'expired').trim(1);
+    await node.storage.alterTopic('expired', { archive: toLake });
+    await node.storage.alterTopic('moved', { archive: { ...toLake, to: 'cold' } });
+    await expect.poll(() => dataIn(store).filter((key) => old.includes(key)), POLL).toEqual([]);
+    await expect.poll(async () => (await archive('cat expired --skip-tier cold')).out, POLL).toBe('after\n');
+    await node.stop();
+
+    const takeOver = `node.takeOverStoresBefore=${new Date(Date.now() + 1).toISOString()}`;
+    await expect(start('copy', takeOver)).rejects.toThrow('the instance cold');
+    node = await start('copy', takeOver, cold);
+    expect([await valuesOf(node, 'moved'), await valuesOf(node, 'expired')]).toEqual([['before'], ['before', 'after']]);
+    await node.stop();
+  }));

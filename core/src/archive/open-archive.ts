@@ -47,6 +47,7 @@ export async function openArchive(
     objects: () => inner.objects(),
     objectOf: (place) => inner.objectOf(place),
     ...(inner.appendedAfter && { appendedAfter: inner.appendedAfter.bind(inner) }),
+    ...(inner.clusters && { clusters: inner.clusters.bind(inner) }),
     ...(inner.discard && { discard: inner.discard.bind(inner) }),
     adopt: (meta, segments) => inner.adopt(meta, segments),
     close: () => inner.close(),

@@ -51,6 +51,8 @@ export interface ArchiveContext<Config = unknown>
 export interface ArchiveReader {
   /** The cluster whose archive is being read. */
   readonly cluster: string;
+  /** The clusters that have an archive in the same store, including this one. */
+  clusters?(): Promise<readonly string[]>;
   /**
    * Manifest numbers above `after`, in ascending order. The newest must be included even if the store's listing lags.
    * Numbers increase by one, but those of failed writes are permanently missing.

@@ -29,6 +29,8 @@ export interface Holder {
 
 export interface LeaseRow {
   readonly number: number;
+  /** The wall time of the latest generation, in ms. */
+  readonly at?: number;
   /** The newest generation that was read from the store. Older ones can only be late writes. */
   readonly seen: Pick<Generation, 'number' | 'token'>;
   /** The tokens of the latest generations. */

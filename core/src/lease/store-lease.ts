@@ -105,6 +105,11 @@ export class StoreLease {
     await this.#acquiring;
   }
 
+  /** False once this Meta has used the store after the time in the setting. */
+  get mayTakeOver(): boolean {
+    return (this.#row.at ?? 0) < (this.#options.takeOverBefore ?? 0) || this.#row.takenBy !== undefined;
+  }
+
   /** Waits until another caller's {@link acquire} has succeeded. @throws INSTANCE_CHANGED */
   async acquired(): Promise<void> {
     await this.#changed.until(() => this.#isHeld || this.#ended !== undefined);
@@ -169,7 +174,7 @@ export class StoreLease {
     const refusal = this.#host.refusal();
     if (isAbandoned && refusal) this.#lose(refusal);
     const isUnproven = isAbandoned && isUnreadable;
-    if (isUnproven && takeOverBefore === undefined) this.#lose(unreadableError(this.#store.where, clock));
+    if (isUnproven && !this.mayTakeOver) this.#lose(unreadableError(this.#store.where, clock));
     // a store may deny access to a value that does not exist
     const claim = (await this.#get('claim')) || (await this.#put('claim', random.uuid()));
     found = await this.#ownGeneration(foreign);
@@ -250,16 +255,16 @@ export class StoreLease {
     edit = (row: LeaseRow): LeaseRow => row,
   ): Promise<void> {
     const { node, place, host, clock, random } = this.#options;
-    const token = random.uuid();
+    const [token, at] = [random.uuid(), Math.floor(clock.wall())];
     this.#hasChanges = false;
     try {
       const row = await this.#change((before) =>
-        withHolder(withWaitingAdmitted(advanced(edit(before), found, token)), { node, place, state }),
+        withHolder(withWaitingAdmitted(advanced({ ...edit(before), at }, found, token)), { node, place, state }),
       );
       const generation: Generation = {
         number: row.number,
         token,
-        at: Math.floor(clock.wall()),
+        at,
         by: `node ${node} on ${host}`,
         pollMs: this.#pollMs,
         isReleased: isReleased(row),

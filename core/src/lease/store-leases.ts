@@ -47,13 +47,13 @@ export class StoreLeases {
   }
 
   /**
-   * Waits for all open leases. If a store was taken over, one node of the cluster runs `resume` while the others wait.
+   * Waits for the open leases. If a store was taken over, one node of the cluster runs `resume` while the others wait.
    * After a crash it runs again. Call it before the storage opens.
    * @param resume gets the number of takeovers since the backup, including this one
    */
   async finishTakeOver(resume: (takeovers: number) => Promise<void>): Promise<void> {
     const { meta, node, logger } = this.#options;
-    await Promise.all([...this.#leases.keys()].map((lease) => lease.acquired()));
+    await Promise.all([...this.#leases.keys()].map((lease) => lease.mayTakeOver && lease.acquired()));
     this.#willResume = false;
     const rows = await this.#followRows();
     const taken: { readonly id: string; readonly by: number; readonly revision: number }[] = [];

@@ -9,20 +9,22 @@ import { putChain, putManifestRow, putTopic, type RestoreOptions } from '../arch
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { SegmentScanner } from '../archive/segment-scanner.ts';
 import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
+import { StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { isUnsealed, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import { type HeadRow, isUnsealed, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
 import { readChain } from '../shard/read-chains.ts';
 import { TOPICS, topicCodec, topicKey } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Random } from '../world.ts';
-import { findFork, isSameSegment } from './fork.ts';
+import { findFork, firstOverlap, isSameSegment } from './fork.ts';
 import { hideNewerTransactions } from './newer-transactions.ts';
 import { resumedChain } from './resumed-chain.ts';
-import { copySegment, findReplacements, type SegmentAccess, withEnd } from './stored-segments.ts';
+import { copySegment, findReplacements, replayed, type SegmentAccess, withEnd } from './stored-segments.ts';
 
 export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'> {
+  /** If the reader has another cluster's folder, its segments are copied to the instance. */
   readonly incarnation: string;
 }
 
@@ -44,7 +46,12 @@ interface TopicOptions extends ResumeOptions {
 
 /** @returns the names of the archived topics that cannot be added to the backup */
 export async function resumeFromBackup(options: ResumeOptions): Promise<string[]> {
-  const { meta, random, stores } = options;
+  const { meta, random, stores, engines, logger } = options;
+  const absent = stores.flatMap(({ manifest }) => manifest.otherArchives ?? []).find((name) => !engines.has(name));
+  if (absent !== undefined)
+    throw new StorageError('ENGINE_UNKNOWN', `the original may have moved records to the instance ${absent}`, {
+      hint: `Add engines.${absent} to the configuration, and start the node in the same way again`,
+    });
   const tierOf = tierLookup(stores);
   const hasManifest = (name: string): boolean => stores.some(({ instance }) => instance === name);
   const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
@@ -65,8 +72,18 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     }
   }
   await skipAhead(meta, random, resumed, options.takeovers);
-  for (const store of stores) await putManifestRow({ meta, random, ...store });
+  for (const store of stores)
+    if (isOwnFolder(store)) await putManifestRow({ meta, random, ...store });
+    else
+      logger.warn(
+        { engine: store.instance, folder: store.reader.cluster },
+        'this folder was copied, and is now unused',
+      );
   return [...remaining.values()].map(({ name }) => name);
+}
+
+function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
+  return reader.cluster === incarnation;
 }
 
 /** Otherwise the next manifest would drop the topics and shards that were created after the backup. */
@@ -87,10 +104,8 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   if (archived === undefined) return;
   const { meta, topicId, tierOf, hasManifest } = options;
   const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
-  const listedTo = archived.segments.at(-1)?.end ?? 0;
-  const rows = await Promise.all(
-    stored.map((row) => (isUnsealed(row) && row.base < listedTo ? withEnd(options, row, head) : row)),
-  );
+  const rows = await Promise.all(stored.map((row) => settled(options, row, head, archived.segments)));
+  const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
   const fork = findFork(rows, archived.segments, hasManifest);
   let segments: readonly ArchivedSegment[] = archived.segments.filter(({ base }) => base < (fork?.end ?? Infinity));
   if (fork === undefined && !options.isMirror)
@@ -103,12 +118,13 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
     const row = toSealedRow(segment, options);
     const part = fork?.segment === segment ? fork : undefined;
     // after a fork, both sides may have used the same id
-    if (part === undefined && isSameSegment(byId.get(row.id) ?? row, row)) listed.push(row);
+    if (part === undefined && isOwnFolder(tierOf(segment)) && isSameSegment(byId.get(row.id) ?? row, row))
+      listed.push(row);
     else {
       const { reader } = tierOf(segment);
       const opened = await reader.openReader(segment.place);
       const state = await opened.state().finally(() => opened.close());
-      const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail };
+      const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail, isWhole: !part };
       const name = { seq: nextSeq, id: segmentId(topicId, archived.shard, nextSeq++) };
       listed.push(await copySegment(options, { ...row, ...name, end: part?.end ?? row.end }, source));
     }
@@ -122,7 +138,24 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   const used = segments.filter(({ id }) => ids.has(id));
   for (const [{ reader, instance }, own] of Map.groupBy(used, tierOf))
     await reader.adopt(metaOfInstance(meta, instance), own);
-  await putChain(options, topicId, archived.shard, chain);
+  await putChain(options, topicId, archived.shard, { ...chain, rows: [...sealed, ...chain.rows] });
+  const from = fork?.end ?? listed.find(({ id }) => !ids.has(id))?.base;
+  if (from !== undefined)
+    options.logger.warn({ topicId, shard: archived.shard, from }, 'these archived records do not continue the backup');
+}
+
+/** Finds the end of an open segment that listed ones replace or follow, and seals it in the second case. */
+async function settled(
+  options: TopicOptions,
+  given: SegmentRow,
+  head: HeadRow,
+  listed: readonly ArchivedSegment[],
+): Promise<SegmentRow> {
+  if (!isUnsealed(given) || given.base >= (listed.at(-1)?.end ?? 0)) return given;
+  const row = await withEnd(options, given, head);
+  if (row.end < 0 || options.hasManifest(row.instance) || firstOverlap(listed, row)) return row;
+  if (row.end === row.base) return { ...row, state: 'DELETING', deleteAfter: 0 };
+  return await replayed(options, { ...row, appendMaxTs: options.clock.wall() });
 }
 
 /** A shared key-value store has no manifest, but knows its segments without Meta. */

@@ -14,6 +14,7 @@ export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock
 
 interface Source {
   readonly state: SegmentState;
+  readonly isWhole: boolean;
   batches(): AsyncIterable<Uint8Array>;
   /** A segment whose remaining records are appended to the copy, if they still exist. */
   readonly tail: SegmentRow | undefined;
@@ -32,7 +33,7 @@ export async function withEnd(access: SegmentAccess, row: SegmentRow, head: Head
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
     if (!isStorageError(error) || engine.shelf !== undefined) throw error;
-    access.logger.warn({ segment: row.id, err: error }, 'archived records after this segment are not restored');
+    access.logger.warn({ segment: row.id, err: error }, 'the end of this segment is not known');
     return row;
   }
 }
@@ -67,7 +68,7 @@ export async function copySegment(access: SegmentAccess, row: SegmentRow, source
     access.logger.error({ segment: tail.id, from: row.end }, 'the rest of this segment was deleted from the store');
     return await copySegment(access, row, { ...source, tail: undefined });
   }
-  return await replayed(access, copy);
+  return source.isWhole ? row : await replayed(access, copy);
 }
 
 /**
@@ -118,7 +119,7 @@ function epochFields(rows: readonly SegmentRow[]): Required<Pick<SegmentRow, 'ep
 }
 
 /** Derives all that the row says about its contents from the batches. */
-async function replayed(access: SegmentAccess, given: SegmentRow): Promise<SegmentRow> {
+export async function replayed(access: SegmentAccess, given: SegmentRow): Promise<SegmentRow> {
   const { aborted, uncommitted, openFrom, endState, reset, compacted, records, deletions, ...row } = given;
   const { id, base: from, end, appendMaxTs } = row;
   const { stats, state } = await read(access, row, (reader) => replaySegment(reader, id, { from, end }, appendMaxTs));

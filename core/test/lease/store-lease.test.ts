@@ -128,7 +128,7 @@ test('an unreadable generation can be taken over, and an idle owner renews one t
   }
   await owner.stop();
   freeze();
-  expect(await (await start(meta, { takeOverBefore: clock.wall() })).change()).toBe('done');
+  expect(await (await start(meta, { takeOverBefore: clock.wall() + 1 })).change()).toBe('done');
 });
 
 test('a copy that one store refuses does not take an idle one from a crashed owner', async () => {
@@ -141,4 +141,12 @@ test('a copy that one store refuses does not take an idle one from a crashed own
   const other = await start(copy);
   expect([await other.change(0), await useBusy(other), await other.change()]).toEqual(['waiting', REFUSED, REFUSED]);
   expect(await (await start(meta, owner)).change(0)).toBe('done');
+});
+
+test('an old takeover setting does not make a start wait for the store', async () => {
+  const { owner, start, meta, store, clock, outcome } = await withCopy();
+  await owner.stop();
+  store.before = fail;
+  const { leases } = await start(meta, { takeOverBefore: clock.wall() - 1000 });
+  expect(await outcome(leases.finishTakeOver(fail), 0)).toBe('done');
 });

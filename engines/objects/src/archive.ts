@@ -184,6 +184,10 @@ class ObjectArchive implements ArchiveReader {
     this.#indexes = new IndexCache(reads, this.#pieces, { limitBytes: Math.floor(cacheBytes * INDEX_CACHE_FRACTION) });
   }
 
+  async clusters(): Promise<readonly string[]> {
+    return (await clustersIn(this.#store, this.#settings.prefix)).clusters;
+  }
+
   async manifests({ after = 0, limit }: { readonly after?: number; readonly limit: number }): Promise<number[]> {
     const prefix = this.#names.keyOf(MANIFEST_PREFIX);
     const numbers: number[] = [];

@@ -4,7 +4,14 @@ import { readFile, stat } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
 import { skipSchemaIds } from '@robustmq/broker-common/internal';
-import { type Meta, openArchive, RobustError, readManifest } from '@robustmq/core';
+import {
+  type ArchiveManifest,
+  type ArchiveReader,
+  type Meta,
+  openArchive,
+  RobustError,
+  readManifest,
+} from '@robustmq/core';
 import { type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
@@ -29,7 +36,9 @@ export async function takeOverStores(parts: NodeParts, common: CommonContext, en
   await parts.steps.run('the stores that node.takeOverStoresBefore waits for', () =>
     parts.services
       .get(StoreLeases)
-      .finishTakeOver((takeovers) => resume({ ...common, nodeId: parts.nodeId, takeovers }, engines)),
+      .finishTakeOver((takeovers) =>
+        resume({ ...common, nodeId: parts.nodeId, clusterId: parts.clusterId, takeovers }, engines),
+      ),
   );
 }
 
@@ -43,7 +52,7 @@ async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
 }
 
 async function resume(
-  common: CommonContext & { nodeId: number; takeovers: number },
+  common: CommonContext & { nodeId: number; clusterId: string | undefined; takeovers: number },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();
@@ -51,13 +60,19 @@ async function resume(
   for (const { name: instance, definition, config } of engines.all) {
     const incarnation = engines.instances.get(instance)?.engine.incarnation;
     if (definition.openArchive === undefined || incarnation === undefined) continue;
-    const reader = await openArchive(definition, instance, { ...common, config, cluster: incarnation });
-    readers.defer(() => reader.close());
-    try {
-      stores.push({ instance, incarnation, reader, manifest: await readManifest(reader) });
-    } catch (error) {
-      if (!(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY')) throw error;
+    const open = async (cluster: string): Promise<ArchiveReader> =>
+      readers.adopt(await openArchive(definition, instance, { ...common, config, cluster }), (one) => one.close());
+    const reader = await open(incarnation);
+    const manifest = await manifestOf(reader);
+    let found = manifest && { reader, manifest };
+    // if the instance is newer than the backup, the original has used another folder
+    for (const cluster of (found ? undefined : await reader.clusters?.()) ?? []) {
+      const other = await open(cluster);
+      const theirs = await manifestOf(other);
+      if (theirs?.instance !== instance || theirs.cluster !== common.clusterId) continue;
+      if (theirs.writtenAt > (found?.manifest.writtenAt ?? 0)) found = { reader: other, manifest: theirs };
     }
+    if (found !== undefined) stores.push({ instance, incarnation, ...found });
   }
   await skipSchemaIds(common, common.takeovers);
   const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
@@ -66,4 +81,13 @@ async function resume(
       { topics },
       'these archived topics are not restored: the backup lacks their engines, or has their names',
     );
+}
+
+async function manifestOf(reader: ArchiveReader): Promise<ArchiveManifest | undefined> {
+  try {
+    return await readManifest(reader);
+  } catch (error) {
+    if (error instanceof RobustError && error.code === 'ARCHIVE_EMPTY') return undefined;
+    throw error;
+  }
 }
