@@ -65,6 +65,7 @@ const POLL_MS = 10_000;
 /** In poll intervals. A claim outlasts every check that the owner made before it. */
 const CHECK_VALID = 1.5;
 const CLAIM_WAIT = 2.5;
+const MAX_CLOCK_SKEW_MS = 60_000;
 const RELEASE_TIMEOUT_MS = 2000;
 
 export class StoreLease {
@@ -163,7 +164,9 @@ export class StoreLease {
     const isUnreadable = text !== undefined && found === undefined;
     const row = (await this.#host.read()) ?? NEW_LEASE;
     const foreign = found && !knows(row, found) ? found : undefined;
-    if (foreign && foreign.at >= (takeOverBefore ?? 0)) this.#refuse(foreign);
+    // a time in the future would let any copy take the store during a restart of its owner
+    const isPast = (takeOverBefore ?? 0) <= Math.max(clock.wall(), foreign?.at ?? 0) + MAX_CLOCK_SKEW_MS;
+    if (foreign && !(isPast && foreign.at < (takeOverBefore ?? 0))) this.#refuse(foreign);
     if (row.takenBy !== undefined && takeOverBefore === undefined)
       this.#lose(unfinishedError(this.#store.where, clock));
     // without a generation, Meta may be a backup from an earlier clean stop

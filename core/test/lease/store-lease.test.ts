@@ -31,8 +31,9 @@ test('a node that joins a running cluster does not wait', async () => {
   expect([await (await start(meta, { node: 2 })).change(0), await owner.change(0)]).toEqual(['done', 'done']);
 });
 
-test.each([undefined, 2 ** 50])('a copy gives way to an idle owner, with takeOverBefore %s', async (takeOverBefore) => {
-  const { owner, start, copy } = await withCopy();
+test.each([false, true])('a copy gives way to an idle owner, with takeOverBefore: %s', async (isSet) => {
+  const { owner, start, copy, clock } = await withCopy();
+  const takeOverBefore = isSet ? clock.wall() + 50_000 : undefined;
   // the second attempt is already behind
   for (const _ of [1, 2]) expect(await (await start(copy, { takeOverBefore })).change()).toBe(REFUSED);
   expect(await owner.change(0)).toBe('done');
@@ -149,4 +150,10 @@ test('an old takeover setting does not make a start wait for the store', async (
   store.before = fail;
   const { leases } = await start(meta, { takeOverBefore: clock.wall() - 1000 });
   expect(await outcome(leases.finishTakeOver(fail), 0)).toBe('done');
+});
+
+test('a time in the future takes nothing over', async () => {
+  const { owner, start, copy, clock } = await withCopy();
+  await owner.stop();
+  expect(await (await start(copy, { takeOverBefore: clock.wall() + 3_600_000 })).change()).toBe(REFUSED);
 });
