@@ -105,18 +105,26 @@ export class Founding {
   #decide(answers: readonly Answer[], now: number): Decision {
     const { addrs, session, hasOwnData } = this.#self;
     const position = answers.findIndex((answer) => answer.kind === 'candidate' && answer.session === session);
-    const [newest] = answers
-      .flatMap((answer, index) => (answer.kind === 'member' ? [{ ...answer, at: addrs[index] ?? '' }] : []))
-      .sort(
-        (a, b) =>
-          Number(b.hasLeader) - Number(a.hasLeader) ||
-          Number(b.canReplace === true) - Number(a.canReplace === true) ||
-          Number(b.replaced !== undefined) - Number(a.replaced !== undefined) ||
-          b.commit - a.commit,
-      );
+    const members = answers.flatMap((answer, index) =>
+      answer.kind === 'member' ? [{ ...answer, at: addrs[index] ?? '' }] : [],
+    );
+    const majority = members.find((one) => 2 * members.filter((other) => shareDisk(one, other)).length > addrs.length);
+    const eligible = members.filter((one) => !areStrangers(one, majority));
+    const [newest] = eligible.sort(
+      (a, b) =>
+        Number(b.hasLeader) - Number(a.hasLeader) ||
+        Number(b.canReplace === true) - Number(a.canReplace === true) ||
+        Number(b.replaced !== undefined) - Number(a.replaced !== undefined) ||
+        b.commit - a.commit,
+    );
     if (hasOwnData && newest !== undefined) return { kind: 'refuse', reason: `a cluster exists at ${newest.at}` };
     if (hasOwnData && position !== 0 && answers[0]?.kind === 'candidate')
       return { kind: 'refuse', reason: 'it is not first in meta.addrs' };
+    const rival = eligible.find((one) => majority === undefined && areStrangers(one, newest));
+    if (rival !== undefined)
+      return wait(
+        `${[newest?.at, rival.at].sort().join(' and ')} are members of different clusters. Stop the node that has the wrong volume, or correct meta.addrs`,
+      );
     if (newest !== undefined) return this.#joinOrWait(newest, addrs[position]);
 
     const obstacles = answers.flatMap((answer, index) => {
@@ -159,7 +167,7 @@ export class Founding {
     const { address, disk } = this.#self;
     if (!hasLeader)
       return wait(
-        `the cluster at ${at} has no leader. Start most of its members. If their disks are lost, see \`robust-server cluster recover --help\``,
+        `the cluster at ${at} has no leader. Start most of its members. If their disks are lost, see \`robust-server cluster recover --help\`. If that node has a volume of an earlier installation, give it an empty one`,
       );
     const former = members.find((member) => member.disk !== disk && [address, listedAs].includes(member.address));
     const obstacle = former && this.#whyCannotReplace(former, cluster);
@@ -188,9 +196,11 @@ export function decideReturn(
   { address, disk }: Pick<Candidate, 'address' | 'disk'>,
   answers: readonly Answer[],
 ): 'rejoin' | 'wait' | 'stay-out' | undefined {
-  const [newest] = answers
-    .flatMap((answer) => (answer.kind === 'member' && answer.replaced !== undefined ? answer : []))
-    .sort((a, b) => b.commit - a.commit);
+  const members = answers.flatMap((answer) =>
+    answer.kind === 'member' && answer.replaced !== undefined ? answer : [],
+  );
+  const own = members.find((answer) => disksOf(answer).includes(disk));
+  const [newest] = members.filter((answer) => !areStrangers(answer, own)).sort((a, b) => b.commit - a.commit);
   if (newest === undefined) return undefined;
   const wasReplaced = newest.replaced?.some((one) => one.disk === disk && one.address === address) === true;
   if (!wasReplaced || !newest.members.some((member) => member.address === address)) return 'stay-out';
@@ -210,6 +220,20 @@ export function describeFormer(id: number, address: string, obstacle: string): s
 export function isEstablished(listed: number, { voters, isVoter }: { voters: number; isVoter: boolean }): boolean {
   // the second member of two never votes
   return voters > 1 || listed <= 1 || (listed === 2 && !isVoter);
+}
+
+/** Disk ids tell clusters apart, because no release answers with the cluster's id. A starting member lists none. */
+function areStrangers(one: MemberAnswer, other: MemberAnswer | undefined): boolean {
+  return other !== undefined && one.members.length > 0 && other.members.length > 0 && !shareDisk(one, other);
+}
+
+function shareDisk(one: MemberAnswer, other: MemberAnswer): boolean {
+  const disks = new Set(disksOf(other));
+  return disksOf(one).some((disk) => disks.has(disk));
+}
+
+function disksOf({ members, replaced = [] }: MemberAnswer): string[] {
+  return [...members, ...replaced].map(({ disk }) => disk);
 }
 
 function wait(reason: string): Decision {

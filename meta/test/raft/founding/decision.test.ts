@@ -85,3 +85,18 @@ it('a replaced directory rejoins only at its address, and while its successor is
   expect(decideReturn({ ...self, disk: 'foreign' }, [known])).toBe('stay-out');
   expect(decideReturn(self, [silent, member()])).toBeUndefined();
 });
+
+it('of two clusters, a node joins only one that has a majority of the listed addresses', () => {
+  const own = member({ members: [{ id: 1, address: 'b:1', disk: 'own' }] });
+  const stranger = member({ commit: 99, members: [{ id: 1, address: 'a:1', disk: 'foreign' }] });
+  expect(node('unlisted').decide([stranger, own, own], LATER)).toEqual({ kind: 'join', at: 'b:1' });
+  for (const hasLeader of [true, false])
+    expect(node('c').decide([stranger, { ...own, hasLeader }, empty('c')], LATER)).toEqual(waits('a:1 and b:1 are'));
+});
+
+it('a member of another cluster does not keep a replaced directory out', () => {
+  const self = { address: 'a:1', disk: 'volume' };
+  const own = member({ replaced: [self], members: [{ id: 4, address: 'a:1', disk: 'root' }] });
+  const stranger = member({ commit: 99, replaced: [], members: [{ id: 1, address: 'c:1', disk: 'foreign' }] });
+  expect(decideReturn(self, [own, stranger])).toBe('rejoin');
+});
