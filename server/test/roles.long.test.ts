@@ -121,9 +121,12 @@ test(
 test(
   'neither a copy of a running node nor a removed node can start',
   async () => {
-    for (const name of ['FORMAT', 'raft'])
-      await cp(join(folder, '6', name), join(folder, 'copy', name), { recursive: true });
-    await expect(start(6, [], 'copy')).rejects.toThrow(/NODE_TWICE/);
+    const refuseCopy = async (id) => {
+      for (const name of ['FORMAT', 'raft'])
+        await cp(join(folder, `${id}`, name), join(folder, `copy-${id}`, name), { recursive: true });
+      await expect(start(id, [], `copy-${id}`)).rejects.toThrow(/NODE_TWICE/);
+    };
+    await Promise.all([4, 6].map(refuseCopy));
     expect((await runCli(4, 'cluster', 'drain', '6', '--decommission')).out).toContain('can be stopped and removed');
     expect(await nodes.get(6).stop()).toBe(0);
     await expect

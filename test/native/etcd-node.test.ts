@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { cp, lstat, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -69,4 +69,21 @@ test('a node serves its open topics while etcd is down, reports not ready, and r
   while (!(await isReady())) await sleep(50);
   await publish(['three']);
   expect(await read('mqtt')).toEqual(['0 one', '1 two', '2 three']);
+});
+
+test('a second process with the id of a running node exits, and the first keeps serving', async () => {
+  await publish(['one']);
+  await cp(data, `${data}-clone`, { recursive: true, filter: async (path) => !(await lstat(path)).isSocket() });
+  const second = new ServerProcess({
+    data: `${data}-clone`,
+    sets: ['meta.use=etcd', `meta.endpoints=[${etcd.endpoint}]`],
+  });
+  try {
+    await expect(second.ready()).rejects.toThrow('NODE_TWICE');
+  } finally {
+    await second.kill();
+    await rm(`${data}-clone`, { recursive: true });
+  }
+  await publish(['two']);
+  expect(await read('orders')).toEqual(['0 one', '1 two']);
 });

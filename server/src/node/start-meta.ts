@@ -2,8 +2,14 @@
 
 import { Schemas } from '@robustmq/broker-common';
 import { skipSchemaIds } from '@robustmq/broker-common/internal';
-import type { Meta } from '@robustmq/core';
-import { initCluster, refuseHalfRestored, refuseUnknownFeatures, skipLostCommits } from '@robustmq/core/internal';
+import { type Meta, RobustError } from '@robustmq/core';
+import {
+  initCluster,
+  isSendingHeartbeats,
+  refuseHalfRestored,
+  refuseUnknownFeatures,
+  skipLostCommits,
+} from '@robustmq/core/internal';
 import { makeFirstAdmin, watchAdmins } from '../features/access/first-admin.ts';
 import { watchStoredRules } from '../features/access/stored-rule-watch.ts';
 import { watchWideRules } from '../features/access/wide-rule-watch.ts';
@@ -71,6 +77,8 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));
   parts.clusterId = clusterId;
   await refuseOtherCluster(config.data, clusterId);
+  // with Raft, opening Meta has checked this
+  if (config.meta.use === 'etcd') await steps.run('meta', () => refuseDuplicate(parts, meta));
   // must run before any offset is assigned
   if (member?.isRecovered === true) {
     const shards = await steps.run('shards of a recovered cluster', () => skipLostCommits(meta, random));
@@ -111,4 +119,12 @@ export function startSchemas(parts: NodeParts, meta: Meta): Schemas {
   parts.services.add(schemas);
   shutdown.add('schemas', async () => schemas.close());
   return schemas;
+}
+
+/** Registering would stop the process that already runs with this id. @throws NODE_TWICE */
+async function refuseDuplicate({ nodeId, machineClock }: NodeParts, meta: Meta): Promise<void> {
+  if (!(await isSendingHeartbeats(meta, nodeId, machineClock))) return;
+  throw new RobustError('NODE_TWICE', `another process runs as node ${nodeId}`, {
+    hint: 'To add a node, give it an unused node.id and an empty data directory. To move one, stop the other process first',
+  });
 }
