@@ -26,6 +26,8 @@ export interface MetaMember {
   /** Applies to new connections. Has no effect if the member was started without TLS. */
   useTls(tls: SecureContextOptions): void;
   status(): Promise<MemberStatus>;
+  /** On a member: the nodes that it has refused in the last seconds, because they have a foreign or cloned disk. */
+  refusedPeers?(): readonly { readonly node: number; readonly why: string }[];
   /** Removes a member permanently. @throws INVALID_ARGUMENT if there is no such member, or no other one */
   remove(id: number): Promise<void>;
   /** Transfers leadership to `to`, or to the most up-to-date member. */

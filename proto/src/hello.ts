@@ -42,9 +42,10 @@ export interface Hello extends Omit<Identity, 'secret'> {
 }
 
 type Claims = Readonly<Record<string, unknown>>;
-type ClaimingPeer = Pick<Hello, 'node' | 'session' | 'to'> & { readonly claims: Claims };
+type CheckedPeer = Pick<Hello, 'node' | 'session' | 'to'>;
+type ClaimingPeer = CheckedPeer & { readonly claims: Claims };
 
-/** Tells apart nodes that know the same secret. A peer that sends no claims is not checked. */
+/** Tells apart nodes that know the same secret. */
 export interface PeerCheck {
   /** What this node tells a peer, as JSON of up to 1 KiB. */
   claims(peer: number | undefined): Claims;
@@ -52,6 +53,15 @@ export interface PeerCheck {
   refusal(peer: ClaimingPeer): string | undefined;
   /** Called once a connecting peer has proven the secret, and before each of its requests. */
   heard?(peer: ClaimingPeer, refusal: string | undefined): void;
+  /** Called when either side refuses the other's claims, after the peer has proven the secret. */
+  refused?(node: number, why: string): void;
+  /** Checks peers that send no claims, which are otherwise accepted. `to` is set if either side dialed a node id. */
+  readonly withoutClaims?: {
+    /** Called in the handshake, and when something is not allowed. A reason closes the connection. */
+    refusal(peer: CheckedPeer): string | undefined;
+    /** Called for each message and request in either direction. If false, it is dropped or fails. */
+    allows(peer: CheckedPeer, service: string): boolean;
+  };
 }
 
 export function hasClaims(hello: Hello): hello is Hello & ClaimingPeer {

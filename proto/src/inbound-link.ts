@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { type Clock, Credit, type Random, StorageError, type Timer } from '@robustmq/core';
 import { Connection, type Message } from './connection.ts';
-import { encodeError } from './errors.ts';
+import { encodeError, notIdentified } from './errors.ts';
 import { type Body, joined, KIND, piecesOf } from './frame.ts';
 import {
   decodeHello,
@@ -72,7 +72,7 @@ export class InboundLink {
     else if (kind === KIND.cancel) this.#calls.get(correlation)?.abort();
     else if (kind === KIND.message) {
       const { service, body: own } = decodeRequest(body);
-      services.take(service, own, this.#hello.node);
+      if (this.#allows(this.#hello, service)) services.take(service, own, this.#hello.node);
     } else throw new Error(`the connecting node sent an unexpected message of kind ${kind}`);
   }
 
@@ -86,7 +86,7 @@ export class InboundLink {
       return;
     }
     this.#options.called?.(hello);
-    const refusal = validateHello(self, hello);
+    const refusal = validateHello(self, hello) ?? this.#refusalWithoutClaims(hello);
     if (refusal !== undefined) {
       this.#refuse(refusal);
       return;
@@ -118,8 +118,22 @@ export class InboundLink {
     if (peerCheck === undefined || !hasClaims(hello)) return true;
     const refusal = refusalOfPeer ?? peerCheck.refusal(hello);
     peerCheck.heard?.(hello, refusal);
-    if (refusal !== undefined) this.#refuse({ message: refusal });
-    return refusal === undefined;
+    if (refusal === undefined) return true;
+    peerCheck.refused?.(hello.node, refusal);
+    this.#refuse({ message: refusal });
+    return false;
+  }
+
+  #allows(hello: Hello, service: string): boolean {
+    if (hasClaims(hello) || this.#options.peerCheck?.withoutClaims?.allows(hello, service) !== false) return true;
+    const refusal = this.#refusalWithoutClaims(hello);
+    if (refusal !== undefined) this.#refuse(refusal);
+    return false;
+  }
+
+  #refusalWithoutClaims(hello: Hello): Refusal | undefined {
+    const message = hasClaims(hello) ? undefined : this.#options.peerCheck?.withoutClaims?.refusal(hello);
+    return message === undefined ? undefined : { message };
   }
 
   #accept(hello: Hello): void {
@@ -138,13 +152,15 @@ export class InboundLink {
   }
 
   /** Never rejects. */
-  async #handleRequest(correlation: number, bytes: Uint8Array, { node, session }: Hello): Promise<void> {
+  async #handleRequest(correlation: number, bytes: Uint8Array, hello: Hello): Promise<void> {
+    const { node, session } = hello;
     const { clock, services } = this.#options;
     let call: IncomingCall | undefined;
     let kind: number = KIND.answer;
     let answer: Body;
     try {
       const { service, timeoutMs, body } = decodeRequest(bytes);
+      if (!this.#allows(hello, service)) throw notIdentified(node, service);
       call = new IncomingCall(session, timeoutMs, clock, this.#creditOf);
       this.#calls.set(correlation, call);
       answer = await services.answer(service, body, node, call);

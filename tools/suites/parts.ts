@@ -47,6 +47,7 @@ export const UPGRADE_SCRIPTS: readonly string[] = [
   'direct-writes',
   'markers',
   'members',
+  'strangers',
   'held-messages',
   'run',
   'with-features',

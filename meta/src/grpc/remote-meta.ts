@@ -140,11 +140,11 @@ export class RemoteMeta implements Meta {
     const { first, most } = POLL_TIMEOUT_MS;
     const timeoutMs = Math.round(Math.min(most, Math.max(first, this.#silentMs / 2)));
     const { changes, skippedTo, status } = await channel.call('Watch', { after: this.#revision }, timeoutMs);
+    // this member may be partitioned, or run c070b21f on the volume of another cluster
+    if (status.leader === 0) throw new StorageError('META_UNAVAILABLE', 'it has no leader');
     if (skippedTo > this.#revision) this.#hub.skipTo(skippedTo);
     for (const change of changes) this.#hub.publish(change.revision, eventsOf(change));
     this.#revision = Math.max(this.#revision, skippedTo, changes.at(-1)?.revision ?? 0);
-    // this member may be the one that is partitioned
-    if (status.leader === 0) throw new StorageError('META_UNAVAILABLE', 'it has no leader');
     this.#status = status;
     this.#servedAt = this.#options.clock.monotonic();
     return status;

@@ -10,6 +10,8 @@ export interface Greeting {
   readonly address: string;
   /** Where the sender has found other members. */
   readonly others: readonly string[];
+  /** The handshake has checked the sender. Commit c070b21f and earlier ones omit this. */
+  readonly hasClaims?: boolean;
 }
 
 export interface AddressBookOptions {
@@ -72,7 +74,7 @@ export class AddressBook {
 
   #ownGreeting(): Greeting {
     const { id, address } = this.#options;
-    return { id, address, others: [...this.#moved.values()] };
+    return { id, address, others: [...this.#moved.values()], hasClaims: true };
   }
 
   #recordGreeting({ id, address, others }: Greeting): void {

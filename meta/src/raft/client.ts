@@ -12,6 +12,7 @@ import {
 } from '@robustmq/core';
 import { type SentMutation, WatchHub } from '@robustmq/core/internal';
 import type { MetaHealth } from '../level-meta.ts';
+import type { RefusedPeer } from '../refused-peers.ts';
 import { decodeCommits, encodeMutations } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
 import { closed } from './member.ts';
@@ -28,6 +29,7 @@ interface Call {
 
 /** The Meta port on the main thread of a node whose member runs in a worker thread. */
 export class RaftClient implements Meta {
+  refusedPeers: readonly RefusedPeer[] = [];
   readonly #port: MessagePort;
   readonly #outbox: PortBatcher<ToMember>;
   readonly #commits: NumberedCommits;
@@ -157,6 +159,9 @@ export class RaftClient implements Meta {
       case 'health':
         this.#health = message.detail;
         if (message.ended !== undefined) this.end(unpackError({ ...message.ended, retryable: false }));
+        return;
+      case 'refusals':
+        this.refusedPeers = message.peers;
         return;
       case 'asked':
         if (this.#admit === undefined) this.#pendingJoins.push(message);

@@ -32,6 +32,12 @@ export class Configuration {
     return this.members.voters.filter((id) => id !== this.#options.id);
   }
 
+  /** The members whose reports this one needs. Voters also poll the learners, to tell them from their clones. */
+  get polled(): number[] {
+    const { voters, learners } = this.members;
+    return voters.includes(this.#options.id) ? [...this.others, ...learners] : this.others;
+  }
+
   noteChanges(entries: readonly Frame[]): void {
     const [first] = entries;
     if (first === undefined) return;

@@ -8,8 +8,8 @@ import { WHO } from './peer-calls.ts';
 const DUPLICATE_CHECK_MS = 5000;
 
 /**
- * Throws if this member is still running at its previous address. A copy of its directory, started at the same time,
- * would vote twice.
+ * Throws if another process runs as this member at its last address, which a clone may still advertise. The two would
+ * vote twice.
  * @throws NODE_TWICE
  */
 export async function refuseDuplicate(
@@ -20,7 +20,6 @@ export async function refuseDuplicate(
 ): Promise<void> {
   const before = await directory.lastAddress();
   const at = addressOf(before);
-  if (before === address) return;
   if (at !== undefined) {
     const answer = await links.callAt(at, WHO, [], { timeoutMs: DUPLICATE_CHECK_MS }).catch(() => undefined);
     if (answer !== undefined && Buffer.from(answer).toString() === `${id}`)
@@ -28,5 +27,5 @@ export async function refuseDuplicate(
         hint: 'This is a copy of its data directory. Stop one of the two, or let this one join with an empty directory',
       });
   }
-  await directory.saveAddress(address);
+  if (before !== address) await directory.saveAddress(address);
 }

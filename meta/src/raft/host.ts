@@ -22,7 +22,8 @@ import { ChangeFeed } from '../grpc/change-feed.ts';
 import { Channel } from '../grpc/channel.ts';
 import { duplicateNodeError, metaHandlers } from '../grpc/handlers.ts';
 import { GrpcServer } from '../grpc/server.ts';
-import { AddressBook } from './address-book.ts';
+import { type RefusedPeer, RefusedPeers } from '../refused-peers.ts';
+import { AddressBook, type Greeting } from './address-book.ts';
 import { checkRows, isDamageOf, replaceRows } from './damaged-rows.ts';
 import { refuseDuplicate } from './duplicate-member.ts';
 import { forkedLog, isForkedLog } from './forked-log.ts';
@@ -35,9 +36,11 @@ import type { MemberLog } from './member-log.ts';
 import { addressOf } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
-import { fromJson, GREET, greet, isListeningAt, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
+import { OlderPeers } from './older-peers.ts';
+import { COPY, fromJson, GREET, greet, isListeningAt, REPORT, ROWS, requestReport, toJson, WHO } from './peer-calls.ts';
 import { isDuplicateRefusal, peerCheck, refuseForeignClient } from './peer-check.ts';
 import { PeerProgress } from './peer-progress.ts';
+import { probeMember } from './probe-member.ts';
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
@@ -57,8 +60,6 @@ const REFUSAL_LOG_INTERVAL_MS = 60_000;
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
-const COPY = 'meta.copy';
-const ROWS = 'meta.rows';
 const REMOVED = 'meta.removed';
 const TRANSFER = 'meta.transfer';
 
@@ -88,6 +89,9 @@ export class MemberHost {
   readonly #service: MemberService;
   readonly #links: NodeLinks;
   readonly #addresses: AddressBook;
+  readonly #olderPeers: OlderPeers;
+  readonly #refused: RefusedPeers;
+  #reportedRefusals: readonly RefusedPeer[] = [];
   readonly #token: string;
   #tls: SecureContextOptions | undefined;
   #marker: DatedMarker | undefined;
@@ -128,7 +132,18 @@ export class MemberHost {
       seeds,
       clock,
       stored: (id) => this.#member?.addressOf(id) ?? this.#peers[id] ?? identity.seeds[id],
-      greet: (at, greeting) => greet(this.#links, at, greeting),
+      greet: async (at, greeting) => this.#checkGreeting(await greet(this.#links, at, greeting)),
+    });
+    this.#refused = new RefusedPeers(clock);
+    const refused = (node: number, why: string): void => this.#refused.add(node, why);
+    this.#olderPeers = new OlderPeers({
+      own: { ...identity, address },
+      member: () => this.#member,
+      addressOf: (id) => this.#addresses.addressOf(id),
+      addresses: () => [...seeds, ...Object.values(this.#peers)],
+      probe: (at) => probeMember(at, { token, tls: this.#tls, clock, random }),
+      refused,
+      clock,
     });
     this.#service = new MemberService(port, () => this.#member);
     const self = { cluster: nameOfCluster(token), node: identity.id, session, secret: token };
@@ -145,7 +160,11 @@ export class MemberHost {
       maxRedialMs: REDIAL_MS,
       lost: (id) => this.#member?.peerDisconnected(id),
       self,
-      peerCheck: peerCheck(identity, () => this.#member, this.#progress),
+      peerCheck: {
+        ...peerCheck(identity, () => this.#member, this.#progress),
+        refused,
+        withoutClaims: this.#olderPeers,
+      },
       http2: (socket) => this.#grpc.accept(socket),
       clock,
       random,
@@ -200,9 +219,14 @@ export class MemberHost {
       await this.#requireMember().sendRows(from);
       return [];
     });
-    this.#links.serve(WHO, async () => Buffer.from(`${this.#identity.id}`));
+    // a member that looks for its duplicate may reach itself
+    this.#links.serve(WHO, async (_, _from, { session }) =>
+      toJson(session === this.#options.session ? 0 : this.#identity.id),
+    );
     this.#links.serve(INQUIRE, async () => toJson(answerOf(this.#member, this.#links, this.#options.listed ?? 0)));
-    this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
+    this.#links.serve(GREET, async (greeting) =>
+      toJson(this.#addresses.answer(await this.#checkGreeting(fromJson(greeting)))),
+    );
     this.#links.serve(REPORT, async (_, from) => {
       // a restored member sends no Raft messages, so it would not otherwise learn of its removal
       if (this.#requireMember().isRemoved(from)) this.#links.send(from, REMOVED, []);
@@ -215,12 +239,18 @@ export class MemberHost {
     this.#links.serve(JOIN, async (request) => toJson(await this.#admit(fromJson(request))));
   }
 
+  async #checkGreeting(greeting: Greeting): Promise<Greeting> {
+    if (greeting.hasClaims === true || (await this.#olderPeers.isMemberAt(greeting.address))) return greeting;
+    throw new StorageError('NODE_DOWN', `no member of this cluster answers at ${greeting.address}`);
+  }
+
   async #checkClient(node: number, disk: string): Promise<void> {
     const { clock, logger } = this.#options;
     try {
       await refuseForeignClient(this.#serving(), node, disk);
     } catch (err) {
       const isForeign = err instanceof RobustError && err.code === 'DATA_FOREIGN';
+      if (isForeign) this.#refused.add(node, `${err.message}. ${err.hint}`);
       if (isForeign && clock.monotonic() - this.#refusalLoggedAt >= REFUSAL_LOG_INTERVAL_MS) {
         this.#refusalLoggedAt = clock.monotonic();
         logger.warn({ why: `${err.message}. ${err.hint}` }, 'a node of another cluster was refused');
@@ -405,6 +435,7 @@ export class MemberHost {
   #poll(): void {
     this.#pollTimer = this.#options.clock.timer(POLL_INTERVAL_MS, () => this.#poll());
     this.#reportHealth();
+    this.#reportRefusals();
     this.#service.expireCalls(this.#options.clock.monotonic(), this.#health);
     // keep connections open: followers exchange nothing until an election, whose first messages would be dropped
     for (const { id } of this.#others()) this.#links.prepare(id);
@@ -484,6 +515,12 @@ export class MemberHost {
       this.#options.logger.debug({ err: error, to: any }, 'the address of this member could not be announced');
     }
     this.#isAnnouncing = false;
+  }
+
+  #reportRefusals(): void {
+    const peers = this.#refused.list();
+    if (!isDeepStrictEqual(peers, this.#reportedRefusals)) this.#service.tell({ kind: 'refusals', peers });
+    this.#reportedRefusals = peers;
   }
 
   #reportHealth(): void {

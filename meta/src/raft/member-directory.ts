@@ -6,7 +6,7 @@
  *     raft/TOKEN    the secret that authenticates members and admits new ones
  *     raft/ADDRESS  this member's last advertised address
  *     raft/PEERS    the last known addresses of the others, for when the rows are unreadable
- *     raft/PROGRESS how far the other voters had come, to notice one that was restored
+ *     raft/PROGRESS how far the other members had come, to notice one that was restored
  *     raft/MARKER   distinguishes the directory from a copy of it
  *     raft/log/     the Raft log
  *     raft/rows/    the database; formerly `meta/` if the node was standalone

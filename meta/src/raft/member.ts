@@ -430,7 +430,7 @@ export class Member {
         this.#retryElection();
       }
       if (this.#backup.quarantine?.isComparing === true) this.#backup.compare(this.#backup.quarantine);
-      else this.#reports.poll(this.#config.others, REPORT_MS);
+      else this.#reports.poll(this.#config.polled, REPORT_MS);
       this.#disk.check(this.#replica.place.index, this.#committed);
       this.#duties.watchDisk();
       this.#proposals.poll(this.#leader);

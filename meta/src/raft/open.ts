@@ -77,6 +77,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       letIn: ({ maxNodes, removeReplaced } = {}) =>
         client.letIn((request) => admit(client, random, request, maxNodes, fence, removeReplaced)),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
+      refusedPeers: () => client.refusedPeers,
       status: () => client.status(),
       remove: (member) => removeMember(client, member, { clock, random }),
       transfer: (to) => client.transfer(to),

@@ -13,6 +13,8 @@ import type { Report } from './peer-reports.ts';
 export const WHO = 'meta.who';
 export const GREET = 'meta.greet';
 export const REPORT = 'meta.report';
+export const COPY = 'meta.copy';
+export const ROWS = 'meta.rows';
 /** A node that is joining answers with the id of its data directory. */
 export const DISK = 'meta.disk';
 

@@ -7,7 +7,7 @@ import type { NodeLinksOptions } from '@robustmq/proto';
 import type { Member } from './member.ts';
 import type { PeerProgress } from './peer-progress.ts';
 
-const FOREIGN_HINT =
+export const FOREIGN_HINT =
   'Stop the node that has the wrong volume, and start it with its own or with an empty data directory';
 const TWICE = 'another process already runs as node';
 
@@ -28,7 +28,7 @@ export function peerCheck(
       // a new member has no rows yet, and relies on its peer's check
       const cluster = member()?.clusterId;
       if (cluster !== undefined && claims.cluster !== undefined && claims.cluster !== cluster)
-        return `node ${node} has the data of cluster ${claims.cluster}, and node ${own.id} that of cluster ${cluster}. ${FOREIGN_HINT}`;
+        return twoClusters({ node, cluster: claims.cluster }, { node: own.id, cluster });
       const disk = member()?.diskOf(node);
       if (disk !== undefined && claims.disk !== disk)
         return `node ${node} has another data directory than the one that joined the cluster of node ${own.id}. ${FOREIGN_HINT}`;
@@ -66,4 +66,10 @@ export async function refuseForeignClient(member: Member, node: number, disk: st
   if (known === disk || (known === undefined && member.isRemoved(node))) return;
   const message = `the data directory of node ${node} does not belong to cluster ${member.clusterId ?? '(no id yet)'}`;
   throw new RobustError('DATA_FOREIGN', message, { hint: FOREIGN_HINT });
+}
+
+/** The text is the same whichever side notices, so that a warning does not alternate between two forms. */
+function twoClusters(one: { readonly node: number; readonly cluster: unknown }, other: typeof one): string {
+  if (one.node < other.node) return twoClusters(other, one);
+  return `node ${one.node} has the data of cluster ${one.cluster}, and node ${other.node} that of cluster ${other.cluster}. ${FOREIGN_HINT}`;
 }

@@ -3,7 +3,7 @@ import type { Report } from './peer-reports.ts';
 /** Both are on a member's disk before it reports them, so a crash never takes its log below them. */
 export type Progress = Pick<Report, 'term' | 'commit'>;
 
-/** How far each other voter had come when it last reported. It is told so whenever this member connects to it. */
+/** How far each other member had come when it last reported. It is told so whenever this member connects to it. */
 export class PeerProgress {
   /** By id. Replaced on each change. */
   all: Readonly<Record<string, Progress>> = {};

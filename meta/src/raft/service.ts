@@ -11,6 +11,7 @@ import {
   type SerializedError,
   StorageError,
 } from '@robustmq/core';
+import type { RefusedPeer } from '../refused-peers.ts';
 import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
 import type { Member } from './member.ts';
@@ -54,6 +55,7 @@ export type FromMember =
   | { readonly kind: 'skipped'; readonly revision: number }
   /** `detail` is empty when the member is healthy. `ended` is set if the failure is permanent. */
   | { readonly kind: 'health'; readonly detail: string; readonly ended?: ErrorJson }
+  | { readonly kind: 'refusals'; readonly peers: readonly RefusedPeer[] }
   /** A node wants to join. The main thread responds with `told`. */
   | { readonly kind: 'asked'; readonly question: number; readonly request: JoinRequest }
   | {

@@ -1,4 +1,4 @@
-import { cp } from 'node:fs/promises';
+import { cp, readFile } from 'node:fs/promises';
 import { silentLogger } from '@robustmq/core';
 import { expect, it } from 'vitest';
 import { put } from '../port-suite.ts';
@@ -67,6 +67,7 @@ it('a running node without the role meta is not served by another cluster at the
   const refusal = /node 2 does not belong to cluster other/;
   await expect.poll(() => broker.health().detail, POLL).toMatch(refusal);
   expect(logged()).toMatch(refusal);
+  await expect.poll(stranger.member.refusedPeers).toEqual([{ node: 2, why: expect.stringMatching(refusal) }]);
   await expect(open(options)).rejects.toMatchObject({ code: 'DATA_FOREIGN' });
   await stranger.close();
   await open(first);
@@ -88,3 +89,44 @@ it('a clone that advertises the address of a running member gives way, and cause
   expect(await original.commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
   expect(await original.member.status()).toMatchObject({ term });
 }, 60_000);
+
+it('clones of a sole voter and of a learner give way, although they advertise the same addresses', async () => {
+  const { first, one, begin } = await createCluster();
+  const second = await node({ begin });
+  const two = await open(second);
+  const broker = await open(await node({ begin, roles: ['broker'] }));
+  await name(broker, 'own');
+  for (const { dir, port } of [first, second]) {
+    const clone = await node({ advertised: `127.0.0.1:${port}`, restoreCheck: 'off' });
+    await cp(dir, clone.dir, { recursive: true });
+    await expect(opening(clone).opened).rejects.toMatchObject({ code: 'NODE_TWICE' });
+  }
+  await name(two, 'still own');
+  for (const meta of [one, two, broker]) expect(await nameOf(meta)).toBe('still own');
+});
+
+it("a learner's old machine gives way to the one that its directory was copied to", async () => {
+  const { first, one, begin } = await createCluster();
+  const [old, moved] = [await node({ begin }), await node({ restoreCheck: 'off' })];
+  await (await open(old)).close();
+  await cp(old.dir, moved.dir, { recursive: true });
+  const two = await open(moved);
+  const { commit } = await two.member.status();
+  const reported = async () => JSON.parse(await readFile(`${first.dir}/PROGRESS`, 'utf8'))[2].commit;
+  await expect.poll(reported, POLL).toBeGreaterThanOrEqual(commit);
+
+  await expect(opening(old).opened).rejects.toMatchObject({ code: 'NODE_TWICE' });
+  await name(two, 'own');
+  expect(await nameOf(one)).toBe('own');
+}, 60_000);
+
+it('an empty node waits while two clusters answer at meta.addrs, and joins its own once the other is stopped', async () => {
+  const [own, other] = await Promise.all([createCluster(), createCluster()]);
+  await name(own.one, 'own');
+  for (const id of ['a', 'longer', 'log']) await other.one.commit(put(id, 'cluster/id', 'other'));
+  const empty = await node({ tokenFile: own.begin.tokenFile });
+  const joining = opening({ ...empty, addrs: [own.begin.at, other.begin.at, `127.0.0.1:${empty.port}`] });
+  await expect.poll(joining.detail).toContain('are members of different clusters');
+  await other.one.close();
+  expect(await nameOf(await joining.opened)).toBe('own');
+});
