@@ -24,6 +24,7 @@ test('a recovered copy cannot call the original cluster, but a release that send
     await expect(call(await start(2, { tokenFile: recovered }), one)).rejects.toThrow(
       /incarnation.*Stop the recovered/,
     );
+    await expect.poll(() => one.refused.list()).toMatchObject([{ node: 2 }]);
   }));
 
 test.each([

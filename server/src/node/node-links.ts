@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { needsCertificate } from '@robustmq/broker-common';
 import type { Clock, ClusterNode, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { RefusedPeers } from '@robustmq/meta/internal';
 import { NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
 import { readAndWatchTls } from './cluster-tls.ts';
 
@@ -14,6 +15,7 @@ export interface ClusterLinks {
   readonly nodes: NodeLinks;
   /** For the storage layer. */
   readonly peers: Peers;
+  readonly refused: RefusedPeers;
   /** Serves this node's shards to the other nodes, and uses the storage's node list to find their addresses. */
   serve(storage: Storage): void;
   close(): Promise<void>;
@@ -43,13 +45,14 @@ export async function openLinks(
   let storage: Storage | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
   const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
+  const refused = new RefusedPeers(clock);
   const watched = tls && readAndWatchTls(tls, { clock, logger, changed: (now) => nodes.useTls(now) });
   const unwatch = watched?.unwatch;
   const nodes: NodeLinks = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => find(other)?.listeners[SETTING],
     isRunning,
-    ...(peerCheck && { peerCheck }),
+    ...(peerCheck && { peerCheck: { ...peerCheck, refused: (other, why) => refused.add(other, why) } }),
     traffic: (other) =>
       metrics.counter(
         'robust_cluster_traffic_bytes_total',
@@ -77,6 +80,7 @@ export async function openLinks(
       ...(unwatch && { certificateWarnings: unwatch.certificateWarnings }),
     },
     nodes,
+    refused,
     peers: (other) => {
       let peer = peers.get(other);
       if (peer === undefined) {

@@ -9,6 +9,7 @@ import { documented } from '../../admin/openapi.ts';
 import { CLUSTER } from '../../admin/paths.ts';
 import { SharedResult } from '../../admin/shared-result.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
+import type { Problem } from '../../node/readiness.ts';
 import { FeatureFence } from '../rollback/feature-fence.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { type ClusterSummary, clusterSummary } from './cluster-summary.ts';
@@ -74,6 +75,18 @@ export const feature: NodeFeature = (app, context, parts) => {
       where: `node ${id}`,
       detail: `it has rejoined without its data, so a volume may have failed to mount. If it is on the right volume now, run: robust-server cluster confirm ${id}`,
     })),
+  );
+  const refusals = (): Problem[] =>
+    [...(parts.member?.refusedPeers?.() ?? []), ...(parts.links?.refused.list() ?? [])].map(({ node, why }) => ({
+      code: 'PEER_REFUSED',
+      where: `node ${node}`,
+      detail: why,
+    }));
+  context.readiness.warningSources.push(refusals);
+  context.metrics.gauge(
+    'robust_cluster_refused_peers',
+    'Nodes with a foreign or cloned volume that this node has refused in the last 15 s; see PEER_REFUSED',
+    () => refusals().length,
   );
 };
 

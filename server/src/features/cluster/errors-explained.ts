@@ -30,7 +30,8 @@ export const ERRORS: Explanations = {
     todo: 'Start it with an empty data directory and without `node.id`, and let it join as a new node.',
   },
   NODE_TWICE: {
-    means: 'The data directory is a copy of the directory of another running node of the cluster.',
+    means:
+      'The data directory is a copy of the directory of another running node of the cluster, or two nodes that use etcd have the same `node.id`.',
     todo: 'Stop one of the two. To add a node, start it with an empty data directory.',
   },
   ROLES_INVALID: {
@@ -67,6 +68,11 @@ export const ERRORS: Explanations = {
     means:
       'A member has rejoined without its data. If its volume failed to mount, the next boot hides what it has stored since, so no other member is replaced automatically.',
     todo: 'If its volume is missing, stop the node, mount the volume and start it. Once it is on the right volume, run `robust-server cluster confirm NODE`. Delete `replaced-node-*` in its data directory when `cluster status` shows no missing replicas.',
+  },
+  PEER_REFUSED: {
+    means:
+      'This node and another one exchange no data, because one of them has the volume of another cluster, a clone of a running node, or a recovered copy.',
+    todo: 'Stop the node with the wrong volume, and start it with its own or an empty one. A healthy node may have the same id, so check `/readyz` on each machine. The warning ends 15 s after the last refusal.',
   },
   NODE_RESTORING: {
     means: 'A new node is taking over the replicas and the vote of a removed one. It fails `/readyz/node` meanwhile.',
