@@ -97,4 +97,8 @@ export const META_MUTANTS = [
     name: 'a clone of a running member is accepted',
     changes: [{ file: 'raft/peer-check.ts', from: 'session !== running', to: 'false' }],
   },
+  {
+    name: 'a clone of a running learner is accepted',
+    changes: [{ file: 'raft/configuration.ts', from: '[...this.others, ...learners]', to: 'this.others' }],
+  },
 ];

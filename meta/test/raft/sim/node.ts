@@ -46,7 +46,7 @@ export class Node {
   hasMetFormerCluster = false;
   wasRestored = false;
   diskId;
-  /** Like c070b21f, it sends no claims. */
+  /** Like 015ad3f6, it is not checked. */
   isOldRelease = false;
   /** Survives a crash, like the file that `MemberHost` writes. */
   readonly #progress = new PeerProgress();

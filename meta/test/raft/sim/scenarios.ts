@@ -29,6 +29,8 @@ export const SCENARIOS = [
   snapshotBesideLeader,
   swappedVolumes,
   clonedVolume,
+  clonedLearner,
+  twoMistakes,
 ];
 
 /**
@@ -92,6 +94,7 @@ async function wipedNodeFoundsAgain(world) {
   const wiped = new Node(lost.id, world);
   world.nodes.set(lost.id, wiped);
   wiped.isOldRelease = world.random.next() < 0.5;
+  wiped.address = lost.address;
   wiped.diskId = 'wiped';
   await wiped.prepare([lost.id]);
   await wiped.start();
@@ -133,6 +136,7 @@ async function foreignVolumeWithUnknownId(world) {
 
 async function startStranger(world, id, voters) {
   const stranger = new Node(id, world, 'foreign');
+  stranger.address = world.nodes.get(id)?.address ?? stranger.address;
   stranger.diskId = 'foreign';
   await stranger.prepare(
     voters.map((voter) => voter.id),
@@ -178,8 +182,7 @@ async function swappedVolumes(world) {
 }
 
 /** A clone starts at another address, and tells the others that the member has moved there. */
-async function clonedVolume(world) {
-  const [original] = world.voters();
+async function clonedVolume(world, original = world.voters()[0]) {
   const clone = new Node(original.id, world, 'clone');
   clone.address = 'clone:1';
   clone.restore(original.backUp(), { isBlockLevel: true });
@@ -189,6 +192,34 @@ async function clonedVolume(world) {
     await world.expectWrites([original], 500);
   }
   kill([clone]);
+}
+
+async function clonedLearner(world) {
+  await world.ensureSpare();
+  await world.pause(IDLE_MS);
+  const voters = world.voters();
+  await clonedVolume(
+    world,
+    [...world.nodes.values()].find((node) => !voters.includes(node)),
+  );
+}
+
+/** The second mistake follows once the first is corrected, and the members have polled each other. */
+async function twoMistakes(world) {
+  const mistakes = [
+    wipedNodeFoundsAgain,
+    restoredBesideLeader,
+    snapshotBesideLeader,
+    swappedVolumes,
+    clonedVolume,
+    foreignVolume,
+  ];
+  for (let count = 0; count < 2; count++) {
+    const mistake = mistakes[Math.floor(world.random.next() * mistakes.length)];
+    world.say(mistake.name);
+    await mistake(world);
+    await world.pause(3000);
+  }
 }
 
 async function slowLeader(world) {
