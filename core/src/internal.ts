@@ -51,6 +51,7 @@ export {
 } from './cluster/features.ts';
 export type { FormatBarrier, FormatBarrierContext } from './cluster/format-barrier.ts';
 export { MTU_PROBE } from './cluster/health/mtu-probe.ts';
+export { HISTORY_KEY, type History, haveForked, markHistory, marksIn } from './cluster/history.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
 export { isRemote, type OwnerPeek, peekAtOwner } from './cluster/owner-peek.ts';

@@ -129,7 +129,7 @@ export function validateHello(own: Identity, hello: Hello): Refusal | undefined 
   if (hello.to !== undefined && hello.to !== own.node)
     return {
       message: `node ${hello.node} looks for node ${hello.to}, and this is node ${own.node}`,
-      hint: `Set cluster.advertised of node ${hello.to} to its own address`,
+      hint: `This node may have another node's volume. Otherwise set cluster.advertised of node ${hello.to} to its own address`,
     };
   if (hello.highest < VERSIONS.lowest || hello.lowest > VERSIONS.highest)
     return {

@@ -25,7 +25,7 @@ test('the Mirror page shows the lag, the settings not taken over, a stopped mirr
   await expectText(/connected.*orders\s*old\s*following\s*0.*robustmq\.engine=fast/s);
   await atSource('topic delete orders');
   await atSource('topic create orders');
-  await expectText(/stopped.*Delete the topic here/s);
+  await expectText(/stopped.*delete the topic here/s);
   await source.kill();
   await expectText(/old\s*unreachable/);
 });

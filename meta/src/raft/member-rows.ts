@@ -6,8 +6,11 @@ import { type Meta, type RowCodec, rowCodec } from '@robustmq/core';
 import {
   DISPOSABLE_IDS_KEY,
   disposableIdsCodec,
+  HISTORY_KEY,
+  type History,
   isSpentId,
   MEMBER_PREFIX,
+  marksIn,
   NODES,
   nodeCodec,
   rowsOf,
@@ -107,6 +110,7 @@ export function nextChange(
 /** This member's view of the membership rows, which may be stale. */
 export class MemberRows {
   clusterId: string | undefined;
+  history: History = { revision: 0, marks: '' };
   #rows = new Map<number, MemberRow>();
   #disposableIds = { next: 0 };
   #locations = new Map<number, Location>();
@@ -133,6 +137,8 @@ export class MemberRows {
   }
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {
+    const { revision, entries } = await replica.list({ prefix: HISTORY_KEY, limit: 1 });
+    this.history = { revision, marks: marksIn(entries[0]) };
     const cluster = await replica.get(CLUSTER_ID_KEY);
     this.clusterId = cluster && Buffer.from(cluster.value).toString();
     const ids = await replica.get(DISPOSABLE_IDS_KEY);
@@ -144,9 +150,11 @@ export class MemberRows {
   }
 
   follow(commits: readonly PublishedCommit[]): void {
+    let { marks } = this.history;
     for (const { events } of commits)
       for (const event of events) {
         const { key } = event;
+        if (event.type === 'put' && key === HISTORY_KEY) marks = marksIn(event);
         if (event.type === 'put' && key === CLUSTER_ID_KEY) this.clusterId = Buffer.from(event.value).toString();
         if (event.type === 'put' && key === DISPOSABLE_IDS_KEY)
           this.#disposableIds = disposableIdsCodec.decode(event.value, key);
@@ -155,6 +163,7 @@ export class MemberRows {
         if (event.type === 'put') this.#rows.set(idOf(key), memberCodec.decode(event.value, key));
         else this.#rows.delete(idOf(key));
       }
+    this.history = { revision: commits.at(-1)?.events[0]?.revision ?? this.history.revision, marks };
   }
 }
 

@@ -176,6 +176,10 @@ export class Member {
     return this.#replica.revision;
   }
 
+  get history(): MemberRows['history'] {
+    return this.#rows.history;
+  }
+
   get clusterId(): string | undefined {
     return this.#rows.clusterId;
   }

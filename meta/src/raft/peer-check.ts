@@ -3,12 +3,15 @@
  * have it too. docs/decisions/098-node-identity.md has the reasons.
  */
 import { RobustError } from '@robustmq/core';
+import { haveForked } from '@robustmq/core/internal';
 import type { NodeLinksOptions } from '@robustmq/proto';
 import type { Member } from './member.ts';
 import type { PeerProgress } from './peer-progress.ts';
 
 export const FOREIGN_HINT =
   'Stop the node that has the wrong volume, and start it with its own or with an empty data directory';
+const FORKED_HINT =
+  'Start all nodes with volumes from the same side of that restore, and keep the others: each side has its own records';
 const TWICE = 'another process already runs as node';
 
 export function peerCheck(
@@ -19,6 +22,7 @@ export function peerCheck(
   return {
     claims: (peer = 0) => ({
       cluster: member()?.clusterId,
+      ...member()?.history,
       disk: own.disk,
       hasLeader: member()?.hasLeader,
       seenTerm: progress.all[peer]?.term,
@@ -32,6 +36,9 @@ export function peerCheck(
       const disk = member()?.diskOf(node);
       if (disk !== undefined && claims.disk !== disk)
         return `node ${node} has another data directory than the one that joined the cluster of node ${own.id}. ${FOREIGN_HINT}`;
+      const theirs = { revision: Number(claims.revision ?? 0), marks: String(claims.marks ?? '') };
+      if (haveForked(member()?.history ?? theirs, theirs))
+        return `nodes ${Math.min(node, own.id)} and ${Math.max(node, own.id)} have different histories: one has continued from a backup. ${FORKED_HINT}`;
       const running = member()?.sessionOf(node);
       if (running !== undefined && session !== running) return `${TWICE} ${node}. Stop the copy of its data directory`;
       return undefined;

@@ -1,6 +1,7 @@
-import { cp, readFile } from 'node:fs/promises';
-import { silentLogger } from '@robustmq/core';
-import { expect, it } from 'vitest';
+import { cp, readFile, rm } from 'node:fs/promises';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { markHistory } from '@robustmq/core/internal';
+import { expect, it, onTestFinished } from 'vitest';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';
 
@@ -130,3 +131,27 @@ it('an empty node waits while two clusters answer at meta.addrs, and joins its o
   await other.one.close();
   expect(await nameOf(await joining.opened)).toBe('own');
 });
+
+it('after all members have gone back to a backup, a volume from before that is refused', async () => {
+  const { nodes, metas } = await three();
+  await closeAll(metas);
+  const restored = nodes.map((one) => ({ ...one, dir: `${one.dir}/../restored-${one.port}`, restoreCheck: 'off' }));
+  for (const [at, { dir }] of nodes.entries()) await cp(dir, restored[at].dir, { recursive: true });
+  onTestFinished(() => Promise.all(restored.map(({ dir }) => rm(dir, { recursive: true, force: true }))));
+  const run = async (all, value, prepare) => {
+    const opened = await Promise.all(all.map((one) => open(one)));
+    await prepare?.(opened[0]);
+    await opened[0].commit(put(value, 'k', value));
+    for (const meta of opened) await meta.get('k');
+    await closeAll(opened);
+  };
+  // it gets the higher term
+  for (const value of ['old', 'older']) await run(nodes, value);
+  await run(restored, 'acknowledged', (meta) => markHistory(meta, systemRandom));
+
+  const [stale, first] = [opening(nodes[2]), opening(restored[0])];
+  await expect.poll(stale.detail, POLL).toMatch('nodes 1 and 3 have different histories');
+  const healthy = [await open(restored[1]), await first.opened];
+  for (const meta of healthy) expect(Buffer.from((await meta.get('k')).value).toString()).toBe('acknowledged');
+  await closeAll(healthy);
+}, 90_000);

@@ -12,7 +12,7 @@ import {
   RobustError,
   readManifest,
 } from '@robustmq/core';
-import { type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import { markHistory, type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -21,6 +21,7 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
   const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
   const place = await placeOf(parts);
+  if (parts.member !== undefined && parts.traits.isDisposable !== true) await markHistory(meta, random, place);
   const leases = new StoreLeases({ meta, node, place, host: hostname(), takeOverBefore, clock, random, logger });
   parts.services.add(leases);
   parts.shutdown.addStorageClient('the leases of stores', () => leases.close());
@@ -74,6 +75,7 @@ async function resume(
     }
     if (found !== undefined) stores.push({ instance, incarnation, ...found });
   }
+  await markHistory(common.meta, common.random);
   await skipSchemaIds(common, common.takeovers);
   const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
   if (topics.length > 0)

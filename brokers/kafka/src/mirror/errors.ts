@@ -2,7 +2,7 @@ import { isStorageError, messageWithHint, RobustError, type Topic } from '@robus
 import { errorMessage, type MirrorStop } from '@robustmq/core/internal';
 import type { StopCause } from './status.ts';
 
-const START_OVER = 'Delete the topic here to copy it again, or promote it by force';
+const START_OVER = 'To keep its records here, promote it by force. Otherwise delete the topic here to copy it again';
 
 /** A failure that a retry cannot fix. It stops the topic's mirror. */
 export class CannotFollow extends Error {
