@@ -1,5 +1,6 @@
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
+import { copyFileSync } from 'node:fs';
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect as connectTcp, Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -127,6 +128,26 @@ describe('a listener', () => {
       expect(await isResumed({ ...tls, clientAuthorities: pem('authority') })).toBe(false);
     },
   );
+
+  test('uses a certificate that was renewed while it was binding its port', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'robust-tls-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    const own = { certificate: join(folder, 'c.pem'), key: join(folder, 'k.pem') };
+    const install = (name) => {
+      copyFileSync(pem(name), own.certificate);
+      copyFileSync(pem(`${name}-key`), own.key);
+    };
+    install('server');
+    const opening = openEcho({ tls: own });
+    install('renewed');
+    const { port, clock } = await opening;
+    await clock.advance(10_000);
+    const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted });
+    onTestFinished(() => socket.destroy());
+    await once(socket, 'secureConnect');
+    const { serialNumber } = new X509Certificate(await readFile(pem('renewed')));
+    expect(socket.getPeerCertificate().serialNumber).toBe(serialNumber);
+  });
 
   test('reloads certificates once all files are consistent', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'robust-tls-'));

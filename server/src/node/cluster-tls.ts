@@ -4,16 +4,10 @@ import type { TlsValues } from '@robustmq/core/config';
 
 const SETTING = 'cluster.tls';
 
-/** The watch starts first, because it reports only changes made after its start. @throws TLS_INVALID */
+/** @throws TLS_INVALID */
 export function readAndWatchTls(
   tls: TlsValues,
   options: Omit<Parameters<typeof watchTlsFiles>[1], 'setting'>,
 ): { readonly context: SecureContextOptions; readonly unwatch: ReturnType<typeof watchTlsFiles> } {
-  const unwatch = watchTlsFiles(tls, { ...options, setting: SETTING });
-  try {
-    return { context: readTlsFiles(tls, SETTING), unwatch };
-  } catch (error) {
-    unwatch();
-    throw error;
-  }
+  return { context: readTlsFiles(tls, SETTING), unwatch: watchTlsFiles(tls, { ...options, setting: SETTING }) };
 }

@@ -9,9 +9,12 @@ import { expiryWarnings } from './certificate-expiry.ts';
 
 /** Slow polling is enough, because certificates are renewed weeks before they expire. */
 const POLL_INTERVAL_MS = 10_000;
+/** The version of the files at their first read, so that a watch that starts later misses no renewal. */
+const firstRead = new WeakMap<TlsValues, string>();
 
 /** @throws TLS_INVALID, which names the setting */
 export function readTlsFiles(settings: TlsValues, setting: string): SecureContextOptions {
+  if (!firstRead.has(settings)) firstRead.set(settings, versionOf(settings));
   const read = (name: keyof TlsValues): Buffer | undefined => {
     const path = settings[name];
     if (path === undefined) return undefined;
@@ -61,7 +64,7 @@ export type TlsWatch = (() => void) & Required<Pick<Listener, 'certificateWarnin
 
 /**
  * Calls `changed` with the files' contents once any of them has changed and they are valid together. Also warns before
- * a certificate expires, and about an incomplete chain.
+ * a certificate expires, and about an incomplete chain. Changes count from the first `readTlsFiles` of `settings`.
  */
 export function watchTlsFiles(
   settings: TlsValues,
@@ -73,8 +76,7 @@ export function watchTlsFiles(
   },
 ): TlsWatch {
   const { setting, clock, logger, changed } = options;
-  const files = [settings.certificate, settings.key, settings.clientAuthorities].filter((path) => path !== undefined);
-  let known = files.map(fileVersion).join();
+  let known = firstRead.get(settings) ?? versionOf(settings);
   let logged = '';
   let loggedWarnings: string[] = [];
   let warnings: string[] | undefined;
@@ -84,7 +86,7 @@ export function watchTlsFiles(
     if (warning !== undefined) logger.warn({ setting }, warning);
   };
   const poll = (): void => {
-    const now = files.map(fileVersion).join();
+    const now = versionOf(settings);
     if (now !== known) {
       try {
         changed(readTlsFiles(settings, setting));
@@ -121,6 +123,10 @@ function lacksRoot(authorities: Buffer): boolean {
   } catch {
     return false; // Node uses the certificates before a corrupt one
   }
+}
+
+function versionOf({ certificate, key, clientAuthorities }: TlsValues): string {
+  return [certificate, key, clientAuthorities].map((path) => path && fileVersion(path)).join();
 }
 
 function fileVersion(path: string): string {
