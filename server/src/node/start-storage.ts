@@ -177,23 +177,12 @@ async function openWithWalEnd(
     },
   });
   if (durableEnd === undefined) return instance;
-  const { close } = instance;
   const isNeeded = (): boolean =>
     parts.links !== undefined ||
     [...(parts.engines?.instances.values() ?? [])].some(
       (one) => one !== instance && one.capabilities.durability !== 'none',
     );
-  try {
-    const stop = await followWalEnd({ ...common, node: parts.nodeId, instance, durableEnd, isNeeded });
-    instance.close = () => {
-      stop();
-      return close();
-    };
-    return instance;
-  } catch (error) {
-    await close();
-    throw error;
-  }
+  return await followUntilClosed(instance, { ...common, node: parts.nodeId, instance, durableEnd, isNeeded });
 }
 
 /** Keeps a journal that was restored from a block-level snapshot from counting as a replica before it has caught up. */
@@ -208,28 +197,30 @@ function journalWalContext(
         check: config.node.restoreCheck ?? 'copies',
         clock: machineClock,
       });
-      const { close, distrust: onLoss } = marker;
       const instance = { name, engine: { incarnation } };
-      try {
-        const stop = await followWalEnd({
-          ...common,
-          node: nodeId,
-          instance,
-          durableEnd,
-          onLoss,
-          isNeeded: () => true,
-        });
-        marker.close = () => {
-          stop();
-          return close();
-        };
-        return marker;
-      } catch (error) {
-        await close();
-        throw error;
-      }
+      const onLoss = marker.distrust;
+      return followUntilClosed(marker, { ...common, node: nodeId, instance, durableEnd, onLoss, isNeeded: () => true });
     },
   };
+}
+
+/** Records the log's end in Meta for as long as `owner` is open. Closes it if that cannot begin. */
+async function followUntilClosed<Owner extends { close(): Promise<void> }>(
+  owner: Owner,
+  options: Parameters<typeof followWalEnd>[0],
+): Promise<Owner> {
+  const { close } = owner;
+  try {
+    const stop = await followWalEnd(options);
+    owner.close = () => {
+      stop();
+      return close();
+    };
+    return owner;
+  } catch (error) {
+    await close();
+    throw error;
+  }
 }
 
 /** Keeps a node that was restored from a backup from reusing the offsets of its unreplicated topics. */
