@@ -96,6 +96,14 @@ export class StorageCluster {
       });
     const missing = cluster.missingInstance(to, topic);
     if (missing !== undefined) throw new StorageError('ENGINE_UNKNOWN', `node ${to} has no engine instance ${missing}`);
+    if (cluster.needsConfirmation(to, topic))
+      throw new StorageError(
+        'INVALID_ARGUMENT',
+        `node ${to} is unconfirmed, and ${topic.name} is on a node-local engine`,
+        {
+          hint: `If it is on the right volume, run \`robust-server cluster confirm ${to}\``,
+        },
+      );
     if (!cluster.mayOwn(to, topic))
       throw new StorageError(
         'INVALID_ARGUMENT',

@@ -28,6 +28,7 @@ import {
   ownerCodec,
   parseShardName,
   shardName,
+  unconfirmedMembers,
 } from './rows.ts';
 
 export interface ClusterOptions {
@@ -57,19 +58,29 @@ export async function isRemoved(meta: Meta, node: number): Promise<boolean> {
 }
 
 export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
-  const nodes: RegisteredNode[] = [];
+  const rows: [string, NodeRow][] = [];
   for await (const { key, value } of rowsOf(meta, NODES))
-    nodes.push(...asRegistered(key.slice(NODES.length), nodeCodec.decode(value, key)));
-  return nodes;
+    rows.push([key.slice(NODES.length), nodeCodec.decode(value, key)]);
+  const unconfirmed = unconfirmedMembers(rows);
+  return rows.flatMap(([id, row]) => asRegistered(id, row, unconfirmed));
 }
 
 /** @returns an empty array for a node that is not expected to return */
-function asRegistered(id: string, row: NodeRow): RegisteredNode[] {
+function asRegistered(id: string, row: NodeRow, unconfirmed: readonly number[]): RegisteredNode[] {
   if (row.state === 'removed' || (row.state === 'down' && row.isDisposable === true)) return [];
   const isUp = row.state === 'up';
   const impairment = impairmentOf(row);
   const isDraining = (isUp && row.draining === true) || row.decommissioning === true;
-  return [{ id: Number(id), isUp, isDraining, ...(impairment !== undefined && { impairment }), ...traitsOf(row) }];
+  return [
+    {
+      id: Number(id),
+      isUp,
+      isDraining,
+      ...(impairment !== undefined && { impairment }),
+      ...(unconfirmed.includes(Number(id)) && { isUnconfirmed: true }),
+      ...traitsOf(row),
+    },
+  ];
 }
 
 function impairmentOf(row: NodeRow | undefined): Impairment | undefined {
@@ -111,6 +122,7 @@ export class Cluster {
   readonly #owners: FollowedRows<OwnerRow>;
   readonly #moves: FollowedRows<MoveRow>;
   #nodesVersion = 0;
+  #unconfirmed: { readonly nodesVersion: number; readonly ids: readonly number[] } | undefined;
   readonly #listeners: ((topicId?: string) => void)[] = [];
 
   private constructor(
@@ -268,7 +280,15 @@ export class Cluster {
 
   /** Like {@link registeredNodes}, but from the local view, which lags by the delay of a watch. */
   registered(): RegisteredNode[] {
-    return [...this.#nodes.entries()].flatMap(([id, row]) => asRegistered(id, row));
+    return [...this.#nodes.entries()].flatMap(([id, row]) => asRegistered(id, row, this.unconfirmed));
+  }
+
+  /** See {@link NodeRow.unconfirmedSuccessor}. */
+  get unconfirmed(): readonly number[] {
+    const { nodesVersion } = this;
+    if (this.#unconfirmed?.nodesVersion !== nodesVersion)
+      this.#unconfirmed = { nodesVersion, ids: unconfirmedMembers(this.nodes()) };
+    return this.#unconfirmed.ids;
   }
 
   /** The nodes that can currently own shards. */
@@ -319,10 +339,23 @@ export class Cluster {
     const isBetter = ({ node: other }: { readonly node: number }): boolean =>
       this.canServe(other) && this.missingInstance(other, topic) === undefined && this.mayOwn(other, topic);
     if (this.missingInstance(node, topic) !== undefined && this.upBrokers().some(isBetter)) return false;
+    if (this.needsConfirmation(node, topic)) return false;
     const local = this.isDisposable(node) ? localInstanceOf(settings, this.#engines) : undefined;
     if (local === undefined) return true;
     if (local === settings.engine) return false;
     return !this.upBrokers().some((other) => !this.isDisposable(other.node) && this.canServe(other.node));
+  }
+
+  /** Whether the topic's records would be only on a disk that the next boot may hide, although there is another. */
+  needsConfirmation(node: number, { settings }: Topic): boolean {
+    if (!this.unconfirmed.includes(node)) return false;
+    const isOnOwnDisk = instancesOf(settings).some((name) => {
+      const capabilities = this.#engines.get(name)?.capabilities;
+      return capabilities?.placement === 'node' && capabilities.durability !== 'none';
+    });
+    return (
+      isOnOwnDisk && this.registered().some((one) => hasRole(one, 'broker') && !one.isDisposable && !one.isUnconfirmed)
+    );
   }
 
   /** An instance of the topic that the node has not opened. Node-local ones do not count: their data cannot follow. */

@@ -7,7 +7,6 @@ import { machineWarnings } from './machine-warnings.ts';
 import { countSpareMembers, memberWarnings } from './member-warnings.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
-import { unconfirmedMembers } from './replacements.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
 import type { NodeRow } from './rows.ts';
 
@@ -154,7 +153,7 @@ export class ClusterMonitor {
     metrics.gauge(
       'robust_cluster_unconfirmed_members',
       'Members that have rejoined with an empty disk, and wait for `cluster confirm`',
-      () => unconfirmedMembers(cluster.nodes()).length,
+      () => cluster.unconfirmed.length,
     );
     metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
       const healthy = healthyOf(cluster.registered());

@@ -12,7 +12,7 @@ import { readDisposableIds } from './disposable-rows.ts';
 import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
-import { Replacements, unconfirmedMembers } from './replacements.ts';
+import { Replacements } from './replacements.ts';
 import { type ReplicaCensus, statusCensus } from './replica-census.ts';
 import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
 import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
@@ -147,7 +147,7 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     handOverShards: (timeoutMs) => handOverShards(options, timeoutMs),
     remove: (node, how = {}) => removeNode(options, node, how),
     removeReplaced: (node, successor) => replacements.remove(node, successor),
-    unconfirmed: () => unconfirmedMembers(cluster.nodes()),
+    unconfirmed: () => [...cluster.unconfirmed],
     confirm: (node) => replacements.confirm(node),
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
@@ -200,7 +200,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
     return impaired === undefined ? {} : { impaired };
   };
   const disks = disksByNode(options);
-  const unconfirmed = unconfirmedMembers(cluster.nodes());
+  const unconfirmed = cluster.unconfirmed;
   const nodes = [...cluster.nodes()].map(
     ([
       id,

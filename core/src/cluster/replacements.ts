@@ -6,7 +6,7 @@ import { type DepartureOptions, lossesOfRemoval } from './departure.ts';
 import { isSendingHeartbeats } from './member.ts';
 import { healthyOf, quorumsOf } from './quorums.ts';
 import { countSegments } from './replica-census.ts';
-import { CLUSTER_KEY, NODES, type NodeRow, nodeCodec } from './rows.ts';
+import { CLUSTER_KEY, NODES, type NodeRow, nodeCodec, unconfirmedMembers } from './rows.ts';
 
 /** How long a refusal is repeated without a new check, which reads the row of every segment. */
 const RECHECK_MS = 5000;
@@ -130,12 +130,4 @@ export class Replacements {
     const isRunning = await Promise.all(listed.map((node) => isSendingHeartbeats(meta, node, clock)));
     return listed.filter((_, index) => isRunning[index]);
   }
-}
-
-/** See {@link NodeRow.unconfirmedSuccessor}. */
-export function unconfirmedMembers(nodes: Iterable<[string, NodeRow]>): number[] {
-  const rows = new Map(nodes);
-  return [...rows.values()]
-    .flatMap(({ unconfirmedSuccessor }) => unconfirmedSuccessor ?? [])
-    .filter((id) => rows.get(`${id}`)?.state !== 'removed');
 }

@@ -33,6 +33,8 @@ export interface RegisteredNode extends NodeTraits {
   /** The node is about to be stopped and should get no new shards or replicas. */
   readonly isDraining: boolean;
   readonly impairment?: Impairment;
+  /** @internal The node's next boot may hide its disk (decision 099). */
+  readonly isUnconfirmed?: boolean;
 }
 
 export function hasRole({ roles }: NodeTraits, role: NodeRole): boolean {

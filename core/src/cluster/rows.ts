@@ -74,6 +74,14 @@ export interface NodeRow extends NodeTraits {
   readonly listeners?: ClusterNode['listeners'];
 }
 
+/** See {@link NodeRow.unconfirmedSuccessor}. */
+export function unconfirmedMembers(nodes: Iterable<[string, NodeRow]>): number[] {
+  const rows = new Map(nodes);
+  return [...rows.values()]
+    .flatMap(({ unconfirmedSuccessor }) => unconfirmedSuccessor ?? [])
+    .filter((id) => rows.get(`${id}`)?.state !== 'removed');
+}
+
 export const NODES = 'node/';
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {

@@ -272,6 +272,7 @@ export class Members {
         ...row,
         isJournal: hasRole(row, 'journal'),
         isDraining: state?.isDraining === true,
+        ...(state?.isUnconfirmed === true && { isUnconfirmed: true }),
         hasBadDisk: state?.impairment === 'disk',
         isCutOff: state?.isUp === false || state?.impairment === 'network',
       });

@@ -1,6 +1,6 @@
 import { type Clock, isStorageError, type SegmentId, StorageError } from '@robustmq/core';
 import type { Members } from './members.ts';
-import { acceptsCopies, chooseAcrossZones, type Member, maxReplicas } from './placement.ts';
+import { acceptsCopies, chooseAcrossZones, type Member, maxReplicas, safeFor } from './placement.ts';
 import { recruit } from './recruit.ts';
 import { type Disk, isSameDisk, type SegmentRow } from './rows.ts';
 import { type JournalSettings, type ReplicationSettings, replicationOf, writeQuorumOf } from './settings.ts';
@@ -30,13 +30,13 @@ export async function placeSegment(
 ): Promise<Pick<SegmentRow, 'replicas' | 'quorum' | 'wanted'>> {
   const { members } = options;
   const { replicas: wanted, quorum } = await replicationFor(options, config);
-  const { self, known: candidates } = members;
+  const candidates = safeFor(wanted, members.known);
   const attempted: Disk[] = [];
   const attempt = (disk: Disk): Promise<unknown> => {
     attempted.push(disk);
     return make(disk);
   };
-  const have = wantsLocalCopy(members, id, wanted) ? [self] : [];
+  const have = wantsLocalCopy(members, id, wanted) ? [members.self] : [];
   const localCreation = Promise.all(have.map(attempt));
   localCreation.catch(() => {}); // awaited below
   try {
@@ -65,7 +65,7 @@ export async function dropCopies(members: Members, copy: string, disks: readonly
 
 /** A nearly full node keeps a copy of its own segment only if it would be chosen for another node's. */
 function wantsLocalCopy(members: Members, id: SegmentId, wanted: number): boolean {
-  const eligible = members.known.filter(acceptsCopies);
+  const eligible = safeFor(wanted, members.known).filter(acceptsCopies);
   const self = eligible.find((member) => isSameDisk(member, members.self));
   if (self?.isNearlyFull !== true) return self !== undefined;
   const rank = ({ node }: Member): number => Number(members.isAvoided(node));

@@ -24,6 +24,8 @@ export interface Member extends Disk {
   readonly isCutOff?: boolean;
   /** See `DiskRow.isUnverified`. */
   readonly isUnverified?: boolean;
+  /** It has replaced a member automatically, and its next boot may hide its disk. */
+  readonly isUnconfirmed?: boolean;
   /** As of its last ping. Absent for nodes of earlier releases. */
   readonly space?: Space;
   /** Set only while all responding nodes report their space, since nodes of earlier releases would disagree. */
@@ -56,8 +58,10 @@ export function ensembleOf(
   members: readonly Member[],
 ): Member[] {
   const holds = (member: Member): boolean => isAmong(member, replicas);
-  const candidates = members.filter((member) => holds(member) || (acceptsCopies(member) && member.presence === 'up'));
-  const rank = (member: Member): number => (member.presence === 'away' ? 2 : acceptsCopies(member) ? 0 : 1);
+  const safe = safeFor(wanted, members);
+  const accepts = (member: Member): boolean => acceptsCopies(member) && safe.includes(member);
+  const candidates = members.filter((member) => holds(member) || (accepts(member) && member.presence === 'up'));
+  const rank = (member: Member): number => (member.presence === 'away' ? 2 : accepts(member) ? 0 : 1);
   return chooseAcrossZones(candidates, { id, count: wanted, rank, isPreferred: holds });
 }
 
@@ -77,7 +81,9 @@ export function misplacedMembers(
  */
 export function canReplace(replicas: readonly Disk[], source: Disk, target: Disk, members: readonly Member[]): boolean {
   if (!isAmong(source, replicas) || isAmong(target, replicas)) return false;
-  const usable = members.filter((member) => member.presence === 'up' && acceptsCopies(member) && !member.isUnverified);
+  const usable = safeFor(replicas.length, members).filter(
+    (member) => member.presence === 'up' && acceptsCopies(member) && !member.isUnverified,
+  );
   const before = usable.filter((member) => isAmong(member, replicas));
   const after = usable.filter((one) => isSameDisk(one, target) || (before.includes(one) && !isSameDisk(one, source)));
   return before.length === replicas.length && countMachines(after) === before.length && keepsSpread(before, after);
@@ -129,6 +135,13 @@ export function maxReplicas(members: readonly Member[]): number {
 
 export function acceptsCopies({ isJournal, isDraining }: Member): boolean {
   return isJournal && !isDraining;
+}
+
+/** The members that may store a segment with `wanted` replicas. An unconfirmed one must not have the only replica. */
+export function safeFor(wanted: number, members: readonly Member[]): readonly Member[] {
+  if (wanted > 1) return members;
+  const confirmed = members.filter(({ isUnconfirmed }) => isUnconfirmed !== true);
+  return confirmed.some(({ isJournal }) => isJournal) ? confirmed : members;
 }
 
 export function isAmong(disk: Disk, disks: readonly Disk[]): boolean {

@@ -1,6 +1,6 @@
 import { nodeFileSystem } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { canReplace, chooseAcrossZones } from '../src/placement.ts';
+import { canReplace, chooseAcrossZones, ensembleOf } from '../src/placement.ts';
 import { createSegment, Nodes, nodesOf } from './nodes.ts';
 
 const GIB = 1024 ** 3;
@@ -24,6 +24,18 @@ test('a nearly full node gets no new replica, even of its own segment, unless it
   for (const owner of [1, 2, 3]) {
     await createSegment(all.engines.get(owner), `s${owner}`, { config: { replicas: 2 } });
     expect(nodesOf(await all.row(`s${owner}`))).toEqual([2, 3]);
+  }
+});
+
+test('the only replica of a segment is neither moved to an unconfirmed member nor left on it', () => {
+  const [first, second, unconfirmed] = [member(1), member(2), member(3, { isUnconfirmed: true })];
+  const members = [first, second, unconfirmed];
+  expect(canReplace([first], first, unconfirmed, members)).toBe(false);
+  expect(canReplace([first, second], first, unconfirmed, members)).toBe(true);
+  const draining = { ...first, isDraining: true };
+  for (const id of 'abcdefgh') {
+    expect(ensembleOf(id, { replicas: [first], wanted: 1 }, [draining, unconfirmed])).toEqual([draining]);
+    expect(ensembleOf(id, { replicas: [first, unconfirmed], wanted: 1 }, members)).toEqual([first]);
   }
 });
 

@@ -106,6 +106,10 @@ export const REJOINS = {
     if (await world.isRemovedWithin(20_000, 2)) throw new Error('an unconfirmed member can acknowledge alone');
     await cluster.start(2);
   },
+  'a local topic is created while a member runs without its volume': (world) =>
+    world.addWhileUnconfirmed({ shards: 3, engine: 'disk' }),
+  'a topic with one replica is created while a member runs without its volume': (world) =>
+    world.addWhileUnconfirmed({ shards: 3, engineSettings: { replicas: 1 } }),
 };
 
 /** Members return with empty disks. Each is replaced if no record is lost, and is ready once it has its replicas. */
@@ -152,6 +156,29 @@ export class RejoinWorld {
     const { traits } = cluster.machines.get(node);
     cluster.machines.delete(node);
     return await cluster.join(traits);
+  }
+
+  /** Adds a topic with unreplicated records, and then hides the disk of the unconfirmed member. */
+  async addWhileUnconfirmed(overrides) {
+    const cluster = this.#cluster;
+    await this.begin(3);
+    cluster.kill(1);
+    const hidden = await this.rejoin(1);
+    await this.untilReady(hidden);
+    await this.load.add('only', overrides);
+    await cluster.pause(3000);
+    cluster.kill(hidden);
+    const node = await this.rejoin(hidden);
+    await this.untilReady(node);
+
+    await cluster.ask(node, (storage) => storage.cluster.confirm(node));
+    await cluster.pause(6000);
+    await this.load.add('later', overrides);
+    await cluster.pause(1000);
+    const { onlyCopies } = await cluster.status();
+    const onlyReplicas = (await this.segments()).flatMap(({ replicas, wanted }) => (wanted === 1 ? replicas : []));
+    if (![...onlyCopies, ...onlyReplicas].some((one) => one.node === node))
+      cluster.violation('a confirmed member gets no unreplicated records');
   }
 
   async expectRefusal(node) {
@@ -210,6 +237,7 @@ export const REJOIN_MUTANTS = [
   mutant('several members may be unconfirmed', 'replacements.ts', 'other !== undefined', 'false'),
   mutant('replacements run concurrently', 'replacements.ts', '{ key: lock.key, revision: lock.revision },', ''),
   mutant('an unconfirmed member may be a quorum', 'replacements.ts', 'needed === 1', 'false'),
+  mutant('an unconfirmed member gets local shards', 'cluster.ts', 'this.needsConfirmation(node, topic)', 'false'),
   mutant('a replacement is ready at once', 'restoration.ts', 'return this.#isWaiting &&', 'return false &&'),
   mutant('a restart ends the restoration', 'member.ts', 'restoring === true && { restoring }', 'false'),
   mutant(
