@@ -36,10 +36,11 @@ export async function openRaftMeta(options: RaftMetaOptions): Promise<LevelMeta 
   try {
     return await openMember(options);
   } catch (error) {
-    if (!(error instanceof RobustError && error.code === 'MEMBER_REMOVED')) throw error;
+    // node.id may be that of the member that has replaced this one
+    if (!(error instanceof RobustError && ['MEMBER_REMOVED', 'NODE_ID_CHANGED'].includes(error.code))) throw error;
     const { setAsideIfReplaced } = await import('./raft/returned-volume.ts');
     if (!(await setAsideIfReplaced(options))) throw error;
-    return await openMember(options);
+    return await openMember({ ...options, nodeId: undefined });
   }
 }
 

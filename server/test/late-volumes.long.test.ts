@@ -1,9 +1,8 @@
-import { mkdir, readdir, rename, symlink, writeFile } from 'node:fs/promises';
+import { readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freePorts } from '../../test/support/free-port.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
-import { setAside } from '../src/node/set-aside.ts';
 import { command, inFolder } from './node-fixture.ts';
 
 test('two members boot without their volumes, and the cluster serves all records once the volumes are back', () =>
@@ -12,21 +11,28 @@ test('two members boot without their volumes, and the cluster serves all records
     const token = join(folder, 'token');
     await writeFile(token, 'a secret of three nodes');
     const servers: ServerProcess[] = [];
-    const dataOf = (index: number): string => join(folder, `${index}`);
-    const start = (index: number): ServerProcess => {
+    const volumeOf = (index: number): string => join(folder, `${index}`);
+    const dataOf = (index: number): string => join(volumeOf(index), 'data');
+    const journalOf = (index: number): string => join(volumeOf(index), 'journal');
+    const start = (index: number, ...sets: string[]): ServerProcess => {
       servers[index] = new ServerProcess({
         data: dataOf(index),
         ports: { admin: adminPorts[index] },
         flags: ['--token-file', token],
-        sets: [`meta.addrs=${metaPorts.map((port) => `127.0.0.1:${port}`)}`, `meta.port=${metaPorts[index]}`],
+        sets: [
+          `meta.addrs=${metaPorts.map((port) => `127.0.0.1:${port}`)}`,
+          `meta.port=${metaPorts[index]}`,
+          `engines.journal={use: journal, dir: ${JSON.stringify(journalOf(index))}}`,
+          ...sets,
+        ],
       });
       return servers[index];
     };
-    const reboot = async (index: number, volume: 'mounted' | 'missing'): Promise<ServerProcess> => {
+    const reboot = async (index: number, volume: 'mounted' | 'missing', ...sets: string[]): Promise<ServerProcess> => {
       await servers[index].stop();
-      await rename(dataOf(index), `${dataOf(index)}.${volume === 'mounted' ? 'hidden' : 'volume'}`);
-      if (volume === 'mounted') await rename(`${dataOf(index)}.volume`, dataOf(index));
-      return start(index);
+      await rename(volumeOf(index), `${volumeOf(index)}.${volume === 'mounted' ? 'hidden' : 'volume'}`);
+      if (volume === 'mounted') await rename(`${volumeOf(index)}.volume`, volumeOf(index));
+      return start(index, ...sets);
     };
     const url = (index: number): string => `http://127.0.0.1:${adminPorts[index]}`;
     const get = async (index: number, path: string): Promise<string> => (await fetch(url(index) + path)).text();
@@ -57,14 +63,17 @@ test('two members boot without their volumes, and the cluster serves all records
       await expect.poll(() => get(2, '/readyz')).toContain('cluster confirm 4');
       await publish('without two volumes');
 
-      const returned = await reboot(1, 'mounted');
+      const returned = await reboot(1, 'mounted', `node.id=${nodeId}`);
       await expect.poll(() => get(1, '/readyz')).toContain('rejoins once the cluster has a leader');
-      expect(await readdir(dataOf(1))).toContain('CLUSTER');
-      await Promise.all([returned.ready(), (await reboot(2, 'mounted')).ready()]);
+      expect(await readdir(dataOf(1))).toContain('raft');
+      const third = (await reboot(2, 'mounted')).ready();
+      await expect.poll(() => returned.log).toContain('its data is kept, and it rejoins');
+      await returned.kill();
+      await Promise.all([start(1, `node.id=${nodeId}`).ready(), third]);
       await untilRestored(1);
       await publish('with all volumes again');
       expect((await run('sub', 'orders', '--from', 'start', '--no-follow')).out).toBe(acknowledged);
-      expect(await readdir(join(dataOf(1), `replaced-node-${nodeId}`, 'engines'))).toContain('journal');
+      expect(await readdir(join(journalOf(1), `replaced-node-${nodeId}`))).toContain('wal');
 
       expect((await run('cluster', 'confirm', '4')).error).toContain('node 4 needs no confirmation');
       expect((await run('cluster', 'confirm', '5')).code).toBe(0);
@@ -72,16 +81,4 @@ test('two members boot without their volumes, and the cluster serves all records
     } finally {
       await Promise.all(servers.map((server) => server.kill()));
     }
-  }));
-
-test('a replaced member whose journal is elsewhere keeps its data in place, and says what to move', () =>
-  inFolder(async (folder) => {
-    const [data, dir] = [join(folder, 'data'), join(folder, 'journal')];
-    for (const path of [join(data, 'raft'), join(data, 'engines/a'), join(dir, 'wal')])
-      await mkdir(path, { recursive: true });
-    await expect(setAside({ data, engines: [{ config: { dir } }] }, 2)).rejects.toThrow(dir);
-    await symlink(dir, join(data, 'engines/journal'));
-    await expect(setAside({ data, engines: [] }, 2)).rejects.toThrow('engines/journal is a link');
-    expect(await readdir(join(data, 'engines'))).toEqual(['a', 'journal']);
-    expect(await readdir(data)).toContain('raft');
   }));

@@ -58,6 +58,10 @@ export function seedsOf({ begin, addrs = [], seeds = [] }: RaftMetaOptions): str
   return [...new Set([...(begin?.kind === 'join' ? [begin.at] : []), ...addrs, ...seeds])];
 }
 
+export function advertisedAddress({ advertised, host, port }: RaftMetaOptions): string {
+  return advertised ?? (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+}
+
 /** @throws JOIN_REFUSED */
 export function parseAddress(text: string): Address {
   const address = addressOf(text);

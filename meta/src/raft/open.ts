@@ -3,7 +3,7 @@ import { MessageChannel, Worker } from 'node:worker_threads';
 import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
-import { joinWith, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from './begin.ts';
+import { advertisedAddress, joinWith, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from './begin.ts';
 import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { finishForming } from './forming.ts';
@@ -22,7 +22,7 @@ const BLOCKED_DETAIL =
 /** Implements `openRaftMeta`. */
 export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   const { dir, alone, host, port, tls, roles, clock = systemClock, random = systemRandom, logger } = options;
-  const { advertised: address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}` } = options;
+  const address = advertisedAddress(options);
   const directory = new MemberDirectory(dir, alone);
   if (await directory.isMember()) await refuseOtherCluster(directory, options);
   else await begin(directory, address, options);

@@ -54,8 +54,8 @@ export interface RaftMetaOptions {
    */
   readonly renewable?: (useTls: MetaMember['useTls']) => void;
   /**
-   * Called if this directory's member `id` was replaced while its volume was missing. It must move `dir` and the node's
-   * records out of the way, and the node then joins with a new id. Without it, opening fails with MEMBER_REMOVED.
+   * Called if this directory's member `id` was replaced while its volume was missing. It must move `dir` away, and
+   * the node then joins with a new id, regardless of `nodeId`. Without it, opening fails with MEMBER_REMOVED.
    */
   readonly setAside?: (id: number) => Promise<void>;
   /** Ends the wait for the other members. */

@@ -1,9 +1,9 @@
 /** Lets a member rejoin whose volume is back after an empty directory has replaced it. See decision 099. */
 import { MessageChannel } from 'node:worker_threads';
-import { silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { RobustError, silentLogger, sleep, systemClock, systemRandom } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
 import { Channel } from '../grpc/channel.ts';
-import { seedsOf, usesAddrs } from './begin.ts';
+import { advertisedAddress, seedsOf, usesAddrs } from './begin.ts';
 import { decideReturn } from './founding.ts';
 import { inquire } from './inquiry.ts';
 import { MemberDirectory, nameOfCluster } from './member-directory.ts';
@@ -13,20 +13,25 @@ const ROUND_MS = 300;
 const WAITING =
   'this node was replaced while its volume was missing, and rejoins once the cluster has a leader. Start the other members with their volumes. If one is lost, start this node without its volume again';
 
-/** For a member that was refused as removed. @returns whether its directory is now empty, and may join */
+/** For a member that was refused for its id. @returns whether its directory is now empty, and may join */
 export async function setAsideIfReplaced(options: RaftMetaOptions): Promise<boolean> {
-  const { dir, alone, setAside, nodeId, begin, tokenFile } = options;
+  const { dir, alone, setAside, begin, tokenFile } = options;
   const directory = new MemberDirectory(dir, alone);
-  const canJoin = nodeId === undefined && (begin?.kind === 'join' || (usesAddrs(options) && tokenFile !== undefined));
-  if (setAside === undefined || !canJoin || !(await directory.isMember())) return false;
-  if (!(await mayRejoin(directory, options))) return false;
-  await setAside((await directory.identity()).id);
+  if (setAside === undefined || !(await directory.isMember()) || !(await mayRejoin(directory, options))) return false;
+  const { id } = await directory.identity();
+  if (begin?.kind !== 'join' && !(usesAddrs(options) && tokenFile !== undefined)) {
+    const peer = Object.values(await directory.lastPeers()).find((address) => address !== advertisedAddress(options));
+    throw new RobustError('MEMBER_REMOVED', `node ${id} was replaced while its volume was missing`, {
+      hint: `Start it with \`robust-server cluster join ${peer ?? 'HOST:PORT'} --token-file ${begin?.tokenFile ?? tokenFile ?? 'FILE'}\` and its usual configuration. It sets its data aside and rejoins`,
+    });
+  }
+  await setAside(id);
   return true;
 }
 
 async function mayRejoin(directory: MemberDirectory, options: RaftMetaOptions): Promise<boolean> {
   const { tls, signal, logger, clock = systemClock, random = systemRandom } = options;
-  const self = { disk: (await directory.identity()).disk, address: (await directory.lastAddress()) ?? '' };
+  const self = { disk: (await directory.identity()).disk, address: advertisedAddress(options) };
   const addresses = [...new Set([...seedsOf(options), ...Object.values(await directory.lastPeers())])];
   const token = await directory.token();
   const links = new NodeLinks({

@@ -16,6 +16,7 @@ export const DATA_FORMAT = 1;
  *     CLOCK               when it was last in use
  *     CLUSTER             the id of the cluster whose data it holds
  *     DISPOSABLE          only on a disposable broker, which empties the directory at every start
+ *     IGNORED-ID          the `node.id` that was set when the directory had to rejoin with a new id
  *     LOCK.level/         held while a node runs
  *     MARKER              in a cluster: distinguishes the directory from a copy of it
  *     meta/               the Meta Service's database
@@ -169,7 +170,7 @@ export async function hasFiles(dir: string): Promise<boolean> {
 }
 
 /** Writes the file atomically, even if the power fails. */
-async function writeAtomically(path: string, file: string, text: string): Promise<void> {
+export async function writeAtomically(path: string, file: string, text: string): Promise<void> {
   const tempFile = `${file}.new`;
   await using handle = await openFile(tempFile, 'w', 0o600);
   await handle.writeFile(text);

@@ -6,6 +6,7 @@ import { refuseFormerCluster } from '@robustmq/meta/internal';
 import { hasFiles, leftoverClusterDataError } from './data-directory.ts';
 import { isJournal } from './journal.ts';
 import type { MetaDependencies } from './open-meta.ts';
+import { pendingSetAsides } from './set-aside.ts';
 
 /**
  * A node without metadata may be a member that has lost its disk. If it created a cluster or ran alone, it would
@@ -18,6 +19,8 @@ export async function refuseSecondCluster(config: Config, world: MetaDependencie
   const { data, begin, clock, random, signal } = world;
   if (meta.use === 'etcd' || begin?.kind === 'join') return;
   if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
+  // a returned volume keeps its records until it has rejoined
+  if (begin === undefined && (meta.addrs ?? []).length > 0 && (await pendingSetAsides(config.data)).length > 0) return;
   const journalDir = config.engines.find((engine) => isJournal(engine.clash?.builtIn ?? engine))?.config.dir;
   const leftover = await leftoverClusterDataError(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;

@@ -15,6 +15,7 @@ import { once } from './once.ts';
 import { reload } from './reload.ts';
 import { watchForRestart } from './restart-watch.ts';
 import type { RunningNode } from './running-node.ts';
+import { setRecordsAside } from './set-aside.ts';
 import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
 import { type StartedMeta, startMeta, startSchemas, startUsers } from './start-meta.ts';
@@ -88,6 +89,10 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const journal = parts.member === undefined ? undefined : await journalOf(config);
   const withClusterDefaults = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
   const effectiveConfig = withClusterDefaults(config);
+  const folders = await steps.run('the data of a replaced member', () =>
+    setRecordsAside(config, rows.current.instances),
+  );
+  if (folders.length > 0) logger.warn({ folders }, "delete this node's former data once no replicas are missing");
   const engines = await startEngines(parts, context, {
     inForce: effectiveConfig,
     data: local.data,

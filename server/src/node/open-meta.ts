@@ -11,6 +11,7 @@ import {
 } from '@robustmq/meta';
 import { readAndWatchTls } from './cluster-tls.ts';
 import type { DataDirectory } from './data-directory.ts';
+import { configuredNodeId } from './set-aside.ts';
 
 export interface MetaDependencies {
   readonly data: Pick<DataDirectory, 'metaDir' | 'raftDir'>;
@@ -33,7 +34,7 @@ export interface MetaDependencies {
  * @throws as `openLevelMeta`, `openRaftMeta`, `openEtcdMeta`
  */
 export async function openMeta(config: Config, world: MetaDependencies): Promise<LevelMeta> {
-  const { meta, node, cluster, draft, roles = NODE_ROLES } = config;
+  const { meta, node, cluster, roles = NODE_ROLES } = config;
   const { data, begin, ...rest } = world;
   if (meta.use === 'etcd') {
     if (begin === undefined) return openEtcdMeta({ ...meta, ...rest });
@@ -48,7 +49,6 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
       hint: 'Omit roles, or make the node part of a cluster: set meta.addrs, or use robust-server cluster init or cluster join HOST:PORT',
     });
   }
-  const isNodeIdExplicit = draft.exactOrigin(['node', 'id']).kind !== 'default';
   const { tls } = cluster;
   let renewed: SecureContextOptions | undefined;
   let useTls: ((now: SecureContextOptions) => void) | undefined;
@@ -75,7 +75,7 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     renewable,
     dir: data.raftDir,
     alone: data.metaDir,
-    nodeId: isNodeIdExplicit ? node.id : undefined,
+    nodeId: configuredNodeId(config),
     isDisposable: node.disposable === true,
     restoreCheck: node.restoreCheck,
     replaceAfterMs: meta.replaceAfterMs,

@@ -12,7 +12,7 @@ const STICKY = 0o1000;
 const MAX_CONCURRENT_FILES = 64;
 
 /** What `local-file` and `journal` keep in their directory. */
-const ENGINE_FILES = /^(LOCK\.level|wal|segments|(INSTANCE|MARKER|PROBE|checkpoint)(\.new|\.tmp)?)$/;
+export const ENGINE_FILES: RegExp = /^(LOCK\.level|wal|segments|(INSTANCE|MARKER|PROBE|checkpoint)(\.new|\.tmp)?)$/;
 
 /**
  * Makes `dir` and its contents private. A subdirectory is changed after its contents and skipped once it is private, so

@@ -14,7 +14,7 @@ import { refuseSecondCluster } from './empty-disk.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openMeta } from './open-meta.ts';
-import { setAside } from './set-aside.ts';
+import { setMemberAside } from './set-aside.ts';
 import type { LocalParts } from './start-local.ts';
 
 export interface StartedMeta {
@@ -40,11 +40,8 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
       signal: expedite.signal,
       begin: world.begin,
       setAside: async (id) => {
-        const path = await setAside(config, id);
-        logger.warn(
-          { path },
-          `node ${id} was replaced while this volume was missing: its data is kept, and it rejoins`,
-        );
+        await setMemberAside(config, id);
+        logger.warn({}, `node ${id} was replaced while this volume was missing: its data is kept, and it rejoins`);
       },
       opening: (waiting) => {
         readiness.meta = waiting;
@@ -54,6 +51,8 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   const { member } = opened;
   parts.member = member;
   parts.nodeId = member?.nodeId ?? parts.nodeId;
+  if (parts.nodeId !== config.node.id && config.draft.exactOrigin(['node', 'id']).kind !== 'default')
+    logger.warn({}, `node.id is ignored, because this node has rejoined as node ${parts.nodeId}: update or unset it`);
   readiness.meta = opened;
   const closeMeta = once(() => opened.close());
   shutdown.add('meta', closeMeta);

@@ -118,8 +118,12 @@ it.each(['addrs', 'join'])('with %s, only a node that listens at the address of 
   const aside = (options) => ({ ...options, setAside: (id) => rename(options.dir, `${options.dir}.${id}`) });
   const expectRefusal = (options) =>
     expect(start(aside(options)).opened).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
-  await expectRefusal({ ...unmounted, nodeId: third.member.nodeId });
-  const returned = await start(aside(unmounted)).opened;
+  await expect(start(aside({ ...unmounted, begin: undefined, addrs: [] })).opened).rejects.toMatchObject({
+    hint: expect.stringContaining('robust-server cluster join 127.0.0.1:'),
+  });
+  const elsewhere = start(aside({ ...unmounted, nodeId: 4, port: await freePort() }));
+  await expect(elsewhere.opened).rejects.toMatchObject({ code: 'NODE_ID_CHANGED' });
+  const returned = await start(aside({ ...unmounted, nodeId: how === 'addrs' ? third.member.nodeId : 4 })).opened;
   await expect.poll(() => votersOf(first)).toEqual([1, second.member.nodeId, 5]);
   await returned.close();
 
