@@ -1,5 +1,6 @@
 import type { SecureContextOptions, Server as TlsServer } from 'node:tls';
-import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
+import { needsCertificate } from '@robustmq/broker-common';
+import { loadTlsFiles, type TlsWatch } from '@robustmq/broker-common/internal';
 import type { Listener } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { InternalStorage } from '@robustmq/core/internal';
@@ -36,7 +37,7 @@ export class AdminServer {
   readonly #app: FastifyInstance;
   readonly #tls: TlsValues | undefined;
   readonly #closing = new AbortController();
-  readonly #unwatch: ReturnType<typeof watchTlsFiles> | undefined;
+  readonly #unwatch: TlsWatch | undefined;
   #storage: InternalStorage | undefined;
 
   constructor(parts: AdminParts, addFeatures: (app: FastifyInstance, context: AdminContext) => void) {
@@ -49,12 +50,12 @@ export class AdminServer {
       },
       topicExtensions: [],
     };
-    const setting = 'admin.tls';
     const { tls, clock, logger, routes } = parts;
     this.#tls = tls;
+    const files = tls && loadTlsFiles(tls, 'admin.tls');
     this.#app = Fastify({
       ...(tls && {
-        https: { ...readTlsFiles(tls, setting), ...needsCertificate(tls), handshakeTimeout: HANDSHAKE_TIMEOUT_MS },
+        https: { ...files?.context, ...needsCertificate(tls), handshakeTimeout: HANDSHAKE_TIMEOUT_MS },
       }),
       bodyLimit: ADMIN_BODY_LIMIT,
       forceCloseConnections: true,
@@ -67,10 +68,10 @@ export class AdminServer {
       routerOptions: { maxParamLength: 512 },
       frameworkErrors: (error, request, reply) => sendError(error, request, reply, parts.logger),
     });
-    if (tls) {
+    if (files) {
       const changed = (now: SecureContextOptions): void =>
         (this.#app.server as unknown as TlsServer).setSecureContext(now);
-      this.#unwatch = watchTlsFiles(tls, { setting, clock, logger, changed });
+      this.#unwatch = files.watch({ clock, logger, changed });
     }
     this.#app.setErrorHandler((error, request, reply) =>
       sendError(explainError(error, request, parts.readiness), request, reply, parts.logger),

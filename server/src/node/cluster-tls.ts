@@ -1,13 +1,12 @@
 import type { SecureContextOptions } from 'node:tls';
-import { readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
+import { loadTlsFiles, type TlsFiles, type TlsWatch } from '@robustmq/broker-common/internal';
 import type { TlsValues } from '@robustmq/core/config';
-
-const SETTING = 'cluster.tls';
 
 /** @throws TLS_INVALID */
 export function readAndWatchTls(
   tls: TlsValues,
-  options: Omit<Parameters<typeof watchTlsFiles>[1], 'setting'>,
-): { readonly context: SecureContextOptions; readonly unwatch: ReturnType<typeof watchTlsFiles> } {
-  return { context: readTlsFiles(tls, SETTING), unwatch: watchTlsFiles(tls, { ...options, setting: SETTING }) };
+  options: Parameters<TlsFiles['watch']>[0],
+): { readonly context: SecureContextOptions; readonly unwatch: TlsWatch } {
+  const { context, watch } = loadTlsFiles(tls, 'cluster.tls');
+  return { context, unwatch: watch(options) };
 }

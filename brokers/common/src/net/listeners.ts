@@ -11,7 +11,7 @@ import { readProxyHeader } from './proxy-header.ts';
 import { loadQuicLibrary } from './quic/library.ts';
 import { checkQuicSettings } from './quic/settings.ts';
 import { TcpListener } from './tcp-listener.ts';
-import { needsCertificate, readTlsFiles, watchTlsFiles } from './tls-files.ts';
+import { loadTlsFiles, needsCertificate, readTlsFiles } from './tls-files.ts';
 import { certifiedName, TlsHandshake } from './tls-handshake.ts';
 
 // a shared instance, because thousands of connections may end at once
@@ -87,10 +87,11 @@ async function openTcp(settings: ListenerSettings, options: ListenersOptions, li
   const { setting, clock, logger } = options;
   const { host, port } = settings;
   const protocol = `${options.protocol}${settings.webSocket ? '-ws' : ''}${settings.tls ? '-tls' : ''}`;
+  const files = settings.tls && loadTlsFiles(settings.tls, `${setting}.tls`);
   const tls =
     settings.tls &&
     new TlsHandshake({
-      ...readTlsFiles(settings.tls, `${setting}.tls`),
+      ...files?.context,
       ...needsCertificate(settings.tls),
       ...(options.alpn !== undefined && { ALPNProtocols: [options.alpn] }),
     });
@@ -160,9 +161,7 @@ async function openTcp(settings: ListenerSettings, options: ListenersOptions, li
       else socket.destroy();
     },
   });
-  const unwatch =
-    settings.tls &&
-    watchTlsFiles(settings.tls, { setting: `${setting}.tls`, clock, logger, changed: (now) => tls?.use(now) });
+  const unwatch = files?.watch({ clock, logger, changed: (now) => tls?.use(now) });
   return {
     protocol,
     host,

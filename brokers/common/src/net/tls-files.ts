@@ -9,12 +9,9 @@ import { expiryWarnings } from './certificate-expiry.ts';
 
 /** Slow polling is enough, because certificates are renewed weeks before they expire. */
 const POLL_INTERVAL_MS = 10_000;
-/** The version of the files at their first read, so that a watch that starts later misses no renewal. */
-const firstRead = new WeakMap<TlsValues, string>();
 
 /** @throws TLS_INVALID, which names the setting */
 export function readTlsFiles(settings: TlsValues, setting: string): SecureContextOptions {
-  if (!firstRead.has(settings)) firstRead.set(settings, versionOf(settings));
   const read = (name: keyof TlsValues): Buffer | undefined => {
     const path = settings[name];
     if (path === undefined) return undefined;
@@ -64,7 +61,7 @@ export type TlsWatch = (() => void) & Required<Pick<Listener, 'certificateWarnin
 
 /**
  * Calls `changed` with the files' contents once any of them has changed and they are valid together. Also warns before
- * a certificate expires, and about an incomplete chain. Changes count from the first `readTlsFiles` of `settings`.
+ * a certificate expires, and about an incomplete chain.
  */
 export function watchTlsFiles(
   settings: TlsValues,
@@ -75,8 +72,29 @@ export function watchTlsFiles(
     readonly changed: (context: SecureContextOptions) => void;
   },
 ): TlsWatch {
+  return watchSince(versionOf(settings), settings, options);
+}
+
+type WatchOptions = Parameters<typeof watchTlsFiles>[1];
+
+export interface TlsFiles {
+  readonly context: SecureContextOptions;
+  /** Like {@link watchTlsFiles}, but also reports a change between the read of `context` and this call. */
+  watch(options: Omit<WatchOptions, 'setting'>): TlsWatch;
+}
+
+/** For a listener, which needs its certificates before it can watch them. @throws TLS_INVALID */
+export function loadTlsFiles(settings: TlsValues, setting: string): TlsFiles {
+  const version = versionOf(settings);
+  return {
+    context: readTlsFiles(settings, setting),
+    watch: (options) => watchSince(version, settings, { ...options, setting }),
+  };
+}
+
+function watchSince(version: string, settings: TlsValues, options: WatchOptions): TlsWatch {
   const { setting, clock, logger, changed } = options;
-  let known = firstRead.get(settings) ?? versionOf(settings);
+  let known = version;
   let logged = '';
   let loggedWarnings: string[] = [];
   let warnings: string[] | undefined;

@@ -9,7 +9,7 @@ import { ConnectionLimiter } from '../connection-limiter.ts';
 import { DeadlineSweep } from '../deadline-sweep.ts';
 import type { ListenerSettings } from '../listener-settings.ts';
 import type { ListenersOptions, OpenListener } from '../listener-types.ts';
-import { readTlsFiles, type TlsWatch, watchTlsFiles } from '../tls-files.ts';
+import { loadTlsFiles, type TlsFiles } from '../tls-files.ts';
 import { nameInCertificate } from '../tls-handshake.ts';
 import { LAST_PACKETS_MS, QuicClient } from './client.ts';
 import { QuicConnection } from './connection.ts';
@@ -36,6 +36,7 @@ export class QuicListener {
   readonly #clients = new Map<LibrarySession, QuicClient>();
   readonly #handshaking = new Set<QuicClient>();
   readonly #clientLeft = new Condition();
+  readonly #files: TlsFiles;
   #tls: SecureContextOptions;
   #port: number;
   #server: QuicServer | undefined;
@@ -50,7 +51,8 @@ export class QuicListener {
     this.#settings = { maxConnections: DEFAULT_MAX_CONNECTIONS, ...settings };
     this.#options = options;
     this.#logLimit = logLimit;
-    this.#tls = readTlsFiles(settings.tls, `${setting}.tls`);
+    this.#files = loadTlsFiles(settings.tls, `${setting}.tls`);
+    this.#tls = this.#files.context;
     this.#port = settings.port;
     this.#limiter = new ConnectionLimiter(this.#settings, options, setting);
     this.#budget = new UnreadBudget(maxPacketBytes);
@@ -74,7 +76,7 @@ export class QuicListener {
     const listener = new QuicListener(library, settings, options, logLimit);
     await listener.#start();
     const changed = (tls: SecureContextOptions): void => listener.#renew(tls);
-    const unwatch: TlsWatch = watchTlsFiles(settings.tls, { setting: `${setting}.tls`, clock, logger, changed });
+    const unwatch = listener.#files.watch({ clock, logger, changed });
     const stop = (): void => {
       unwatch();
       listener.#isStopped = true;
