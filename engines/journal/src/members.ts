@@ -36,7 +36,7 @@ export interface MembersOptions {
   /** Whether the local disk has any copy. */
   hasCopies(): Promise<boolean>;
   isGone(node: number): Promise<boolean>;
-  registered(): Promise<readonly RegisteredNode[]>;
+  registered(): Promise<readonly (RegisteredNode & Pick<Member, 'isUnconfirmed'>)[]>;
 }
 
 /** The nodes that have a disk for this instance, and a `ReplicaPort` for each. */
