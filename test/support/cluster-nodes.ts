@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { rm, writeFile } from 'node:fs/promises';
+import { cp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ClusterJson } from '../../server/src/features/cluster/cluster-routes.ts';
@@ -138,6 +138,19 @@ export class ClusterNodes {
     await server.ready(this.#options.startMs);
   }
 
+  /** Starts a second process with the settings of node `id`, on other ports. The caller must end it. */
+  async startCopy(id: number, data: string): Promise<ServerProcess> {
+    const { folder, sets, gidOf } = this.#options;
+    const [meta, cluster] = await freePorts(2);
+    return new ServerProcess({
+      data,
+      gid: gidOf?.(id),
+      logFile: join(folder, `${id}-copy.log`),
+      bin: this.binOf(id),
+      sets: [`node.id=${id}`, `meta.port=${meta}`, `cluster.port=${cluster}`, ...sets],
+    });
+  }
+
   /** Starts a disposable broker that serves all four protocols. */
   async startDisposable(ownSets: readonly string[], clockAheadMs = 0): Promise<void> {
     const { folder, sets, startMs } = this.#options;
@@ -185,13 +198,18 @@ export class ClusterNodes {
     await this.grow(1);
   }
 
-  /** Starts a node with an empty disk on the ports of a dead one, which nobody has removed. @returns its ID */
-  async rejoin(former: number): Promise<number> {
+  /**
+   * Starts a node on the ports of a dead one, which nobody has removed.
+   * @param volumeOf the node whose data and `node.id` it starts with; by default its disk is empty
+   * @returns its ID
+   */
+  async rejoin(former: number, volumeOf?: number): Promise<number> {
     const addrs = this.ids.map((one) => `127.0.0.1:${this.portsOf(one).meta}`);
     this.forget(former);
     const id = await this.#add();
     this.#ports.set(id, this.portsOf(former));
-    await this.start(id, ['--token-file', this.#token], [`meta.addrs=${addrs}`]);
+    if (volumeOf !== undefined) await cp(this.dataOf(volumeOf), this.dataOf(id), { recursive: true });
+    await this.start(id, ['--token-file', this.#token], [`meta.addrs=${addrs}`, `node.id=${volumeOf ?? id}`]);
     return id;
   }
 

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { SERVICE_RETURNS_MS } from '../../support/service-returns.ts';
 import { until } from '../../support/wait.ts';
 import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
@@ -37,20 +39,39 @@ export const REPLACEMENTS: Scenarios = {
         const { nodes, workload } = stage;
         await waitForAllCopies(stage);
         for (const former of nodes.ids) {
-          await nodes.node(former).kill();
-          const rejoined = nodes.rejoin(former);
-          await stage.recovers('the node rejoins', rejoined, SERVICE_RETURNS_MS);
-          const id = await rejoined;
-          await workload.withReducedLoad(() =>
-            until(`node ${id} to pass its probe`, () => nodes.admin(id, 'GET', '/readyz/node').then(() => true)),
-          );
-          assert.deepEqual(await votersAt(stage, id), nodes.ids);
+          const id = await rejoin(stage, former);
           await nodes.admin(id, 'POST', `cluster/nodes/${id}/confirm`);
         }
         await workload.readAgain('journal');
       }),
   },
+  'late-volume': {
+    what: 'a node boots without its volume and replaces itself; at its next boot the volume is back',
+    run: (stage) =>
+      stage.workload.withoutLocal(async () => {
+        const { nodes, workload, victim } = stage;
+        await waitForAllCopies(stage);
+        const id = await rejoin(stage, await rejoin(stage, victim), victim);
+        await nodes.admin(id, 'POST', `cluster/nodes/${id}/confirm`);
+        await rm(join(nodes.dataOf(id), `replaced-node-${victim}`), { recursive: true });
+        await workload.readAgain('journal');
+      }),
+  },
 };
+
+/** Kills a node, and waits until its successor has its replicas and its vote. */
+async function rejoin(stage: ScenarioContext, former: number, volumeOf?: number): Promise<number> {
+  const { nodes, workload } = stage;
+  await nodes.node(former).kill();
+  const rejoined = nodes.rejoin(former, volumeOf);
+  await stage.recovers('the node rejoins', rejoined, SERVICE_RETURNS_MS);
+  const id = await rejoined;
+  await workload.withReducedLoad(() =>
+    until(`node ${id} to pass its probe`, () => nodes.admin(id, 'GET', '/readyz/node').then(() => true)),
+  );
+  assert.deepEqual(await votersAt(stage, id), nodes.ids);
+  return id;
+}
 
 async function votersAt({ nodes }: ScenarioContext, asked: number): Promise<number[]> {
   return (await nodes.meta(asked))?.members.flatMap(({ id, isVoter }) => (isVoter ? id : [])) ?? [];

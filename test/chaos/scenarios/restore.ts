@@ -36,6 +36,24 @@ export const RESTORES: Scenarios = {
     what: 'like restored-journal, but from a block-level snapshot, which only the other nodes can notice',
     run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS), true),
   },
+  'running-copy': {
+    what: "a copy of a member's directory is started twice beside the original, and must give way",
+    async run(stage) {
+      const { nodes, workload, victim } = stage;
+      const data = backupOf(stage, victim);
+      await nodes.node(victim).pause();
+      await copyDirectory(nodes.dataOf(victim), data);
+      nodes.node(victim).resume();
+      await workload.waitUntilServed();
+      // a supervisor would restart the copy
+      for (let starts = 0; starts < 2; starts++) {
+        const copy = await nodes.startCopy(victim, data);
+        await assert.rejects(copy.ready(), /NODE_TWICE/).finally(() => copy.kill());
+      }
+      await rm(data, { recursive: true });
+      for (const engine of ['journal', 'local', 's3']) await workload.readAgain(engine);
+    },
+  },
   'three-copies': {
     what: 'all nodes are killed, and start together from copies of their data directories',
     async run(stage) {
