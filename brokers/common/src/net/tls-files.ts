@@ -72,9 +72,29 @@ export function watchTlsFiles(
     readonly changed: (context: SecureContextOptions) => void;
   },
 ): TlsWatch {
+  return watchSince(versionOf(settings), settings, options);
+}
+
+type WatchOptions = Parameters<typeof watchTlsFiles>[1];
+
+export interface TlsFiles {
+  readonly context: SecureContextOptions;
+  /** Like {@link watchTlsFiles}, but also reports a change between the read of `context` and this call. */
+  watch(options: Omit<WatchOptions, 'setting'>): TlsWatch;
+}
+
+/** For a listener, which needs its certificates before it can watch them. @throws TLS_INVALID */
+export function loadTlsFiles(settings: TlsValues, setting: string): TlsFiles {
+  const version = versionOf(settings);
+  return {
+    context: readTlsFiles(settings, setting),
+    watch: (options) => watchSince(version, settings, { ...options, setting }),
+  };
+}
+
+function watchSince(version: string, settings: TlsValues, options: WatchOptions): TlsWatch {
   const { setting, clock, logger, changed } = options;
-  const files = [settings.certificate, settings.key, settings.clientAuthorities].filter((path) => path !== undefined);
-  let known = files.map(fileVersion).join();
+  let known = version;
   let logged = '';
   let loggedWarnings: string[] = [];
   let warnings: string[] | undefined;
@@ -84,7 +104,7 @@ export function watchTlsFiles(
     if (warning !== undefined) logger.warn({ setting }, warning);
   };
   const poll = (): void => {
-    const now = files.map(fileVersion).join();
+    const now = versionOf(settings);
     if (now !== known) {
       try {
         changed(readTlsFiles(settings, setting));
@@ -121,6 +141,10 @@ function lacksRoot(authorities: Buffer): boolean {
   } catch {
     return false; // Node uses the certificates before a corrupt one
   }
+}
+
+function versionOf({ certificate, key, clientAuthorities }: TlsValues): string {
+  return [certificate, key, clientAuthorities].map((path) => path && fileVersion(path)).join();
 }
 
 function fileVersion(path: string): string {
