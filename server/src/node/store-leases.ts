@@ -21,7 +21,7 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
   const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
   const place = await placeOf(parts);
-  if (parts.member !== undefined && parts.traits.isDisposable !== true) await markHistory(meta, random, place);
+  if (parts.member !== undefined && config.roles?.includes('meta') !== false) await markHistory(meta, random, place);
   const leases = new StoreLeases({ meta, node, place, host: hostname(), takeOverBefore, clock, random, logger });
   parts.services.add(leases);
   parts.shutdown.addStorageClient('the leases of stores', () => leases.close());
