@@ -1,6 +1,7 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
 
 export { manifestToRestore } from './archive/appended-segments.ts';
+export { dryRunRestore } from './archive/dry-run.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
@@ -100,6 +101,7 @@ export {
   type NextStep,
   type ShardLayout,
 } from './layout/report.ts';
+export { runningOwner } from './lease/owner-check.ts';
 export type { LeasedStore, StoreLease } from './lease/store-lease.ts';
 export { type LeaseContext, StoreLeases } from './lease/store-leases.ts';
 export { isLoopback } from './loopback.ts';

@@ -337,6 +337,11 @@ class NodeStorage implements InternalStorage {
     });
   }
 
+  /** @internal */
+  noteLinkedTopics(producerId: number, topicIds: readonly string[]): void {
+    this.#manifests.linked.committed(producerId, topicIds);
+  }
+
   /** @internal Whether the topic's engine loses its records when the process ends. */
   isVolatile({ settings }: Topic): boolean {
     return this.#environment.engines.get(settings.engine)?.capabilities.durability === 'none';
@@ -438,6 +443,7 @@ class NodeStorage implements InternalStorage {
         ...this.#cluster.warnings(),
         ...(this.#policies.heldRules?.warnings() ?? []),
         ...this.#background.warnings(),
+        ...this.#manifests.linked.warnings(),
         ...overdueWarnings(this.#manifests.unlisted()),
         ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
       ],

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { decodeDocument, encodeDocument } from '../../core/src/archive/manifest.ts';
 import { run } from './engine-nodes.ts';
 import { connectionTo, withStore } from './engine-stores.ts';
-import { command } from './node-fixture.ts';
+import { command, urlOf } from './node-fixture.ts';
 import { append, recordsOf, Site } from './snapshot/site.ts';
 
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
@@ -142,31 +142,69 @@ async function openBucketSite(store, sets) {
   return { archive, start, node: await start('old') };
 }
 
-test('the records of an open segment in a bucket stop a restore until they are sealed', () =>
+/** Leaves the bucket as after a crash, except that a restore need not wait for an answer from the node. */
+async function loseNode({ bucket: { objects } }, node, editLog = (_bytes) => {}) {
+  const before = [...objects].filter(([key]) => !key.includes('/lease/'));
+  await node.stop();
+  objects.clear();
+  for (const [key, object] of before) objects.set(key, object);
+  editLog(before.findLast(([key]) => key.includes('/log/'))[1].bytes);
+}
+
+const asOfEarlierRelease = (bytes) => bytes.set([0, 1], 4);
+
+test('a restore has open segments, new topics and schemas, and only a dry run works beside the cluster', () =>
   withStore(async (store) => {
-    const { archive, start, node } = await openBucketSite(store, []);
+    const { archive, start, node } = await openBucketSite(store, HOURLY);
+    const register = async (on, type) => {
+      const request = { method: 'POST', body: JSON.stringify({ schema: `"${type}"` }) };
+      const headers = { 'content-type': 'application/json' };
+      return (await (await fetch(`${urlOf(on)}/subjects/${type}/versions`, { ...request, headers })).json()).id;
+    };
+    const id = await register(node, 'int');
+    await expect.poll(() => store.objects().join(), POLL_OPTIONS).toContain('/schemas');
     await append(node, 'orders', ['open']);
     await node.storage.createTopic('young', { overrides: { engine: 'hot' } });
+    const refused = await archive(RESTORE);
+    expect(refused).toMatchObject({ code: 1, error: expect.stringContaining('the old cluster is running') });
     await append(node, 'young', ['open']);
-    await expect.poll(async () => (await archive('ls')).error, POLL_OPTIONS).toMatch(/^young +0 +0 +unknown /m);
-    expect(await archive('verify')).toMatchObject({ code: 0, error: expect.stringContaining('--accept-loss') });
-    const { code, out } = await archive(`${RESTORE} --skip-tier other`);
-    expect([code, out]).toEqual([
-      1,
-      expect.stringMatching(/^orders +0 +1 +unknown +an open segment in hot$.*stop it/ms),
-    ]);
-    await node.stop();
+    store.refuses = '/';
+    const planned = await archive('restore --data new --dry-run');
+    expect(planned).toMatchObject({ code: 0, out: expect.stringMatching(/^young +0 +hot +1 .*nothing was changed/ms) });
+    store.refuses = undefined;
+    const unarchived = await register(node, 'long');
+    await loseNode(store, node);
+
     expect(await archive(RESTORE)).toMatchObject({ code: 0, out: expect.not.stringContaining('missing') });
-    expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed', '1 open']);
+    const restored = await start('new');
+    expect(await recordsOf(restored, 'orders')).toEqual(['0 sealed', '1 open']);
+    expect(await recordsOf(restored, 'young')).toEqual(['0 open']);
+    expect(await register(restored, 'string')).toBeGreaterThan(unarchived);
+    expect(await (await fetch(`${urlOf(restored)}/schemas/ids/${id}`)).json()).toMatchObject({ schema: '"int"' });
+    expect(await register(restored, 'int')).toBe(id);
   }));
 
-test('appends after the newest manifest stop a restore until their loss is accepted', () =>
+test('clusters that share a bucket are named with their last manifest and their topics', () =>
+  withStore(async (store) => {
+    const { archive, start, node } = await openBucketSite(store, []);
+    await node.stop();
+    const other = await start('other');
+    await other.storage.createTopic('staging', { overrides: { engine: 'hot' } });
+    await other.stop();
+    expect((await archive(RESTORE)).error).toMatch(/\(last manifest at \S+ topics: staging\), .* topics: orders\)/);
+  }));
+
+test.each([
+  ['an earlier release', asOfEarlierRelease],
+  ['a damaged object', (bytes) => bytes.set([0], 20)],
+])('appends of %s after the newest manifest stop a restore until their loss is accepted', (_, editLog) =>
   withStore(async (store) => {
     const { archive, start, node } = await openBucketSite(store, HOURLY);
     // the store's times may have a resolution of a second
     const written = Date.now();
     await expect.poll(() => Date.now(), POLL_OPTIONS).toBeGreaterThan(written + 1000);
     await append(node, 'orders', ['open']);
+    await loseNode(store, node, editLog);
     const { code, out } = await archive(`${RESTORE} --json`);
     expect([code, JSON.parse(out).appendedLater]).toEqual([1, [{ instance: 'hot', bytes: expect.any(Number) }]]);
     const accepted = await archive(`${RESTORE} --accept-loss`);
@@ -174,7 +212,8 @@ test('appends after the newest manifest stop a restore until their loss is accep
     // the old cluster has lost its store by now
     expect(accepted.out).not.toContain('stop it');
     expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
-  }));
+  }),
+);
 
 test.each([
   ['stay, also after a refused restore that would erase them', ['--erase-unlisted', '--accept-loss'], false],
@@ -185,7 +224,11 @@ test.each([
     const objectsIn = (folder) => store.objects().filter((name) => name.includes(`/${folder}/`));
     await expect.poll(() => objectsIn('log'), POLL_OPTIONS).toEqual([]);
     await append(node, 'orders', ['open']);
-    await expect.poll(async () => (await archive('ls')).error, POLL_OPTIONS).toMatch(/^orders +0 +1 +unknown /m);
+    await expect.poll(async () => (await archive('ls --json')).out, POLL_OPTIONS).toContain('unsealedFrom');
+    await loseNode(store, node, asOfEarlierRelease);
+    expect((await archive('restore --dry-run')).out).toMatch(
+      /^orders +0 +1 +unknown +an open segment in hot$.*stop it/ms,
+    );
     const [listed] = objectsIn('seg');
     let out = '';
     for (const flags of attempts) ({ out } = await archive(`${RESTORE} ${flags}`));

@@ -12,6 +12,7 @@ export interface TestStore {
   /** The access key id of each request. */
   usedKeys(): string[];
   objects(): string[];
+  readonly bucket: Bucket;
 }
 
 /** Runs an S3 store on loopback with one bucket, `archive`, and no GLACIER_IR. At first it accepts the key `first`. */
@@ -37,6 +38,7 @@ export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promi
   const store: TestStore = {
     endpoint: server.endpoint,
     keys,
+    bucket,
     deniesListing: false,
     usedKeys: () => server.requests.map(keyOf),
     objects: () => [...bucket.objects.keys()],

@@ -73,7 +73,6 @@ export { type InternalCatalog, type InternalRegistry, internalRegistry } from '.
 export type { DecodedPayload, EncodedPayload } from './schemas/record-decoder.ts';
 export { REGISTRY_MODES, type RegistryMode, type SchemaRow } from './schemas/schema.ts';
 export type { WantedSchemas } from './schemas/source-ids.ts';
-export { skipSchemaIds } from './schemas/store.ts';
 export { subjectOf, tableSubjectOf } from './schemas/topic-subjects.ts';
 export { countLostSchemas } from './schemas/used-schemas.ts';
 export { CoordinatorHost } from './state/coordinator-host.ts';

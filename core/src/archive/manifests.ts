@@ -10,9 +10,12 @@ import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
+import { SCHEMA_HEAD } from './archived-schemas.ts';
 import { shardNameOf } from './chains.ts';
+import { LinkedTopics } from './linked-topics.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
+import { SchemaCopies } from './schema-copies.ts';
 import { UnlistedRecords } from './unlisted-records.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
 
@@ -37,6 +40,8 @@ export interface ManifestsOptions {
 const MAX_DRAIN_ATTEMPTS = 3;
 
 export class Manifests {
+  readonly linked: LinkedTopics;
+  readonly #schemas: SchemaCopies;
   readonly #options: ManifestsOptions;
   readonly #updaters = new Map<string, ManifestUpdater>();
   readonly #unlisted: UnlistedRecords;
@@ -49,6 +54,8 @@ export class Manifests {
 
   constructor(options: ManifestsOptions) {
     this.#options = options;
+    this.linked = new LinkedTopics(options);
+    this.#schemas = new SchemaCopies(options);
     this.#unlisted = new UnlistedRecords(options.meta, options.clock);
     this.enginesChanged();
   }
@@ -60,6 +67,7 @@ export class Manifests {
       if (engines.has(name)) continue;
       updater.stop();
       this.#updaters.delete(name);
+      this.#schemas.forget(name);
     }
     for (const instance of engines.values()) if (!this.#updaters.has(instance.name)) this.#addUpdater(instance);
     // each manifest names the other instances
@@ -123,12 +131,16 @@ export class Manifests {
     const { meta, table } = this.#options;
     // the first round reads everything before this revision
     const { revision } = await meta.list({ prefix: 'chain/', limit: 1 });
+    const hasSchemas = (await meta.get(SCHEMA_HEAD)) !== undefined;
     // the first rounds of two instances may get here together
     if (this.#stopListening !== undefined || signal.aborted) return;
     this.#watchLater = undefined;
     this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic, signal));
     this.#trackAll(signal);
+    if (hasSchemas) this.#schemas.changed();
     this.#watching = Promise.all([
+      this.#followLinks(signal),
+      this.#follow(SCHEMA_HEAD, revision, signal, () => this.#schemas.changed()),
       this.#follow('chain/', revision, signal, (event) => this.#segmentChanged(event)),
       this.#follow('shard/', revision, signal, (event) => this.#headChanged(event)),
       this.#follow(MANIFEST_ROWS, revision, signal, (event) => this.#manifestsChanged(event)),
@@ -140,6 +152,8 @@ export class Manifests {
     this.#stopListening?.();
     for (const updater of this.#updaters.values()) updater.stop();
     await this.#watching;
+    this.#schemas.stop();
+    await this.linked.close();
     await this.#loading;
   }
 
@@ -157,7 +171,9 @@ export class Manifests {
   async round(instance: string, options: { readonly now?: boolean } = {}, attempt = 1): Promise<void> {
     try {
       if (this.#watchLater !== undefined) await this.#watch(this.#watchLater);
-      await this.#updaters.get(instance)?.round(options);
+      const schemas = this.#schemas.isBehind(instance) && this.#schemas.write(instance);
+      for (const result of await Promise.allSettled([this.#updaters.get(instance)?.round(options), schemas]))
+        if (result.status === 'rejected') throw result.reason;
     } catch (error) {
       // nodes that stop together each write a last manifest
       if (options.now === true && attempt < MAX_DRAIN_ATTEMPTS && isStorageError(error, 'META_GUARD_FAILED'))
@@ -185,7 +201,7 @@ export class Manifests {
 
   /** The topics with `archive.within` in the whole cluster. */
   unlisted(): UnlistedStatus[] {
-    return this.#unlisted.status().filter(({ to }) => this.#updaters.has(to));
+    return this.#unlisted.status(this.linked.groups()).filter(({ to }) => this.#updaters.has(to));
   }
 
   #trackAll(signal: AbortSignal): void {
@@ -193,19 +209,31 @@ export class Manifests {
       this.#unlisted.forget(topic.id);
       this.#track(topic, signal);
     }
+    this.#trackLinked(signal);
   }
 
-  #track(topic: Topic, signal: AbortSignal): void {
-    if (!this.#unlisted.track(topic)) return;
-    this.#loading = this.#loading.then(async () => {
-      while (!signal.aborted) {
-        try {
-          return await this.#unlisted.load(topic.id);
-        } catch {
-          await this.#options.pause(); // the status reports that Meta is unavailable
-        }
+  async #followLinks(signal: AbortSignal): Promise<void> {
+    await this.#retry(signal, () => this.linked.open(() => this.#trackLinked(signal)));
+    this.#trackLinked(signal);
+  }
+
+  #trackLinked(signal: AbortSignal): void {
+    for (const topic of this.linked.groups().flat()) if (this.linked.delayOf(topic)) this.#track(topic, signal, true);
+  }
+
+  #track(topic: Topic, signal: AbortSignal, isLinked = false): void {
+    if (this.#unlisted.track(topic, isLinked))
+      this.#loading = this.#loading.then(() => this.#retry(signal, () => this.#unlisted.load(topic.id)));
+  }
+
+  async #retry(signal: AbortSignal, read: () => Promise<void>): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        return await read();
+      } catch {
+        await this.#options.pause(); // the status reports that Meta is unavailable
       }
-    });
+    }
   }
 
   #manifestsChanged(event: MetaEvent): void {
@@ -217,6 +245,8 @@ export class Manifests {
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {
     if (type === 'deleted') this.#unlisted.forget(topic.id);
     else this.#track(topic, signal);
+    if (type === 'altered') this.#trackLinked(signal);
+    this.#schemas.wakeSoon();
     for (const [name, updater] of this.#updaters) {
       if (type === 'deleted') updater.forget(topic.id, instancesOf(topic.settings).includes(name));
       else updater.markTopicsChanged();
@@ -249,6 +279,7 @@ export class Manifests {
       const { revision } = await this.#options.meta.list({ prefix: 'chain/', limit: 1 });
       for (const updater of this.#updaters.values()) updater.touchAll();
       this.#trackAll(signal);
+      if (await this.#options.meta.get(SCHEMA_HEAD)) this.#schemas.changed();
       return revision;
     } catch {
       return at; // the watch will fail in the same way again

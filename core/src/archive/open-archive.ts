@@ -50,6 +50,8 @@ export async function openArchive(
     ...(inner.clusters && { clusters: inner.clusters.bind(inner) }),
     ...(inner.objectsOf && { objectsOf: inner.objectsOf.bind(inner) }),
     ...(inner.appendedSegments && { appendedSegments: inner.appendedSegments.bind(inner) }),
+    ...(inner.readSchemas && { readSchemas: inner.readSchemas.bind(inner) }),
+    ...(inner.runningOwner && { runningOwner: inner.runningOwner.bind(inner) }),
     ...(inner.discard && { discard: inner.discard.bind(inner) }),
     adopt: (meta, segments) => inner.adopt(meta, segments),
     close: () => inner.close(),

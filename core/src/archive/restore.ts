@@ -22,6 +22,7 @@ import { topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import { withAppendedSegments } from './appended-segments.ts';
+import { readSchemas, resumeSchemas } from './archived-schemas.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
@@ -80,6 +81,8 @@ export interface RestoreOptions {
 
 export interface RestoreReport {
   readonly topics: readonly RestoredTopic[];
+  /** How many schemas the archive has, if any. */
+  readonly schemas?: number;
   /** With `erasesUnlisted`: how many objects will be deleted. An engine may not support this. */
   readonly discarded?: number;
   /** The ids of the segments that could not be read to check for partial transactions, if any. */
@@ -146,6 +149,7 @@ export async function restoreArchive(given: RestoreOptions): Promise<RestoreRepo
   const options = { ...given, ...first, otherTiers };
   const { meta, random } = options;
   options.missing?.(missingRanges(tiersOf(options)));
+  const schemaRows = await readSchemas(tiersOf(options));
   const isResuming = await begin(options);
   const tiers: AdoptedTier[] = [];
   for (const tier of tiersOf(options)) {
@@ -161,6 +165,7 @@ export async function restoreArchive(given: RestoreOptions): Promise<RestoreRepo
   const hidden = await hidePartialTransactions(archived, scanner, options.clock);
   // a later restore must not take the transactions of a new producer for those of an old one
   if (hidden.maxProducerId >= 0) await skipProducerIds(meta, random, hidden.maxProducerId + 1);
+  const schemas = await resumeSchemas(meta, random, schemaRows);
   const topics: RestoredTopic[] = [];
   for (const { topic, newest } of joined) {
     options.progress?.('topics', topics.length, joined.length);
@@ -196,6 +201,7 @@ export async function restoreArchive(given: RestoreOptions): Promise<RestoreRepo
   const discarded = tiers.reduce((sum, { toDiscard }) => sum + toDiscard.length, 0);
   return {
     topics,
+    ...(schemas > 0 && { schemas }),
     ...(options.erasesUnlisted === true && { discarded }),
     ...(scanner.unchecked.size > 0 && { unchecked: [...scanner.unchecked] }),
   };

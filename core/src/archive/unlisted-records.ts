@@ -23,7 +23,8 @@ interface Unlisted {
 interface TrackedTopic {
   readonly name: string;
   readonly to: string;
-  withinMs: number;
+  /** Absent for a topic that only shares transactions with others. */
+  withinMs: number | undefined;
   /** By the key of the segment's row. */
   readonly segments: Map<string, Unlisted>;
   /** Until the topic's rows have been read: the keys for which the watch has delivered a newer state. */
@@ -43,10 +44,10 @@ export class UnlistedRecords {
   }
 
   /** Call with each new or changed topic. @returns whether {@link load} must follow */
-  track({ id, name, settings }: Topic): boolean {
+  track({ id, name, settings }: Topic, isLinked = false): boolean {
     const { to, within: withinMs } = settings.archive;
     const known = this.#topics.get(id);
-    if (withinMs === undefined) this.forget(id);
+    if (withinMs === undefined && !isLinked) this.forget(id);
     else if (known?.to === to) known.withinMs = withinMs;
     else this.#topics.set(id, { name, to, withinMs, segments: new Map(), watched: new Set() });
     return this.#topics.get(id)?.watched !== undefined;
@@ -85,13 +86,19 @@ export class UnlistedRecords {
         if (to === instance && movedAt !== undefined && movedAt <= movesUpTo) segments.delete(key);
   }
 
-  status(): UnlistedStatus[] {
+  /** @param groups topics whose transactions a restore shows only as far as all of them have them */
+  status(groups: readonly (readonly Topic[])[] = []): UnlistedStatus[] {
     const wall = Math.floor(this.#clock.wall());
-    return [...this.#topics.values()].map(({ name, to, withinMs, segments }) => {
-      let oldest = wall;
-      for (const { since } of segments.values()) oldest = Math.min(oldest, since);
-      return { topic: name, to, withinMs, ageMs: wall - oldest };
-    });
+    const ages = new Map<string, number>();
+    for (const [id, { segments }] of this.#topics)
+      for (const { since } of segments.values()) ages.set(id, Math.max(ages.get(id) ?? 0, wall - since));
+    for (const group of groups) {
+      const oldest = group.reduce((most, { id }) => Math.max(most, ages.get(id) ?? 0), 0);
+      for (const { id } of group) ages.set(id, oldest);
+    }
+    return [...this.#topics].flatMap(([id, { name, to, withinMs }]) =>
+      withinMs === undefined ? [] : { topic: name, to, withinMs, ageMs: ages.get(id) ?? 0 },
+    );
   }
 
   #update({ to, segments }: TrackedTopic, key: string, row: SegmentRow, revision: number): void {

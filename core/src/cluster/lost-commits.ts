@@ -4,6 +4,7 @@
  * that id. So every shard skips far beyond the offsets, epochs and segment numbers that Meta knows of, and the skipped
  * offset range is marked as lost.
  */
+import { resumeSchemas } from '../archive/archived-schemas.ts';
 import { MAX_OFFSET } from '../batch/check.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -47,6 +48,7 @@ export async function skipLostCommits(meta: Meta, random: Random): Promise<numbe
     shards.push({ topicId: key.slice(OWNERS.length, at), shard: Number(key.slice(at + 1)) });
   }
   await skipAhead(meta, random, shards);
+  await resumeSchemas(meta, random);
   return shards.length;
 }
 

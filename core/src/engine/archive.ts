@@ -28,6 +28,8 @@ export interface ArchiveShelf {
   putManifest(number: number, bytes: Uint8Array): Promise<void>;
   /** Idempotent, also for a number that was never used. @throws IO_ERROR */
   deleteManifest(number: number): Promise<void>;
+  /** Atomically replaces the store's copy of the schema registry. Without it, a restore has no schemas. */
+  putSchemas?(bytes: Uint8Array): Promise<void>;
   /**
    * For an engine that has {@link ArchiveReader.appendedSegments}: called on one node with all segments of the newest
    * manifest. Until then, a segment with a label must stay where that method finds it.
@@ -83,6 +85,10 @@ export interface ArchiveReader {
   manifests(options: { readonly after?: number; readonly limit: number }): Promise<number[]>;
   /** @throws CORRUPT, IO_ERROR */
   readManifest(number: number): Promise<Uint8Array>;
+  /** The bytes of the last `putSchemas`, if there was one. */
+  readSchemas?(): Promise<Uint8Array | undefined>;
+  /** Describes a node that is seen to use the store now. It may write to the store and wait for an answer. */
+  runningOwner?(): Promise<string | undefined>;
   /** Opens the segment at a location taken from a manifest. @throws SEGMENT_LOST if it is not there, CORRUPT */
   openReader(place: ArchivePlace): Promise<SegmentReader>;
   /**

@@ -2,6 +2,7 @@
  * Lets a backup of Meta continue in stores that the original has changed since. Segments that were merged, moved or
  * sealed meanwhile are found through the newest manifests. It runs before any shard is opened, and can be repeated.
  */
+import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from '../archive/manifest.ts';
 import { archivedBatches } from '../archive/read-segments.ts';
@@ -71,6 +72,7 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
       resumed.push({ topicId, shard, keepsOffsets: isMirror });
     }
   }
+  await resumeSchemas(meta, random, await readSchemas(stores), options.takeovers);
   await skipAhead(meta, random, resumed, options.takeovers);
   for (const store of stores)
     if (isOwnFolder(store)) await putManifestRow({ meta, random, ...store });

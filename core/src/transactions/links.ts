@@ -24,6 +24,7 @@ export async function linkParticipants(
   storage: StorageAdapter,
   clock: Clock,
   partitions: Readonly<Record<string, readonly number[]>>,
+  producerId = -1,
 ): Promise<LinksOf> {
   const archived = Object.entries(partitions).flatMap(([topicId, shards]) => {
     const topic = storage.topicById(topicId);
@@ -32,6 +33,7 @@ export async function linkParticipants(
     return shards.map((shard) => ({ topicId, topic, shard }));
   });
   if (archived.length < 2) return linksIn(archived.map(({ topicId, shard }) => ({ topicId, shard, end: UNKNOWN_END })));
+  storage.noteLinkedTopics?.(producerId, [...new Set(archived.map(({ topicId }) => topicId))]);
   const ring = await new Pace(clock).map(
     archived,
     async ({ topicId, topic, shard }): Promise<Link> => {

@@ -17,10 +17,14 @@ import {
   type ShelvedSegment,
   StorageError,
 } from '@robustmq/core';
+import { runningOwner } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
+import { blobsIn } from './blobs.ts';
+import { clustersIn, findSingleCluster, LIST_PAGE_SIZE } from './clusters.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
-import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames } from './keys.ts';
+import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames, SCHEMAS_OBJECT } from './keys.ts';
+import { leasedStore } from './lease.ts';
 import { type ListedLog, type LogScan, scanLogs } from './log/log-scan.ts';
 import { adoptRuns, isRunsPlace, openRuns } from './log/restored-runs.ts';
 import {
@@ -38,17 +42,14 @@ import {
 import { appendedKey, readsOf } from './read/appended.ts';
 import { PieceCache } from './read/piece-cache.ts';
 import type { ObjectSettings } from './settings.ts';
+import { storeErrorKindOf } from './store/advice.ts';
 import { RequestBudget } from './store/budget.ts';
 import { Meter } from './store/meter.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
 import { RetryingStore } from './store/retrying.ts';
-import { markerAfterRestore, uidOfMarker } from './store-ownership.ts';
+import { MARKER_BYTES, markerAfterRestore, uidOfMarker } from './store-ownership.ts';
 
 const INDEX_CACHE_FRACTION = 1 / 8;
-const LIST_PAGE_SIZE = 1000;
-/** Maximum number of listing pages searched for clusters. A shared store may contain many unrelated names. */
-const MAX_CLUSTER_SEARCH_PAGES = 50;
-const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 /** Matches objects that hold segment data: images, and appended data that has no image yet. */
 const SEGMENT_OBJECT_PATTERN = /^[0-9a-f]{4}\/(seg|log)\//;
 const LOG_OBJECT_PATTERN = /^[0-9a-f]{4}\/log\//;
@@ -58,6 +59,7 @@ const LOG_OBJECT_PATTERN = /^[0-9a-f]{4}\/log\//;
  * reused and old manifests are deleted.
  */
 const MAX_MANIFEST_GAP = 256;
+const MAX_SCHEMAS_BYTES = 512 * 1024 * 1024;
 const PROBE_CONCURRENCY = 32;
 /** Segments adopted per round trip to Meta. */
 const ADOPT_BATCH_SIZE = 50;
@@ -70,8 +72,9 @@ export async function openObjectArchive(
   const { config: settings } = ctx;
   const store = operatorStore(ctx, backend);
   try {
-    const cluster = ctx.cluster ?? (await findSingleCluster(store, settings.prefix, backend.place));
-    return new ObjectArchive(store, settings, cluster, { ...ctx, hasFiles: backend.fileBytes !== undefined });
+    const open = (cluster: string): ArchiveReader =>
+      new ObjectArchive(store, settings, cluster, { ...ctx, hasFiles: backend.fileBytes !== undefined });
+    return open(ctx.cluster ?? (await findSingleCluster(store, settings.prefix, backend.place, open)));
   } catch (error) {
     await store.close();
     throw error;
@@ -93,67 +96,6 @@ export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: Obje
     checkKey: () => `${settings.prefix}${MARKER_OBJECT}`,
     health: () => {},
   });
-}
-
-async function findSingleCluster(store: RetryingStore, prefix: string, place: ObjectBackend['place']): Promise<string> {
-  const { clusters, isWhole } = await clustersIn(store, prefix);
-  const [only] = clusters;
-  if (only !== undefined && clusters.length === 1 && isWhole) return only;
-  if (!isWhole)
-    throw new StorageError(
-      'INVALID_ARGUMENT',
-      `The ${place.noun} has more names under this prefix than the search for clusters covers (${MAX_CLUSTER_SEARCH_PAGES * LIST_PAGE_SIZE})`,
-      {
-        where: `${store.where}/${prefix}`,
-        hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${clusters.slice(0, 10).join(', ')}`}`,
-      },
-    );
-  throw new StorageError(
-    'INVALID_ARGUMENT',
-    only === undefined
-      ? `The ${place.noun} holds no cluster under this prefix`
-      : `The ${place.noun} holds ${clusters.length} clusters`,
-    {
-      where: `${store.where}/${prefix}`,
-      hint:
-        only === undefined
-          ? `Correct ${place.settings}`
-          : `Name one with --cluster: ${clusters.slice(0, 10).join(', ')}`,
-    },
-  );
-}
-
-/** Lists the clusters in a store. `isWhole` is true if the list is complete. */
-async function clustersIn(
-  store: RetryingStore,
-  prefix: string,
-): Promise<{ readonly clusters: readonly string[]; readonly isWhole: boolean }> {
-  const clusters: string[] = [];
-  let after: string | undefined;
-  for (let pages = 0; pages < MAX_CLUSTER_SEARCH_PAGES; pages++) {
-    const page = await store.list({
-      prefix,
-      delimiter: '/',
-      limit: LIST_PAGE_SIZE,
-      ...(after === undefined ? {} : { after }),
-    });
-    clusters.push(
-      ...page.prefixes.map((found) => found.slice(prefix.length, -1)).filter((name) => CLUSTER_ID_PATTERN.test(name)),
-    );
-    // continue after the whole last folder: stores return the folder again if the listing starts at its name
-    const last = [...page.prefixes.slice(-1).map(keyAfterFolder), ...page.objects.slice(-1).map(({ key }) => key)];
-    after = last.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).at(-1);
-    if (!page.more || after === undefined) return { clusters, isWhole: true };
-  }
-  return { clusters, isWhole: false };
-}
-
-/**
- * Returns a key that sorts after everything in `folder` (`0` follows `/` in ASCII). A listing that starts after this
- * key misses only the key itself, which could only name an object, never a cluster.
- */
-function keyAfterFolder(folder: string): string {
-  return `${folder.slice(0, -1)}0`;
 }
 
 class ObjectArchive implements ArchiveReader {
@@ -217,6 +159,26 @@ class ObjectArchive implements ArchiveReader {
         hint: 'List the manifests with archive ls --manifests, and select another one with --manifest',
       });
     return found.bytes === 0 ? new Uint8Array(0) : this.#store.getRange(key, 0, found.bytes);
+  }
+
+  async readSchemas(): Promise<Uint8Array | undefined> {
+    // a user who may list only part of a bucket is denied access to a missing object
+    for await (const _ of this.#list(this.#names.keyOf(SCHEMAS_OBJECT)))
+      return await this.#get(SCHEMAS_OBJECT, MAX_SCHEMAS_BYTES);
+    return undefined;
+  }
+
+  async runningOwner(): Promise<string | undefined> {
+    const mark = await this.#get(MARKER_OBJECT, MARKER_BYTES).catch((error: unknown) => {
+      if (storeErrorKindOf(error) !== 'frozen') throw error;
+    });
+    const id = uidOfMarker(mark ? Buffer.from(mark).toString() : this.cluster);
+    const store = leasedStore({ ...this.#world, store: this.#store, names: this.#names, settings: this.#settings, id });
+    return await runningOwner(store, this.#world);
+  }
+
+  #get(object: string, maxBytes: number): Promise<Uint8Array | undefined> {
+    return blobsIn(this.#store, this.#names.root, this.#world.random, {}).get(object, maxBytes);
   }
 
   async openReader(place: ArchivePlace): Promise<SegmentReader> {

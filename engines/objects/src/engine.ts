@@ -24,7 +24,7 @@ import type { Compaction } from './compaction.ts';
 import type { Environment } from './environment.ts';
 import type { Images } from './images.ts';
 import { ingest } from './ingest.ts';
-import { manifestObject } from './keys.ts';
+import { manifestObject, SCHEMAS_OBJECT } from './keys.ts';
 import type { GrowingFile } from './log/growing-file.ts';
 import type { LogWriter } from './log/log-writer.ts';
 import type { Window } from './log/window.ts';
@@ -82,6 +82,7 @@ export class ObjectEngine implements StorageEngine {
     return {
       place: (id) => this.#locationOf(id),
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
+      putSchemas: (bytes) => this.#putSchemas(bytes),
       listed: (ids) => this.#parts.compaction.listed(ids),
       deleteManifest: (number) => this.#deleteManifest(number),
     };
@@ -284,6 +285,12 @@ export class ObjectEngine implements StorageEngine {
     // derive the uid from the content, so that an existing identical manifest counts as this one, whoever wrote it
     const uid = createHash('sha256').update(bytes).digest('hex').slice(0, 32);
     await store.put(names.keyOf(manifestObject(number)), [bytes], uid);
+  }
+
+  async #putSchemas(bytes: Uint8Array): Promise<void> {
+    await this.#parts.ownership.deletable();
+    const { names, store, random } = this.#environment;
+    await store.put(names.keyOf(SCHEMAS_OBJECT), [bytes], random.uuid(), { overwrites: true });
   }
 
   async #deleteManifest(number: number): Promise<void> {

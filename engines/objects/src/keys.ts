@@ -12,6 +12,7 @@ import { createHash } from 'node:crypto';
  *     probe/<node>-<session>-<uid>-<number>             temporary objects that test the store
  *     tmp/<node>-<session>-<uid>/                       a file store's incomplete files
  *     manifest/<number>                                 the contents of the archive
+ *     schemas                                           a copy of the schema registry
  *     medium                                            the ownership marker
  *     lease/<marker>-generation, -claim                 tell the owner from its copies and backups
  */
@@ -30,6 +31,7 @@ export class ObjectNames {
 }
 
 export const MARKER_OBJECT = 'medium';
+export const SCHEMAS_OBJECT = 'schemas';
 export const LEASE_PREFIX = 'lease/';
 export const MANIFEST_PREFIX = 'manifest/';
 

@@ -17,7 +17,7 @@ interface LeasedStoreOptions extends Pick<RetryingParts, 'settings' | 'random'> 
   readonly names: ObjectNames;
   /** The marker's uid. A restore from the archive changes it, and so begins with a new generation. */
   readonly id: string;
-  lost(error: StorageError): void;
+  lost?(error: StorageError): void;
 }
 
 export function leasedStore({ store, names, id, settings, random, lost }: LeasedStoreOptions): LeasedStore {
@@ -26,7 +26,7 @@ export function leasedStore({ store, names, id, settings, random, lost }: Leased
   const objectOf = (name: string): string => `${LEASE_PREFIX}${id}-${name}`;
   return {
     id,
-    lost,
+    ...(lost && { lost }),
     where: blobs.where,
     // polls get a quarter of the reads and generations a tenth of the writes; an answer may wait for its turn
     minPollMs: HOUR_MS * Math.max(4 / getsPerHour, 1 / putsPerHour),

@@ -14,6 +14,7 @@ import {
   MARKER_OBJECT,
   ObjectNames,
   probeObjects,
+  SCHEMAS_OBJECT,
   sharedObject,
   workFolder,
 } from './keys.ts';
@@ -67,7 +68,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     ...shared,
     isConditional: () => isConditional,
     // all other names are unique
-    beforeChange: (key, access) => owner?.beforeChange(key, access === 'delete' || isManifestKey(key)),
+    beforeChange: (key, access) =>
+      owner?.beforeChange(key, access === 'delete' || isManifestKey(key) || key === keyOf(SCHEMAS_OBJECT)),
     // Check reads against the marker, the only object that always exists, because a store may deny access to a missing
     // object.
     checkKey: (access) => {

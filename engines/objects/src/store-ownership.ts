@@ -8,7 +8,7 @@ import { storeErrorKindOf } from './store/advice.ts';
 import type { RetryingStore } from './store/retrying.ts';
 import type { RetryingOptions } from './store/retrying-options.ts';
 
-const MARKER_BYTES = 256;
+export const MARKER_BYTES = 256;
 /** Maximum age of the last ownership check when something is deleted. */
 const MAX_CHECK_AGE_MS = 10_000;
 /** The interval between ownership checks while nothing is being deleted. */

@@ -1,7 +1,6 @@
 /** The steps of a node's startup that open Meta and load what is stored in it. */
 
 import { Schemas } from '@robustmq/broker-common';
-import { skipSchemaIds } from '@robustmq/broker-common/internal';
 import { type Meta, RobustError } from '@robustmq/core';
 import {
   initCluster,
@@ -85,7 +84,6 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
       { shards },
       'the other members are lost: shards continue beyond any offsets that those members may have assigned',
     );
-    await skipSchemaIds({ meta, random });
     await member.passed();
   }
   // other nodes may share this etcd, or join this member

@@ -3,7 +3,6 @@ import { hash } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
-import { skipSchemaIds } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
   type ArchiveReader,
@@ -76,7 +75,6 @@ async function resume(
     if (found !== undefined) stores.push({ instance, incarnation, ...found });
   }
   await markHistory(common.meta, common.random);
-  await skipSchemaIds(common, common.takeovers);
   const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
   if (topics.length > 0)
     common.logger.warn(

@@ -45,7 +45,6 @@ type Row = { readonly head: Head } | { readonly schema: StoredSchema } | { reado
 const PREFIX = 'schema/';
 /** This key sorts first, so no row in a listing is older than the head row in that listing. */
 const HEAD = 'head';
-const SKIPPED_IDS = 100_000;
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
 const codec = rowCodec<Row>('Y', 1, (json) => {
@@ -220,16 +219,6 @@ export class SchemaStore {
   #indexOf(name: string): number {
     return countWhile(this.names.length, (at) => (this.names[at] ?? name) < name);
   }
-}
-
-/** For a Meta that lacks its latest commits. Records and clients may still have the ids that those assigned. */
-export async function skipSchemaIds({ meta, random }: Pick<StoreOptions, 'meta' | 'random'>, times = 1): Promise<void> {
-  const key = PREFIX + HEAD;
-  const found = await meta.get(key);
-  const row = found && codec.decode(found.value, key);
-  const head = row && 'head' in row ? row.head : { lastId: 0 };
-  const value = codec.encode({ head: { ...head, lastId: head.lastId + times * SKIPPED_IDS } });
-  await meta.commit({ id: random.uuid(), puts: [{ key, value }] });
 }
 
 function guidsOf({ guid, importedGuid = guid }: SchemaRow): string[] {

@@ -99,7 +99,12 @@ export class TransactionHost {
   async #end(id: string, transaction: Transaction): Promise<void> {
     const { partitions, groups, number } = transaction;
     const { storage, clock } = this.#options;
-    const linksOf = await linkParticipants(storage, clock, outcomeOf(transaction) === 'commit' ? partitions : {});
+    const linksOf = await linkParticipants(
+      storage,
+      clock,
+      outcomeOf(transaction) === 'commit' ? partitions : {},
+      transaction.producerId,
+    );
     const notifications = [
       ...groups.map((group) => () => this.#notifyGroup(group, transaction)),
       ...Object.entries(partitions).flatMap(([topicId, indexes]) =>

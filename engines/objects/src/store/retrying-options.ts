@@ -18,6 +18,8 @@ export interface RetryingOptions {
   readonly mayArriveLate?: () => void;
   /** For a put: the object is long-lived and rarely read. */
   readonly lasting?: boolean;
+  /** For a put: the key is not unique. */
+  readonly overwrites?: boolean;
   /** Called after each attempt that fails. */
   readonly attemptFailed?: () => void;
 }

@@ -46,7 +46,7 @@ export class RetryingStore {
     let mayArrive = false;
     try {
       await this.#requests.request('PUT', key, { ...options, bytesOut: () => bytes }, async (signal) => {
-        const ifAbsent = this.#parts.isConditional();
+        const ifAbsent = options.overwrites !== true && this.#parts.isConditional();
         try {
           await this.#store.put(key, body, { uid, signal, ...lastingOf(options), ...(ifAbsent ? { ifAbsent } : {}) });
         } catch (error) {

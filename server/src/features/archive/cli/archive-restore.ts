@@ -9,7 +9,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
-import type { MissingRange } from '@robustmq/core/internal';
+import { dryRunRestore, type MissingRange } from '@robustmq/core/internal';
 import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { withProgress } from '../../../cli/progress.ts';
@@ -35,6 +35,7 @@ export const archiveRestore: Command = {
   flags: {
     ...STORE_FLAGS,
     'old-cluster-is-gone': { help: 'Required: confirm that the old cluster will never write to this archive again' },
+    'dry-run': { help: 'Show the result without changing anything; safe beside a running cluster' },
     'accept-loss': { help: 'Restore the rest if records are missing' },
     'erase-unlisted': {
       help: 'Let the restored node delete the objects that are not in the manifest, with any records in them',
@@ -46,17 +47,28 @@ export const archiveRestore: Command = {
     'Objects in the store that are not in the manifest are not restored. They are reported, and those that may be newer than the manifest are marked. They stay in the store unless you pass --erase-unlisted.',
   ],
   async run(call) {
-    if (!call.flags.has('old-cluster-is-gone'))
+    const isDryRun = call.flags.has('dry-run');
+    if (!isDryRun && !call.flags.has('old-cluster-is-gone'))
       throw usage(
         archiveRestore,
         'archive restore takes the archive over from the cluster that wrote it',
         'If that cluster will never run again, confirm with --old-cluster-is-gone.',
       );
-    const run = async (stores: Stores, withoutManifest: readonly string[]): Promise<number> =>
-      restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest));
+    const run = async (stores: Stores, withoutManifest: readonly string[]): Promise<number> => {
+      if (!isDryRun) await Promise.all(stores.map(refuseRunningOwner));
+      return await restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest));
+    };
     return withStores(call, archiveRestore, run, 'cluster');
   },
 };
+
+async function refuseRunningOwner({ instance, reader }: Stores[number]): Promise<void> {
+  const owner = await reader.runningOwner?.();
+  if (owner !== undefined)
+    throw new StorageError('INSTANCE_CHANGED', `the old cluster is running: ${owner} has just used ${instance}`, {
+      hint: 'Stop it first, or check its archive with --dry-run',
+    });
+}
 
 async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAppends[]): Promise<number> {
   const { flags, io } = call;
@@ -68,8 +80,13 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
   const isSkipped = ({ lostFrom, unsealedIn }: MissingRange): boolean =>
     skipped.length > 0 && lostFrom === undefined && unsealedIn === undefined;
   const lateJson = late.length > 0 && { appendedLater: late };
-  const { topics, discarded, unchecked } = await withProgress(io, (showProgress) =>
-    restore(stores, skipped, {
+  const {
+    topics,
+    schemas = 0,
+    discarded,
+    unchecked,
+  } = await withProgress(io, (showProgress) =>
+    restore(stores, call, {
       isManifestOnly: flags.has('manifest'),
       erasesUnlisted: flags.has('erase-unlisted'),
       stray: (object) => orphans.add(object),
@@ -97,6 +114,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     writtenAt,
     additions,
     topics,
+    schemas,
     unlisted: orphans.summary(),
     discarded,
     unchecked,
@@ -115,40 +133,44 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
       ...notRestored.map(
         (name) => `Nothing was restored from ${name}. See what it holds with: archive ls --engine ${name}\n`,
       ),
-      'Only a snapshot has records that were not archived yet, other topics, committed offsets, users and schemas.\n',
+      `Schemas in the archive: ${schemas}. Only a snapshot has records that were not archived yet, other topics, committed offsets and users.\n`,
       'Groups and queues have lost their positions. Queues, share groups and RocketMQ groups start at the restored records; Kafka consumer groups need auto.offset.reset=earliest.\n',
       transactionsText(topics, unchecked),
-      `Start with: robust-server start --data ${config.data} and the same configuration\n`,
+      flags.has('dry-run')
+        ? 'This was a dry run: nothing was changed.\n'
+        : `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
   );
 }
 
 async function restore(
   [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
-  skipped: readonly string[],
+  { flags }: Call,
   options: Pick<RestoreOptions, 'isManifestOnly' | 'erasesUnlisted' | 'stray' | 'progress' | 'missing'>,
 ): Promise<RestoreReport> {
+  const skipped = flags.all('skip-tier');
+  const all = {
+    clock: systemClock,
+    random: systemRandom,
+    reader,
+    manifest,
+    instance,
+    otherTiers,
+    // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
+    engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
+    defaultEngine: config.policy.defaults.engine,
+    // a configured default engine would apply in a cluster too
+    ...(config.draft.exactOrigin(['defaults', 'engine']).kind === 'default' && { policy: config.policy }),
+    ...options,
+  };
+  if (flags.has('dry-run')) return await dryRunRestore(all);
   const data = await openDataDirectory(config.data);
   try {
     // restore into a local database, which the node keeps when it founds a cluster
     const standalone = { ...config, meta: { ...config.meta, addrs: [] } };
     const meta = await openMeta(standalone, { data, clock: systemClock, random: systemRandom, logger: silentLogger });
     try {
-      const report = await restoreArchive({
-        meta,
-        clock: systemClock,
-        random: systemRandom,
-        reader,
-        manifest,
-        instance,
-        otherTiers,
-        // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
-        engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
-        defaultEngine: config.policy.defaults.engine,
-        // a configured default engine would apply in a cluster too
-        ...(config.draft.exactOrigin(['defaults', 'engine']).kind === 'default' && { policy: config.policy }),
-        ...options,
-      });
+      const report = await restoreArchive({ ...all, meta });
       for (const name of [instance, ...otherTiers.map((tier) => tier.instance)])
         await recordRestoredEngine(meta, systemRandom, archiveIn(config, name));
       return report;

@@ -1,0 +1,71 @@
+import type { Topic } from '../adapter.ts';
+import type { Meta } from '../meta/port.ts';
+import type { EngineInstance } from '../storage-options.ts';
+import { instancesOf } from '../topics/tiers.ts';
+import type { Clock, Timer } from '../world.ts';
+import { encodeSchemas } from './archived-schemas.ts';
+
+interface SchemaCopiesOptions {
+  readonly engines: ReadonlyMap<string, EngineInstance>;
+  readonly table: { all(): Iterable<Topic> };
+  readonly meta: Meta;
+  readonly clock: Clock;
+  wake(instance: string): void;
+}
+
+/** Changes are collected for a second, and for a second more for each megabyte of the registry. */
+const MIN_DELAY_MS = 1000;
+const BYTES_PER_MS = 1000;
+
+/** Writes the schema registry to each store that a topic uses, soon after each change. */
+export class SchemaCopies {
+  readonly #options: SchemaCopiesOptions;
+  /** Zero while there is no registry. */
+  #version = 0;
+  /** By instance, the version that this process has stored. */
+  readonly #stored = new Map<string, number>();
+  #bytes = 0;
+  #timer: Timer | undefined;
+
+  constructor(options: SchemaCopiesOptions) {
+    this.#options = options;
+  }
+
+  changed(): void {
+    this.#version++;
+    this.wakeSoon();
+  }
+
+  wakeSoon(): void {
+    const { clock, engines, wake } = this.#options;
+    if (this.#version === 0) return;
+    this.#timer ??= clock.timer(MIN_DELAY_MS + this.#bytes / BYTES_PER_MS, () => {
+      this.#timer = undefined;
+      for (const instance of engines.keys()) if (this.isBehind(instance)) wake(instance);
+    });
+  }
+
+  isBehind(instance: string): boolean {
+    const { engines, table } = this.#options;
+    if (this.#version === (this.#stored.get(instance) ?? 0) || !engines.get(instance)?.engine.shelf?.putSchemas)
+      return false;
+    return [...table.all()].some(({ settings }) => instancesOf(settings).includes(instance));
+  }
+
+  async write(instance: string): Promise<void> {
+    const { engines, meta, clock } = this.#options;
+    const version = this.#version;
+    const bytes = await encodeSchemas(meta, clock.wall());
+    this.#bytes = bytes.length;
+    await engines.get(instance)?.engine.shelf?.putSchemas?.(bytes);
+    this.#stored.set(instance, version);
+  }
+
+  forget(instance: string): void {
+    this.#stored.delete(instance);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}
