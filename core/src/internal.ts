@@ -148,6 +148,7 @@ export { SharedServices, servicesOf } from './shared-services.ts';
 export { splitBySize } from './split-by-size.ts';
 export { openInternalStorage } from './storage.ts';
 export type { InternalStorage } from './storage-interface.ts';
+export { STORE_WAITS } from './store-waits.ts';
 export { loopUtilization } from './system.ts';
 export { TABLES_DEFAULTS } from './tables/config.ts';
 export {

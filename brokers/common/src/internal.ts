@@ -28,7 +28,7 @@ export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } f
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
 export { backlogOf } from './log/instance-backlog.ts';
-export { LateReads, STORE_WAIT_MS } from './log/late-reads.ts';
+export { LateReads } from './log/late-reads.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
 export {

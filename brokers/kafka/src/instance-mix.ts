@@ -1,5 +1,6 @@
-import { LateReads, STORE_WAIT_MS } from '@robustmq/broker-common/internal';
+import { LateReads } from '@robustmq/broker-common/internal';
 import type { Clock, Shard, ShardRead, Timer } from '@robustmq/core';
+import { STORE_WAITS } from '@robustmq/core/internal';
 
 interface WatchedAppend {
   readonly instance: string;
@@ -77,7 +78,9 @@ export class InstanceMix {
     if (!this.isMixed || this.#timer !== undefined) return;
     const [oldest] = this.#watched ?? [];
     if (oldest !== undefined)
-      this.#timer = this.#clock.timer(oldest.since + STORE_WAIT_MS - this.#clock.monotonic(), () => this.#timeOut());
+      this.#timer = this.#clock.timer(oldest.since + STORE_WAITS.append - this.#clock.monotonic(), () =>
+        this.#timeOut(),
+      );
   }
 
   /** Gives up all appends to an instance at once, since the producer must resend the later ones anyway. */
@@ -86,7 +89,7 @@ export class InstanceMix {
     const now = this.#clock.monotonic();
     const late = new Set<string>();
     for (const append of this.#watched ?? []) {
-      if (append.since + STORE_WAIT_MS <= now) late.add(append.instance);
+      if (append.since + STORE_WAITS.append <= now) late.add(append.instance);
       if (!late.has(append.instance)) continue;
       this.#watched?.delete(append);
       this.#overdue ??= new Set();

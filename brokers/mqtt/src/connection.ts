@@ -1,4 +1,5 @@
 /** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
+
 import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
@@ -17,7 +18,7 @@ import {
   type Shard,
   type StorageError,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
 import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';
@@ -55,8 +56,6 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
-/** The same with several instances, where the wait also delays the client's use of healthy stores. */
-const MIXED_PUBLISH_TIMEOUT_MS = 500;
 
 export interface ConnectionServices extends MqttServices {
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
@@ -468,8 +467,8 @@ export class Connection implements SessionPort, TransportOwner {
       const { publishing, clock, storage } = this.#services;
       const stored = Promise.all([publishing.settled(this.#shards), this.#qos2?.allStored()]);
       this.#shards = undefined;
-      if (!(await settlesWithin(clock, MIXED_PUBLISH_TIMEOUT_MS, stored)) && !usesSeveralInstances(storage))
-        await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS - MIXED_PUBLISH_TIMEOUT_MS, stored);
+      if (!(await settlesWithin(clock, STORE_WAITS.step, stored)) && !usesSeveralInstances(storage))
+        await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS - STORE_WAITS.step, stored);
       if (this.#ended) return;
     }
     const answers = await this.#subscriber.subscribe(requests, codes);

@@ -1,6 +1,5 @@
-import { STORE_WAIT_MS } from '@robustmq/broker-common/internal';
 import type { Clock } from '@robustmq/core';
-import { Condition, settlesWithin } from '@robustmq/core/internal';
+import { Condition, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import type { PublishSink } from '../model/port.ts';
 
 /** Limit on the in-flight copies of messages that go to several queues. */
@@ -23,7 +22,7 @@ export class InstanceFlow {
 
   /** Resolves with `capacity`, or earlier, in which case the instance is overdue until then. */
   async waitBriefly(capacity: Promise<void>): Promise<void> {
-    if (this.isOverdue || (await settlesWithin(this.#clock, STORE_WAIT_MS, capacity))) return;
+    if (this.isOverdue || (await settlesWithin(this.#clock, STORE_WAITS.append, capacity))) return;
     this.isOverdue = true;
     const recovered = (): void => {
       this.isOverdue = false;

@@ -1,5 +1,5 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
@@ -20,8 +20,6 @@ const MAX_MESSAGES_PER_ROUND = 1024;
 const READ_CONCURRENCY = 4;
 /** How long to wait for a missing topic that is identified only by name. */
 const MISSING_TOPIC_TIMEOUT_MS = 60_000;
-/** How long one engine instance may hold up the messages for the others. */
-const SLOW_INSTANCE_MS = 250;
 
 /**
  * The due messages for a slow engine instance. They are parked in the state machine, and a separate loader reads them
@@ -193,7 +191,7 @@ export class DueMessageLoader {
   async #waitUnlessSlow({ id, settings }: Topic, work: Promise<void>): Promise<void> {
     const backlogs = this.#backlogs;
     if (backlogs === undefined) return work;
-    if (await settlesWithin(this.#port.clock, SLOW_INSTANCE_MS, work)) return;
+    if (await settlesWithin(this.#port.clock, STORE_WAITS.poll, work)) return;
     const loader = new DueMessageLoader(this.#port, this);
     const number = this.#backlogCount++;
     const backlog = { number, instance: settings.engine, topicIds: new Set([id]), loader, hasMore: false };

@@ -1,10 +1,8 @@
 import { type Clock, isStorageError, type MemoryShare, type Shard } from '@robustmq/core';
-import { Condition, hasFailedEngine, servicesOf } from '@robustmq/core/internal';
+import { Condition, hasFailedEngine, STORE_WAITS, servicesOf } from '@robustmq/core/internal';
 
 /** An instance may hold this many times the memory that no instance holds: 7/8 of the limit if it is the only one. */
 const HELD_TO_FREE_RATIO = 7;
-/** A store that has completed no append for this long counts as failing. */
-const FAILING_AFTER_MS = 5000;
 /** An engine's failure may not concern appends, so they are tried again after this long. */
 const FAILURE_EXPIRES_MS = 300_000;
 
@@ -61,7 +59,7 @@ export class InstanceBacklog {
 
   /** Whether another append to this shard would probably wait in vain. */
   isFailing(shard: Shard): boolean {
-    if (this.stalledMs >= FAILING_AFTER_MS) return true;
+    if (this.stalledMs >= STORE_WAITS.failing) return true;
     return this.#clock.monotonic() - this.#failedAt < FAILURE_EXPIRES_MS && hasFailedEngine(shard);
   }
 

@@ -1,10 +1,6 @@
 import type { Clock, Shard, Timer } from '@robustmq/core';
-import { offsetsIfOpen, settlesWithin } from '@robustmq/core/internal';
+import { offsetsIfOpen, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 
-/** How long a client may wait for one store while it also uses others. */
-export const STORE_WAIT_MS = 800;
-/** How long a read may delay the reads from other instances. */
-const READ_WAIT_MS = 250;
 /** How long a result is kept for a consumer that does not come back. */
 const KEEP_MS = 30_000;
 
@@ -59,7 +55,7 @@ export class LateReads<Result> {
     const { shard, from } = position;
     const wasTrimmed = isTrimmed(position);
     const result = start();
-    if (await settlesWithin(this.#clock, READ_WAIT_MS, result)) return result;
+    if (await settlesWithin(this.#clock, STORE_WAITS.poll, result)) return result;
     // a concurrent call may have been late first
     if (!this.#byInstance.has(instance)) this.#keep(instance, { shard, from, result, wasTrimmed });
     return undefined;

@@ -1,8 +1,7 @@
 import type { Clock, Shard } from '@robustmq/core';
 import { NO_ARCHIVE } from '@robustmq/core';
-import { instanceAt, isRemote, peekAtOwner, settlesWithin } from '@robustmq/core/internal';
+import { instanceAt, isRemote, peekAtOwner, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 
-const OWNER_WAIT_MS = 250;
 /** How long an owner's answer is reused, so that polling an idle shard makes few calls. */
 const KEEP_MS = 5000;
 
@@ -46,6 +45,6 @@ function lookUp(clock: Clock, { shard, from }: Position): Promise<string> {
 
 async function askOwner(clock: Clock, shard: Shard, from: number): Promise<string> {
   const peeked = peekAtOwner(shard, from);
-  const answer = (await settlesWithin(clock, OWNER_WAIT_MS, peeked)) ? await peeked : undefined;
+  const answer = (await settlesWithin(clock, STORE_WAITS.poll, peeked)) ? await peeked : undefined;
   return answer?.instance ?? shard.topic.settings.engine;
 }

@@ -1,10 +1,6 @@
-import { STORE_WAIT_MS } from '@robustmq/broker-common/internal';
 import { type Shard, StorageError } from '@robustmq/core';
-import { offsetsIfOpen, settlesWithin } from '@robustmq/core/internal';
+import { offsetsIfOpen, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
-
-/** Only half, because a starting consumer's first fetch then waits for the same store. */
-const OPEN_WAIT_MS = STORE_WAIT_MS / 2;
 
 /**
  * Returns a function, for use within one request, that opens a shard. That may wait for its store, so on a connection
@@ -18,7 +14,7 @@ export function openUnlessLate({ services: { clock }, instances }: RequestContex
     instances.use(shard);
     if (offsetsIfOpen(shard) !== undefined) return;
     // the request's other partitions are known only after the wait
-    if (!late.has(engine) && ((await settlesWithin(clock, OPEN_WAIT_MS, shard.offsets())) || !instances.isMixed))
+    if (!late.has(engine) && ((await settlesWithin(clock, STORE_WAITS.read, shard.offsets())) || !instances.isMixed))
       return;
     late.add(engine);
     throw new StorageError('NOT_OWNER', `the shard is being opened, and instance ${engine} has not answered yet`);

@@ -1,5 +1,6 @@
-import { backlogOf, STORE_WAIT_MS } from '@robustmq/broker-common/internal';
+import { backlogOf } from '@robustmq/broker-common/internal';
 import { isLogAppendTime, isStorageError, readHeader, type Shard, type Timer, type Topic } from '@robustmq/core';
+import { STORE_WAITS } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
 import { appendFailureOf, failure, type KafkaFailure, produceFailure } from '../storage-errors.ts';
@@ -129,7 +130,7 @@ function isRefused({ mayFailEarly }: PartitionBatch, target: Shard, { instances,
 function delaysOtherInstances({ mayFailEarly }: PartitionBatch, target: Shard, context: RequestContext): boolean {
   const { instances, services } = context;
   const backlog = backlogOf(services, target);
-  if (mayFailEarly ? backlog.stalledMs < STORE_WAIT_MS - STALL_CHECK_MS : !backlog.isFailing(target)) return false;
+  if (mayFailEarly ? backlog.stalledMs < STORE_WAITS.append - STALL_CHECK_MS : !backlog.isFailing(target)) return false;
   const { used, limit } = services.memory;
   return (mayFailEarly && instances.isMixed) || (used >= SCARCE_MEMORY * limit && services.usesSeveralInstances());
 }

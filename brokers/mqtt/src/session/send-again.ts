@@ -1,15 +1,13 @@
 import type { Inbox } from '@robustmq/broker-common';
 import { hasOtherStores } from '@robustmq/broker-common/internal';
 import { isStorageError, type Shard, sleep } from '@robustmq/core';
-import { instanceAt, settlesWithin } from '@robustmq/core/internal';
+import { instanceAt, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { REASON } from '../codec/reason-codes.ts';
 import type { MqttServices } from '../services.ts';
 import type { InFlight, Outbound } from './outbox.ts';
 import type { Session } from './session.ts';
 
 const RETRY_MS = 1000;
-/** How long one read may delay the messages on other stores. */
-const READ_WAIT_MS = 400;
 
 export interface ResendOptions {
   readonly inbox: Inbox;
@@ -46,7 +44,7 @@ export async function resend(
     const instance = instanceAt(shard, offset);
     if (!lateInstances.has(instance)) {
       const found = find(flight);
-      if ((await settlesWithin(clock, READ_WAIT_MS, found)) || !hasOtherStores(storage, shard)) return found;
+      if ((await settlesWithin(clock, STORE_WAITS.read, found)) || !hasOtherStores(storage, shard)) return found;
     }
     lateInstances.add(instance);
     lateShards.add(shard);

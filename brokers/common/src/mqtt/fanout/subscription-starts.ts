@@ -1,16 +1,11 @@
 import { isStorageError, type Shard } from '@robustmq/core';
-import { isOpeningHere, isRemote, sealedEnd, settlesWithin } from '@robustmq/core/internal';
+import { isOpeningHere, isRemote, STORE_WAITS, sealedEnd, settlesWithin } from '@robustmq/core/internal';
 import { startOfEpoch } from '../../log/epoch-start.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { hasOtherStores, usesSeveralInstances } from '../../topics/several-instances.ts';
 import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type HistoryStart, type StartEpochs, shardKey } from './subscription.ts';
-
-const OPEN_WAIT_MS = 500;
-const READ_WAIT_MS = 400;
-const META_WAIT_MS = 500;
-const HISTORY_WAIT_MS = 400;
 
 /** Finds where a subscription starts in each shard, without letting one store delay the shards on the others. */
 export class SubscriptionStarts {
@@ -40,7 +35,7 @@ export class SubscriptionStarts {
       if (this.#lateTails.has(tail) && (await tail.isOpening())) return;
       this.#lateTails.delete(tail);
       const caughtUp = unlessLate(tail);
-      while (!(await settlesWithin(clock, OPEN_WAIT_MS, caughtUp)) && !tail.stopped) {
+      while (!(await settlesWithin(clock, STORE_WAITS.step, caughtUp)) && !tail.stopped) {
         isMixed ??= usesSeveralInstances(storage);
         if (!isMixed) return caughtUp;
         if (await Promise.race([caughtUp, tail.isOpening()])) return void this.#lateTails.add(tail);
@@ -68,7 +63,7 @@ export class SubscriptionStarts {
     const unlessLate = async (tail: TailReader): Promise<number | undefined> => {
       if (this.#lateTails.has(tail) || this.unreadEnd(tail) !== undefined) return undefined;
       const start = startIn(tail.shard, from);
-      const isFinal = await settlesWithin(clock, HISTORY_WAIT_MS, start).catch(
+      const isFinal = await settlesWithin(clock, STORE_WAITS.read, start).catch(
         (error: unknown) => !(isStorageError(error) && error.retryable),
       );
       return isFinal || !hasOtherStores(storage, tail.shard) ? start : undefined;
@@ -110,7 +105,7 @@ export class SubscriptionStarts {
     const { clock, storage } = this.#options;
     if (this.#lateReads.get(tail)?.position !== tail.position) {
       const reading = read();
-      if (await settlesWithin(clock, READ_WAIT_MS, reading)) return true;
+      if (await settlesWithin(clock, STORE_WAITS.read, reading)) return true;
       if (!hasOtherStores(storage, tail.shard)) return reading.then(() => true);
     }
     this.#lateReads.set(tail, { position: tail.position, end: Math.max(end, this.unreadEnd(tail) ?? 0) });
@@ -132,7 +127,7 @@ export class SubscriptionStarts {
       },
       () => {}, // the epoch alone loses no message
     );
-    const known = { offset: 0, read: settlesWithin(clock, META_WAIT_MS, found) };
+    const known = { offset: 0, read: settlesWithin(clock, STORE_WAITS.step, found) };
     this.#minOffsets.set(tail, known);
     return known.read;
   }

@@ -1,9 +1,6 @@
 import type { Clock, StorageAdapter, Topic } from '@robustmq/core';
-import { isOpeningHere, settlesWithin } from '@robustmq/core/internal';
+import { isOpeningHere, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { usesSeveralInstances } from '../../topics/several-instances.ts';
-
-/** How long a lookup that can leave out topics waits for one. */
-const LATE_AFTER_MS = 400;
 
 /** Splits a lookup by topic, so that a store that is down delays only its own messages. */
 export interface LookupScope {
@@ -53,7 +50,7 @@ export class LateTopics {
         }),
       ),
     );
-    await settlesWithin(clock, LATE_AFTER_MS, checked);
+    await settlesWithin(clock, STORE_WAITS.read, checked);
     if (pending.size === 0) return isInScope;
     if (!usesSeveralInstances(storage)) {
       await checked;
