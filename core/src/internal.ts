@@ -1,5 +1,6 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
 
+export { manifestToRestore } from './archive/appended-segments.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';

@@ -7,7 +7,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { retentionAnnotations } from '../mirror/settings.ts';
 import { type HeadRow, NEW_HEAD } from '../shard/chain.ts';
 import { getTopicHold } from '../topics/hold.ts';
-import { instancesOf, isArchiveTier } from '../topics/tiers.ts';
+import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
 import { headsOf, type OpenRow } from './chains.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from './manifest.ts';
@@ -27,6 +27,8 @@ export interface ManifestSource {
   readonly written: Counter;
   readonly failures: Counter;
   topics(): Iterable<Topic>;
+  /** The Meta revision that `topics` reflects. */
+  topicsRevision?(): number;
   /** All instances that have manifests. */
   archives?(): readonly string[];
 }
@@ -49,7 +51,7 @@ export class ManifestContents {
     this.others = new OtherInstances(source.meta);
   }
 
-  /** For a full manifest: the topics that have segments on the instance or are configured to archive to it. */
+  /** For a full manifest: the topics that have segments on the instance or are configured to use it. */
   async allTopics(contentsOf: (shard: string) => ShardContents): Promise<ArchivedTopic[]> {
     const { meta, instance, topics } = this.#source;
     const heads = await headsOf(meta);
@@ -62,7 +64,8 @@ export class ManifestContents {
         return archivedShard(shard, head, contentsOf(name));
       });
       const isEmpty = shards.every(({ segments, unsealedFrom }) => segments.length === 0 && unsealedFrom === undefined);
-      if (!isEmpty || isArchiveTier(topic.settings, instance)) gathered.push(await this.#describe(topic, shards));
+      if (!isEmpty || instancesOf(topic.settings).includes(instance))
+        gathered.push(await this.#describe(topic, shards));
     }
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -98,20 +101,20 @@ export class ManifestContents {
   }
 
   async #describe(topic: Topic, shards: readonly ArchivedShard[]): Promise<ArchivedTopic> {
-    const { id, name, shards: shardCount, settings } = topic;
     const archives = this.#source.archives?.().filter((archive) => archive !== this.#source.instance) ?? [];
     const otherInstances = await this.others.of(topic, archives);
-    const annotations = { ...annotationsToRestore(topic), ...retentionAnnotations(topic, this.#source.clock.wall()) };
     return {
-      name,
-      id,
-      shardCount,
-      settings,
-      ...(Object.keys(annotations).length > 0 && { annotations }),
+      ...describeTopic(topic, this.#source.clock.wall()),
       ...(otherInstances.length > 0 && { otherInstances }),
       shards: shards.filter(({ nextSeq }) => nextSeq > 1).map((shard) => withOwnLinks(topic, shard)),
     };
   }
+}
+
+export function describeTopic(topic: Topic, wall: number): Omit<ArchivedTopic, 'shards'> {
+  const { id, name, shards: shardCount, settings } = topic;
+  const annotations = { ...annotationsToRestore(topic), ...retentionAnnotations(topic, wall) };
+  return { name, id, shardCount, settings, ...(Object.keys(annotations).length > 0 && { annotations }) };
 }
 
 /** Copied markers name the shards and producers of another cluster, which a restore must not take for its own. */

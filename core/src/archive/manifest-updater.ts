@@ -7,10 +7,11 @@ import type { Topic } from '../adapter.ts';
 import type { ArchivePlace } from '../engine.ts';
 import { type ErrorJson, errorToJson, type StorageError } from '../errors.ts';
 import { asStorageError } from '../shard/failure.ts';
+import type { Timer } from '../world.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
 import { locate, type OpenRow, type SealedRows, sealedRows, shardNameOf, shardsOn } from './chains.ts';
 import { withoutReplaced } from './join-tiers.ts';
-import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
+import { type ArchivedSegment, type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
 import { digestOf, idsOf, ManifestContents, type ManifestSource } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import type { DurableManifest, ManifestRow } from './manifest-row.ts';
@@ -44,6 +45,7 @@ interface Draft extends Pick<DurableManifest, 'writtenAt' | 'digest'> {
   readonly topics: readonly ArchivedTopic[];
   readonly otherArchives: readonly string[];
   readonly movesUpTo: number;
+  readonly asOf: MetaPosition;
 }
 
 /** How many manifests are kept, including the newest, so that an operator can inspect older ones. */
@@ -69,6 +71,9 @@ export class ManifestUpdater {
   #topicsChanged = false;
   /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
   #listed: Set<string> | undefined;
+  /** Deleted topics that a restore would still find, in the newest manifest or in write-ahead objects. */
+  #deletions = 0;
+  #deletionTimer: Timer | undefined;
   #writing = false;
   /** The shard whose chain is being read. */
   #reading: string | undefined;
@@ -127,6 +132,7 @@ export class ManifestUpdater {
 
   /** Cancels the timers. Rounds can still be requested. */
   stop(): void {
+    this.#deletionTimer?.cancel();
     this.#additions.stop();
   }
 
@@ -135,7 +141,9 @@ export class ManifestUpdater {
   }
 
   /** Call when a topic has been deleted. */
-  forget(topicId: string): void {
+  forget(topicId: string, hasUsedInstance = false): void {
+    if (hasUsedInstance) this.#deletions++;
+    this.#wakeForDeletions();
     this.#contents.others.forget(topicId);
     this.#drop((name) => name.startsWith(`${topicId}/`));
     this.#topicsChanged = true;
@@ -179,6 +187,7 @@ export class ManifestUpdater {
     try {
       await (isFull ? this.#writeFull() : this.#writeAdditions());
       this.#error = undefined;
+      this.#wakeForDeletions();
     } catch (error) {
       this.#additions.retryLater();
       this.#error = asStorageError(error, `manifest of ${this.#options.instance}`);
@@ -195,8 +204,21 @@ export class ManifestUpdater {
   #isFullDue(): boolean {
     const { clock, intervalMs } = this.#options;
     const lateMs = clock.monotonic() - this.#dueAt;
+    if (this.#deletions > 0) return this.#deletionsDueInMs === 0;
     if (this.#additions.isDue) return lateMs >= -EARLY_FRACTION * intervalMs;
     return lateMs >= Math.min(intervalMs, (this.#additions.shortestWithinMs() ?? 0) / 2);
+  }
+
+  /** A deletion waits for only a fraction of the interval. */
+  get #deletionsDueInMs(): number {
+    const { clock, intervalMs } = this.#options;
+    return Math.max(0, Math.floor(this.#dueAt - (1 - EARLY_FRACTION) * intervalMs - clock.monotonic()));
+  }
+
+  #wakeForDeletions(): void {
+    const { clock, wake } = this.#options;
+    this.#deletionTimer?.cancel();
+    if (this.#deletions > 0 && wake) this.#deletionTimer = clock.timer(this.#deletionsDueInMs + 1, wake);
   }
 
   #forgetChanges(): void {
@@ -252,6 +274,8 @@ export class ManifestUpdater {
     const movesUpTo = await this.#additions.during(ledger, this.#readChains(touched));
     // readers ignore the additions with lower numbers than this manifest
     this.#includeAdditions();
+    const deletions = this.#deletions;
+    const asOf = { era: ledger.row.era ?? 0, revision: this.#options.topicsRevision?.() ?? 0 };
     const topics = await this.#contents.allTopics((name) => ({
       segments: this.#shards.get(name) ?? [],
       open: this.#open.get(name),
@@ -263,21 +287,28 @@ export class ManifestUpdater {
     // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && next === newest.number + 1 && newest.digest === digest;
     const isUnused = newest === undefined && next === 1 && topics.length === 0;
-    if (!isKnown && !isUnused) await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo });
+    if (deletions > 0 || (!isKnown && !isUnused))
+      await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
     this.#newest = ledger.row.durable.at(-1);
-    this.#listed = idsOf(topics);
-    return { number: this.#newest?.number ?? 0, ids: this.#listed, movesUpTo };
+    this.#deletions -= deletions;
+    const ids = idsOf(topics);
+    this.#listed = ids;
+    await this.#options.shelf.listed?.(ids);
+    return { number: this.#newest?.number ?? 0, ids, movesUpTo };
   }
 
-  async #put(ledger: ManifestLedger, { topics, otherArchives, writtenAt, digest, movesUpTo }: Draft): Promise<void> {
+  async #put(
+    ledger: ManifestLedger,
+    { topics, otherArchives, writtenAt, digest, movesUpTo, asOf }: Draft,
+  ): Promise<void> {
     const { clock, instance, cluster, shelf, written, pageBytes, intervalMs } = this.#options;
     const parts = paginate(topics, pageBytes);
     const pages = parts.length - 1;
     const first = await ledger.reserve(parts.length);
     // from here on this manifest may be the newest, whether or not its write is acknowledged
     if (this.#listed !== undefined) for (const id of idsOf(topics)) this.#listed.add(id);
-    const head = { pages, writtenAt, cluster, instance, ...(otherArchives.length > 0 && { otherArchives }) };
+    const head = { pages, writtenAt, cluster, instance, asOf, ...(otherArchives.length > 0 && { otherArchives }) };
     for (const [index, part] of parts.entries()) {
       const number = first + index;
       const bytes = encodeDocument({ ...head, kind: index === pages ? 'manifest' : 'page', number, topics: part });

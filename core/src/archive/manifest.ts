@@ -24,9 +24,17 @@ export interface ArchiveManifest {
   readonly instance: string;
   /** The cluster's other instances with manifests that were in use, by any topic. */
   readonly otherArchives?: readonly string[];
+  /** It has the topics as they were at this position. Absent up to release 0.1.1. */
+  readonly asOf?: MetaPosition;
   /** The newest of the later documents whose additions `topics` includes, if any. */
   readonly additions?: { readonly number: number; readonly writtenAt: number };
   readonly topics: readonly ArchivedTopic[];
+}
+
+/** A point in Meta's history. A restore or a takeover begins a higher era, because its revisions may be lower. */
+export interface MetaPosition {
+  readonly era: number;
+  readonly revision: number;
 }
 
 export interface ArchivedTopic {
@@ -52,7 +60,7 @@ export interface ArchivedShard {
   readonly nextSeq: number;
   /** The segments on this instance, in offset order. */
   readonly segments: readonly ArchivedSegment[];
-  /** The first offset of a segment on this instance that was still open. Its records can be read only with Meta. */
+  /** The first offset of a segment on this instance that was still open. */
   readonly unsealedFrom?: number;
 }
 
@@ -90,6 +98,7 @@ export interface Document {
   readonly cluster: string;
   readonly instance: string;
   readonly otherArchives?: readonly string[];
+  readonly asOf?: MetaPosition;
 }
 
 /** Splits a manifest's contents into pages. The last element goes into the manifest document itself. */
@@ -101,10 +110,14 @@ export function paginate(topics: readonly ArchivedTopic[], pageBytes: number = P
 
 /** Encodes one document. For a manifest, `pages` is the number of preceding documents that belong to it. */
 export function encodeDocument(document: Document): Uint8Array {
-  const { kind, number, follows, topics, pages, writtenAt, cluster, instance, otherArchives } = document;
+  const { kind, number, follows, topics, pages, writtenAt, cluster, instance, otherArchives, asOf } = document;
   const head = { magic: MANIFEST_MAGIC, version: MANIFEST_VERSION, kind, number };
   const isPart = kind === 'page' && follows === undefined;
-  const body = { ...head, ...(!isPart && { follows, pages, writtenAt, cluster, instance, otherArchives }), topics };
+  const body = {
+    ...head,
+    ...(!isPart && { follows, pages, writtenAt, cluster, instance, otherArchives, asOf }),
+    topics,
+  };
   const line = Buffer.from(`${JSON.stringify(body)}\n`);
   return Buffer.concat([line, Buffer.from(`${JSON.stringify({ crc32c: hex(crc32c(line)) })}\n`)]);
 }

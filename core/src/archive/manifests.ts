@@ -8,6 +8,7 @@ import type { Meta, MetaEvent } from '../meta/port.ts';
 import { firstAppendAt, headCodec, segmentCodec } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
+import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { shardNameOf } from './chains.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
@@ -17,7 +18,7 @@ import type { UnlistedStatus } from './unlisted-status.ts';
 
 export interface ManifestsOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
-  readonly table: Pick<TopicTable, 'all' | 'byId' | 'listen'>;
+  readonly table: Pick<TopicTable, 'all' | 'byId' | 'listen' | 'revision'>;
   readonly cluster: string;
   readonly meta: Meta;
   readonly clock: Clock;
@@ -79,6 +80,7 @@ export class Manifests {
       intervalMs,
       ...(pageBytes !== undefined && { pageBytes }),
       topics: () => table.all(),
+      topicsRevision: () => table.revision,
       wake: () => this.#options.wake(name),
       archives: () => this.instances,
       written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
@@ -215,8 +217,8 @@ export class Manifests {
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {
     if (type === 'deleted') this.#unlisted.forget(topic.id);
     else this.#track(topic, signal);
-    for (const updater of this.#updaters.values()) {
-      if (type === 'deleted') updater.forget(topic.id);
+    for (const [name, updater] of this.#updaters) {
+      if (type === 'deleted') updater.forget(topic.id, instancesOf(topic.settings).includes(name));
       else updater.markTopicsChanged();
     }
   }

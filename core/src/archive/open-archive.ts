@@ -48,6 +48,8 @@ export async function openArchive(
     objectOf: (place) => inner.objectOf(place),
     ...(inner.appendedAfter && { appendedAfter: inner.appendedAfter.bind(inner) }),
     ...(inner.clusters && { clusters: inner.clusters.bind(inner) }),
+    ...(inner.objectsOf && { objectsOf: inner.objectsOf.bind(inner) }),
+    ...(inner.appendedSegments && { appendedSegments: inner.appendedSegments.bind(inner) }),
     ...(inner.discard && { discard: inner.discard.bind(inner) }),
     adopt: (meta, segments) => inner.adopt(meta, segments),
     close: () => inner.close(),
@@ -103,7 +105,7 @@ async function manifestOf(
   document: Document,
   additions: readonly Document[],
 ): Promise<ArchiveManifest> {
-  const { number, writtenAt, cluster, instance } = document;
+  const { number, writtenAt, cluster, instance, asOf } = document;
   const pages = [];
   for (let page = number - document.pages; page < number; page++)
     pages.push(decodeDocument(await reader.readManifest(page), page).topics);
@@ -115,6 +117,7 @@ async function manifestOf(
     writtenAt,
     cluster,
     instance,
+    ...(asOf && { asOf }),
     ...(otherArchives && { otherArchives }),
     ...(newest && { additions: { number: newest.number, writtenAt: newest.writtenAt } }),
     topics: withAdditions(

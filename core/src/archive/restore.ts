@@ -21,6 +21,7 @@ import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
+import { withAppendedSegments } from './appended-segments.ts';
 import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
@@ -71,6 +72,8 @@ export interface RestoreOptions {
    * changed, and again before any topic is created, when lost objects are known too.
    */
   readonly missing?: (ranges: readonly MissingRange[]) => void;
+  /** Leaves out the records that were appended to a store after its manifest. */
+  readonly isManifestOnly?: boolean;
   /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;
 }
@@ -136,7 +139,11 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 }
 
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
-export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
+export async function restoreArchive(given: RestoreOptions): Promise<RestoreReport> {
+  const [first, ...otherTiers] = given.isManifestOnly
+    ? tiersOf(given)
+    : await withAppendedSegments(tiersOf(given), given.clock);
+  const options = { ...given, ...first, otherTiers };
   const { meta, random } = options;
   options.missing?.(missingRanges(tiersOf(options)));
   const isResuming = await begin(options);
@@ -298,10 +305,12 @@ export async function putManifestRow(
 ): Promise<void> {
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt, additions } = manifest;
+  const next = Math.max(additions?.number ?? number, ...numbers.slice(-1)) + 1;
   const row: ManifestRow = {
-    next: Math.max(additions?.number ?? number, ...numbers.slice(-1)) + 1,
+    next,
+    era: next,
     durable: [{ number, pages, writtenAt, digest }],
-    cleared: numbers[0] ?? number,
+    cleared: numbers[0] ?? Math.max(1, number),
     ...(additions && { added: additions }),
   };
   await meta.commit({

@@ -58,7 +58,9 @@ export function compareObjects(
 ): { readonly strays: AsyncIterable<OrphanObject>; readonly missing: ReadonlySet<string> } {
   const named = new Set(
     manifest.topics.flatMap(({ shards }) =>
-      shards.flatMap(({ segments }) => segments.map(({ place }) => reader.objectOf(place))),
+      shards.flatMap(({ segments }) =>
+        segments.flatMap(({ place }) => reader.objectsOf?.(place) ?? reader.objectOf(place)),
+      ),
     ),
   );
   const missing = new Set(named);

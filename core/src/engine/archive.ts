@@ -28,6 +28,29 @@ export interface ArchiveShelf {
   putManifest(number: number, bytes: Uint8Array): Promise<void>;
   /** Idempotent, also for a number that was never used. @throws IO_ERROR */
   deleteManifest(number: number): Promise<void>;
+  /**
+   * For an engine that has {@link ArchiveReader.appendedSegments}: called on one node with all segments of the newest
+   * manifest. Until then, a segment with a label must stay where that method finds it.
+   */
+  listed?(ids: ReadonlySet<SegmentId>): Promise<void>;
+}
+
+/** What a store has of the appends to a segment. Some may never have been acknowledged. */
+export interface AppendedSegment {
+  readonly id: SegmentId;
+  /** Its offsets below this are known to have been acknowledged. */
+  readonly committed: number;
+  /** Its appends up to the first one that is missing. Absent without the first append, or without a label. */
+  readonly stored?: {
+    readonly label: string;
+    readonly epoch: number;
+    readonly base: number;
+    readonly end: number;
+    /** The wall time of the last one, in ms. */
+    readonly appendedAt: number;
+    /** A location for `openReader` and `adopt`. `end` is one at which the segment could have been sealed. */
+    placeUpTo(end: number): ArchivePlace;
+  };
 }
 
 /** A segment as listed in a manifest. */
@@ -69,9 +92,13 @@ export interface ArchiveReader {
   objects(): AsyncIterable<{ readonly name: string; readonly bytes: number; readonly putAt: number }>;
   /** The name under which {@link ArchiveReader.objects} lists the object that holds the segment at `place`. */
   objectOf(place: ArchivePlace): string;
+  /** All objects of a segment, if it can have several. */
+  objectsOf?(place: ArchivePlace): readonly string[];
+  /** For an engine that takes appends: at least those segments that no manifest lists yet. */
+  appendedSegments?(): Promise<readonly AppendedSegment[]>;
   /**
    * For an engine that takes appends: the stored bytes that were appended after the manifest with this number was
-   * written, or at any time for 0. A restore reports them as missing.
+   * written, or at any time for 0, and that `appendedSegments` does not cover. A restore reports them as missing.
    */
   appendedAfter?(manifest: number): Promise<number>;
   /**

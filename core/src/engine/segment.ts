@@ -29,6 +29,8 @@ export interface CreateOptions {
   /** The topic's settings for this engine, if the engine has any. */
   readonly config: Readonly<Record<string, unknown>>;
   readonly state: SegmentState;
+  /** Only for an engine whose shelf has `listed`: text to store with the first append, for a restore. */
+  readonly label?: string;
   /**
    * True if the segment holds consumer state, or is needed to free space. An engine with reserved space may let such a
    * segment use it while `full`, so that consumers can keep reading and retention can delete.

@@ -58,6 +58,11 @@ export class FollowedRows<Row> {
     return this.#rows.size;
   }
 
+  /** @internal The newest revision that the watch or a deletion by this node has reached. */
+  get revision(): number {
+    return [...this.#tombstones.values()].reduce((a, b) => Math.max(a, b), this.#revision);
+  }
+
   /** @param key without the prefix */
   get(key: string): Row | undefined {
     return this.#rows.get(key)?.row;

@@ -7,9 +7,14 @@ import type { LogView } from './log-view.ts';
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
 
-/** Within one instance no mark is needed, because a single manifest replaces the source with the copy. */
+/**
+ * Within one instance a single manifest replaces the source with the copy. But a restore may still depend on the
+ * appends to a source that no manifest has listed.
+ */
 export function markMoved(source: SegmentRow, to: EngineInstance): Pick<SegmentRow, 'movedTo'> {
-  return to.engine.shelf !== undefined && source.instance !== to.name ? { movedTo: to.name } : {};
+  const { shelf } = to.engine;
+  const wasAppended = shelf?.listed !== undefined && source.appendMinTs === undefined && !source.archived;
+  return shelf !== undefined && (source.instance !== to.name || wasAppended) ? { movedTo: to.name } : {};
 }
 
 /** Whether the records of this DELETING segment are also in its replacement, so that a full disk may drop it early. */

@@ -3,7 +3,7 @@
  * open in Meta.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Topic } from '../adapter.ts';
+import { type LabeledShard, segmentLabel } from '../archive/segment-label.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { SegmentWriter } from '../engine.ts';
 import type { ShardState } from '../producer-state/shard-state.ts';
@@ -15,13 +15,11 @@ import type { ShardEnvironment } from './environment.ts';
 import { asStorageError } from './failure.ts';
 import { OpenSegment } from './open-segment.ts';
 
-export interface NextSegmentHost {
+export interface NextSegmentHost extends LabeledShard {
   readonly environment: ShardEnvironment;
   readonly recorder: ChainRecorder;
-  readonly topic: Topic;
   readonly where: string;
   readonly epoch: number;
-  readonly committed: number;
   lostOwnership(error: unknown): void;
 }
 
@@ -82,13 +80,15 @@ async function isRecorded(host: NextSegmentHost, row: SegmentRow): Promise<boole
 }
 
 async function create(
-  { environment, recorder, topic, epoch, committed, where }: NextSegmentHost,
+  host: NextSegmentHost,
   instance: EngineInstance,
   row: SegmentRow,
   { state, isForMarkers }: NextSegmentOptions,
 ): Promise<SegmentWriter> {
+  const { environment, recorder, topic, epoch, committed, where } = host;
   try {
     return await instance.engine.create(row.id, {
+      ...(instance.engine.shelf?.listed && { label: await segmentLabel(host, instance.name) }),
       base: committed,
       epoch,
       config: topic.settings.engineSettings,

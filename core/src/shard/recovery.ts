@@ -227,7 +227,7 @@ export function sealedRow(
 
 /** Replays a segment to compute its end state and its statistics. Starts from `checkpointState`, if there is one. */
 export async function replaySegment(
-  reader: SegmentReader,
+  reader: Pick<SegmentReader, 'state' | 'read'>,
   where: string,
   range: { readonly from: number; readonly end: number },
   now: number,
@@ -248,7 +248,7 @@ export async function replaySegment(
 
 /** Every batch of a range of a segment, in order. */
 export async function* batchesOf(
-  reader: SegmentReader,
+  reader: Pick<SegmentReader, 'read'>,
   range: { readonly from: number; readonly end: number },
 ): AsyncGenerator<{ header: BatchHeader; bytes: Uint8Array; at: number }> {
   for (let from = range.from; from < range.end; ) {

@@ -123,6 +123,10 @@ export class TopicTable {
     await this.#rows?.close();
   }
 
+  get revision(): number {
+    return this.#rows?.revision ?? 0;
+  }
+
   get(name: string): KnownTopic | undefined {
     return this.#byName.get(name);
   }

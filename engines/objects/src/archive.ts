@@ -3,6 +3,7 @@
  * snapshots, this is the only part of the engine that lists objects.
  */
 import {
+  type AppendedSegment,
   type ArchiveContext,
   type ArchivePlace,
   type ArchiveReader,
@@ -20,7 +21,10 @@ import type { ObjectBackend } from './backend.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames } from './keys.ts';
+import { type ListedLog, type LogScan, scanLogs } from './log/log-scan.ts';
+import { adoptRuns, isRunsPlace, openRuns } from './log/restored-runs.ts';
 import {
+  ADOPTED_SESSION_NAME,
   checkpointKey,
   MEDIUM_KEY,
   mediumCodec,
@@ -48,8 +52,6 @@ const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-
 /** Matches objects that hold segment data: images, and appended data that has no image yet. */
 const SEGMENT_OBJECT_PATTERN = /^[0-9a-f]{4}\/(seg|log)\//;
 const LOG_OBJECT_PATTERN = /^[0-9a-f]{4}\/log\//;
-/** The writer session recorded for adopted segments. Sessions are numbered from 1, so session 0 counts as ended. */
-const ADOPTED_SESSION_NAME = '0-0';
 /**
  * A LIST may lag, and a manifest that it does not show yet would be the latest one. So each number above the highest
  * listed one is probed until this many in a row are missing. Gaps occur because the numbers of failed writes are never
@@ -69,7 +71,7 @@ export async function openObjectArchive(
   const store = operatorStore(ctx, backend);
   try {
     const cluster = ctx.cluster ?? (await findSingleCluster(store, settings.prefix, backend.place));
-    return new ObjectArchive(store, settings, cluster, ctx);
+    return new ObjectArchive(store, settings, cluster, { ...ctx, hasFiles: backend.fileBytes !== undefined });
   } catch (error) {
     await store.close();
     throw error;
@@ -162,13 +164,16 @@ class ObjectArchive implements ArchiveReader {
   readonly #world: { readonly clock: Clock; readonly random: Random };
   readonly #pieces: PieceCache;
   readonly #indexes: IndexCache;
+  readonly #hasFiles: boolean;
+  #logs: Promise<LogScan> | undefined;
 
   constructor(
     store: RetryingStore,
     settings: ObjectSettings,
     cluster: string,
-    { clock, random }: Pick<ArchiveContext<ObjectSettings>, 'clock' | 'random'>,
+    { clock, random, hasFiles }: Pick<ArchiveContext, 'clock' | 'random'> & { readonly hasFiles: boolean },
   ) {
+    this.#hasFiles = hasFiles;
     this.cluster = cluster;
     this.#store = store;
     this.#settings = settings;
@@ -215,6 +220,7 @@ class ObjectArchive implements ArchiveReader {
   }
 
   async openReader(place: ArchivePlace): Promise<SegmentReader> {
+    if (isRunsPlace(place)) return openRuns(place, this.#pieces, this.#names);
     const { uid, object, from, at, bytes, objectBytes } = parseArchivePlace(place);
     return await openImage(
       this.#pieces,
@@ -237,21 +243,46 @@ class ObjectArchive implements ArchiveReader {
   }
 
   objectOf(place: ArchivePlace): string {
-    return parseArchivePlace(place).object;
+    return this.objectsOf(place)[0] ?? '';
+  }
+
+  objectsOf(place: ArchivePlace): string[] {
+    return isRunsPlace(place) ? place.runs.map(({ object }) => object) : [parseArchivePlace(place).object];
+  }
+
+  async appendedSegments(): Promise<readonly AppendedSegment[]> {
+    return (await this.#scanLogs()).segments;
   }
 
   async appendedAfter(manifest: number): Promise<number> {
     // both times are the store's, so the clocks of the nodes do not matter
     let since = manifest === 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
     for await (const { putAt } of this.#list(this.#names.keyOf(manifestObject(manifest)))) since = putAt;
-    let total = 0;
-    for await (const { name, bytes, putAt } of this.objects())
-      if (putAt > since && LOG_OBJECT_PATTERN.test(name)) total += bytes;
-    return total;
+    const { unread } = await this.#scanLogs();
+    return unread.reduce((sum, { bytes, putAt, isDamaged }) => (isDamaged || putAt > since ? sum + bytes : sum), 0);
   }
 
-  async adopt(meta: Meta, segments: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {
+  #scanLogs(): Promise<LogScan> {
+    this.#logs ??= scanLogs({
+      objects: this.#logObjects(),
+      hasFiles: this.#hasFiles,
+      read: (name, at, bytes) => this.#store.getRange(this.#names.keyOf(name), at, bytes),
+    }).catch((error: unknown) => {
+      this.#logs = undefined;
+      throw error;
+    });
+    return this.#logs;
+  }
+
+  async *#logObjects(): AsyncGenerator<ListedLog> {
+    for await (const object of this.objects()) if (LOG_OBJECT_PATTERN.test(object.name)) yield object;
+  }
+
+  async adopt(meta: Meta, all: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {
     await this.#takeOwnership(meta);
+    const target = { meta, store: this.#store, names: this.#names, random: this.#world.random };
+    for (const one of all) if (isRunsPlace(one.place)) await adoptRuns(target, one, one.place);
+    const segments = all.filter(({ place }) => !isRunsPlace(place));
     for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE) {
       const some = segments.slice(at, at + ADOPT_BATCH_SIZE);
       const results = await meta.commitEach(some.map((segment) => this.#adoptMutation(segment, 0)));

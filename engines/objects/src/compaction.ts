@@ -2,12 +2,12 @@
  * Rewrites a sealed segment's runs (its batches in write-ahead objects) as one contiguous image, so that the segment
  * can be read in large pieces and the write-ahead objects can be deleted. Each byte is rewritten exactly once. A crash
  * is safe after any of the steps: write the image, point the segment's row at it instead of the runs, delete the rows
- * of the runs, delete unreferenced objects.
+ * of the runs, delete unreferenced objects. A restore reads the runs until a manifest lists the image.
  */
 import { isStorageError } from '@robustmq/core';
 import type { Environment } from './environment.ts';
 import { type Images, SMALL_IMAGE_BYTES } from './images.ts';
-import { pointerKey, type SegmentRow } from './meta/rows.ts';
+import { pointerKey, type SegmentRow, segmentKey, UNLISTED_PREFIX } from './meta/rows.ts';
 import type { Segments } from './segment/segments.ts';
 
 /** Small segments wait until this many bytes of them can share an object. */
@@ -140,6 +140,11 @@ export class Compaction {
     const log = this.#segments.log(id, row.base, pointers);
     const content = this.#segments.content(row, log);
     const { uid, base, end, epoch, ingest, life } = row;
+    if (row.hasLabel) {
+      const { meta, random } = this.#environment;
+      const puts = [{ key: UNLISTED_PREFIX + uid, value: Buffer.from(id) }];
+      await meta.commit({ id: random.uuid(), guards: [{ key: segmentKey(id), revision }], puts });
+    }
     const { committed } = await this.#images.put({
       id,
       range: { base, end, epoch },
@@ -155,7 +160,22 @@ export class Compaction {
     // the segment was deleted or fenced by a later epoch, and whoever did that is now responsible for it
     if (!committed) return;
     if (row.stateObject !== undefined) this.#environment.objects.released(row.stateObject.object, uid);
-    await this.dropRuns(uid, pointers);
+    if (!row.hasLabel) await this.dropRuns(uid, pointers);
+  }
+
+  async listed(ids: ReadonlySet<string>): Promise<void> {
+    const { meta, random } = this.#environment;
+    const unlisted = meta.rows(UNLISTED_PREFIX);
+    const work = async (): Promise<void> => {
+      for await (const { key, value } of unlisted) {
+        const [uid, id] = [key.slice(UNLISTED_PREFIX.length), Buffer.from(value).toString()];
+        // an earlier release leaves the row when it deletes the segment
+        if (!ids.has(id) && (await this.#segments.find(id)) !== undefined) continue;
+        await this.dropRuns(uid, await this.#segments.runs(uid));
+        await meta.commit({ id: random.uuid(), deletes: [key] });
+      }
+    };
+    await Promise.all(Array.from({ length: SMALL_AT_ONCE }, work));
   }
 
   /**

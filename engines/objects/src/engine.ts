@@ -28,7 +28,7 @@ import { manifestObject } from './keys.ts';
 import type { GrowingFile } from './log/growing-file.ts';
 import type { LogWriter } from './log/log-writer.ts';
 import type { Window } from './log/window.ts';
-import { checkpointKey, SEGMENT_PREFIX, type SegmentRow, segmentKey } from './meta/rows.ts';
+import { checkpointKey, SEGMENT_PREFIX, type SegmentRow, segmentKey, UNLISTED_PREFIX } from './meta/rows.ts';
 import { pendingErasure } from './pending-erasure.ts';
 import type { FoundSegment, Segments } from './segment/segments.ts';
 import { ObjectWriter } from './segment/writer.ts';
@@ -82,6 +82,7 @@ export class ObjectEngine implements StorageEngine {
     return {
       place: (id) => this.#locationOf(id),
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
+      listed: (ids) => this.#parts.compaction.listed(ids),
       deleteManifest: (number) => this.#deleteManifest(number),
     };
   }
@@ -90,7 +91,7 @@ export class ObjectEngine implements StorageEngine {
     return this.#parts.tables.chargedTo(usageId);
   }
 
-  async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
+  async create(id: string, { base, epoch, state, label }: CreateOptions): Promise<SegmentWriter> {
     await this.#parts.ownership.writable();
     const { random, session } = this.#environment;
     const uid = random.uuid();
@@ -100,6 +101,7 @@ export class ObjectEngine implements StorageEngine {
       base,
       epoch,
       end: -1,
+      ...(label !== undefined && { hasLabel: true }),
       ...(await this.#segments.putState(id, state)),
     };
     const revision = await this.#segments.replace(id, row, 0);
@@ -110,6 +112,7 @@ export class ObjectEngine implements StorageEngine {
       uid,
       base,
       revision,
+      ...(label !== undefined && { start: { uid, epoch, label, state: Buffer.from(state).toString('base64') } }),
       window: this.#parts.window,
       log,
       view: this.#segments.view(id, this.#segments.content(row, log)),
@@ -180,7 +183,7 @@ export class ObjectEngine implements StorageEngine {
       const result = await meta.commit({
         id: random.uuid(),
         guards: [{ key, revision }],
-        deletes: [key, checkpointKey(row.uid)],
+        deletes: [key, checkpointKey(row.uid), UNLISTED_PREFIX + row.uid],
       });
       if (!result.ok) continue;
       this.#writers.get(id)?.fail(new StorageError('FENCED', 'The segment has been deleted', { where: id }));

@@ -1,7 +1,7 @@
 /** Finds, from Meta alone, the bytes in the store that no segment needs any more. */
 import type { PendingErasure } from '@robustmq/core';
 import type { Environment } from './environment.ts';
-import { framingBytes } from './log/log-object.ts';
+import { LOG_HEADER_BYTES } from './log/log-object.ts';
 import {
   DEAD_PREFIX,
   OBJECT_PREFIX,
@@ -12,6 +12,9 @@ import {
   SEGMENT_PREFIX,
   segmentCodec,
 } from './meta/rows.ts';
+
+/** At most, for each run in version 1 of write-ahead objects. */
+const OLD_INDEX_BYTES = 96;
 
 type Meta = Environment['meta'];
 
@@ -60,14 +63,14 @@ async function unusedLogBytes(meta: Meta, sizes: Sizes, unused: Set<string>): Pr
   const flushes = new Set<string>();
   const inUse = new Map<string, { end: number; needed: number }>();
   for await (const { key, value } of meta.rows(POINTER_PREFIX)) {
-    const { object, from = 0, objectBytes, bytes } = pointerCodec.decode(value, key);
+    const { object, from = 0, objectBytes, bytes, indexBytes = OLD_INDEX_BYTES } = pointerCodec.decode(value, key);
     unused.delete(object);
     const size = sizes.get(object);
     if (!sizes.has(object) || from >= (size ?? Number.POSITIVE_INFINITY)) continue;
     const log = inUse.get(object) ?? { end: size ?? 0, needed: 0 };
     inUse.set(object, log);
     log.end = Math.max(log.end, from + objectBytes);
-    log.needed += bytes + framingBytes(1) - (flushes.has(`${object} ${from}`) ? framingBytes(0) : 0);
+    log.needed += bytes + indexBytes + (flushes.has(`${object} ${from}`) ? 0 : LOG_HEADER_BYTES);
     flushes.add(`${object} ${from}`);
   }
   return [...inUse.values()].reduce((sum, { end, needed }) => sum + Math.max(0, end - needed), 0);

@@ -26,6 +26,7 @@ import {
   SESSION_PREFIX,
   segmentCodec,
   sessionCodec,
+  UNLISTED_PREFIX,
 } from './meta/rows.ts';
 import type { AbandonedUploads, SessionWatch } from './session-watch.ts';
 
@@ -268,6 +269,7 @@ export class Sweeper {
       if (row.end >= 0 && !alive.has(row.life)) sealed.push({ id: entry.key.slice(SEGMENT_PREFIX.length), bytes });
       runs.delete(row.uid);
     }
+    for await (const { key } of meta.rows(UNLISTED_PREFIX)) runs.delete(key.slice(UNLISTED_PREFIX.length));
     return { users, leftovers: runs, sealed };
   }
 

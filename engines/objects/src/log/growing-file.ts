@@ -65,16 +65,10 @@ export class GrowingFile {
     return this.#file === undefined && this.#operations === 0;
   }
 
-  /** Appends, and retries until the timeout. `body` is called again for each attempt, since the file may differ. */
-  append(
-    body: (file: { readonly number: number }) => readonly Uint8Array[],
-    options: RetryingOptions,
-  ): Promise<Appended> {
-    const attempt = async (): Promise<Appended> => {
-      const chunks = body(await this.#current());
-      const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
-      return await this.#appendOnce(chunks, options, () => bytes);
-    };
+  /** Appends, and retries until the timeout. */
+  append(chunks: readonly Uint8Array[], options: RetryingOptions): Promise<Appended> {
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    const attempt = (): Promise<Appended> => this.#appendOnce(chunks, options, () => bytes);
     return this.#serialized(() => this.#retry(attempt, () => true));
   }
 

@@ -1,83 +1,103 @@
 /**
- * A write-ahead object: runs of many segments, contiguous and as they were appended. Rows in Meta locate each run, so
- * reads do not need this structure. The index and the footer let an operator or `archive verify` see what an object
- * holds. An appended file holds several of these in a row, and positions are relative to the start of each.
+ * A write-ahead object: runs of many segments, as they were appended. Rows in Meta locate each run, so only a restore
+ * reads the index. An appended file holds several of these in a row, and positions are relative to the start of each.
  *
- *     0     magic 'RWAL' (4), version u16, zero u16, session's uid (16), number u64
- *    32     runs
- *     i     index: per run  uid of the segment (16), at u64, bytes u32, base u64, next u64, CRC32C u32
- *   -32     footer: index at u64, runs u32, CRC32C of index u32, CRC32C of the header u32, zero u32,
- *           magic 'LAWR', CRC32C of the 28 bytes before u32
+ *     0    magic 'RWAL' (4), version u16, zero u16, bytes of the index u32, CRC32C of the index u32
+ *    16    index: one line of JSON for each run
+ *     r    runs, in the same order
+ *
+ * Version 1 has an index at its end, which does not name the segments.
  */
 import { crc32c } from '@node-rs/crc32';
 
-export const LOG_VERSION = 1;
-const HEADER_BYTES = 32;
-const ENTRY_BYTES = 48;
-const FOOTER_BYTES = 32;
+const MAGIC = 'RWAL';
+const VERSION = 2;
+export const LOG_HEADER_BYTES = 16;
 
-export interface Run {
-  /** The segment's uid. */
+/** What a restore needs to know of a segment. */
+export interface SegmentStart {
   readonly uid: string;
-  readonly batches: readonly Uint8Array[];
+  readonly epoch: number;
+  /** Core's label, and its state in base64. */
+  readonly label: string;
+  readonly state: string;
+}
+
+export interface RunFacts {
+  readonly id: string;
   readonly bytes: number;
   readonly base: number;
   readonly next: number;
+  readonly maxTs: number;
+  /** The segment's offsets below this had been committed when the upload began. */
+  readonly committed: number;
+  /** Only in the first run of a segment that has a label. */
+  readonly start: SegmentStart | undefined;
+}
+
+export interface Run extends RunFacts {
+  readonly batches: readonly Uint8Array[];
 }
 
 export interface PlacedRun {
   readonly at: number;
   readonly crc: number;
-}
-
-/** The bytes of a write-ahead object apart from its runs. */
-export function framingBytes(runs: number): number {
-  return HEADER_BYTES + runs * ENTRY_BYTES + FOOTER_BYTES;
+  /** The size of its line in the index. */
+  readonly indexBytes: number;
 }
 
 /** Encodes all runs into one buffer, and returns the position of each. */
-export function encodeLogObject(
-  object: { readonly uid: string; readonly number: number },
-  runs: readonly Run[],
-): { readonly body: Buffer; readonly placed: readonly PlacedRun[] } {
-  const runBytes = runs.reduce((sum, { bytes }) => sum + bytes, 0);
-  const body = Buffer.allocUnsafeSlow(runBytes + framingBytes(runs.length));
-  body.fill(0, 0, HEADER_BYTES);
-  body.write('RWAL', 0, 'latin1');
-  body.writeUInt16BE(LOG_VERSION, 4);
-  writeUid(body, object.uid, 8);
-  body.writeBigUInt64BE(BigInt(object.number), 24);
-  const placed: PlacedRun[] = [];
-  let at = HEADER_BYTES;
-  for (const { batches } of runs) {
-    const from = at;
+export function encodeLogObject(runs: readonly Run[]): {
+  readonly body: Buffer;
+  readonly placed: readonly PlacedRun[];
+} {
+  const entries = runs.map(({ id, bytes, base, next, maxTs, committed, start, batches }) => {
+    const crc = batches.reduce((sum, batch) => crc32c(batch, sum) >>> 0, 0);
+    const line = `${JSON.stringify([id, bytes, base, next, maxTs, committed, crc, ...(start ? [start] : [])])}\n`;
+    return { batches, crc, line };
+  });
+  const index = Buffer.from(entries.map(({ line }) => line).join(''));
+  let end = LOG_HEADER_BYTES + index.length;
+  const body = Buffer.allocUnsafeSlow(runs.reduce((sum, { bytes }) => sum + bytes, end));
+  body.fill(0, 0, LOG_HEADER_BYTES).write(MAGIC, 0, 'latin1');
+  body.writeUInt16BE(VERSION, 4);
+  body.writeUInt32BE(index.length, 8);
+  body.writeUInt32BE(crc32c(index) >>> 0, 12);
+  body.set(index, LOG_HEADER_BYTES);
+  const placed = entries.map(({ batches, crc, line }) => {
+    const at = end;
     for (const batch of batches) {
-      body.set(batch, at);
-      at += batch.length;
+      body.set(batch, end);
+      end += batch.length;
     }
-    placed.push({ at: from, crc: crc32c(body.subarray(from, at)) >>> 0 });
-  }
-  const indexAt = at;
-  for (const [i, { uid, bytes, base, next }] of runs.entries()) {
-    const { at: runAt, crc } = placed[i] ?? { at: 0, crc: 0 };
-    writeUid(body, uid, at);
-    body.writeBigUInt64BE(BigInt(runAt), at + 16);
-    body.writeUInt32BE(bytes, at + 24);
-    body.writeBigUInt64BE(BigInt(base), at + 28);
-    body.writeBigUInt64BE(BigInt(next), at + 36);
-    body.writeUInt32BE(crc, at + 44);
-    at += ENTRY_BYTES;
-  }
-  body.fill(0, at);
-  body.writeBigUInt64BE(BigInt(indexAt), at);
-  body.writeUInt32BE(runs.length, at + 8);
-  body.writeUInt32BE(crc32c(body.subarray(indexAt, at)) >>> 0, at + 12);
-  body.writeUInt32BE(crc32c(body.subarray(0, HEADER_BYTES)) >>> 0, at + 16);
-  body.write('LAWR', at + 24, 'latin1');
-  body.writeUInt32BE(crc32c(body.subarray(at, at + FOOTER_BYTES - 4)) >>> 0, at + FOOTER_BYTES - 4);
+    return { at, crc, indexBytes: Buffer.byteLength(line) };
+  });
   return { body, placed };
 }
 
-function writeUid(into: Buffer, uid: string, at: number): void {
-  into.write(uid.replaceAll('-', ''), at, 16, 'hex');
+export type DecodedLog =
+  | { readonly kind: 'runs'; readonly runs: readonly (RunFacts & PlacedRun)[]; readonly bytes: number }
+  | { readonly kind: 'short'; readonly needed: number }
+  | { readonly kind: 'old' | 'damaged' };
+
+/** @param head the first bytes of the object */
+export function decodeLogIndex(head: Uint8Array): DecodedLog {
+  const view = Buffer.from(head.buffer, head.byteOffset, head.length);
+  if (view.length < LOG_HEADER_BYTES) return { kind: 'short', needed: LOG_HEADER_BYTES };
+  const version = view.toString('latin1', 0, 4) === MAGIC && view.readUInt16BE(4);
+  if (version !== VERSION) return { kind: version === 1 ? 'old' : 'damaged' };
+  let end = LOG_HEADER_BYTES + view.readUInt32BE(8);
+  if (view.length < end) return { kind: 'short', needed: end };
+  const index = view.subarray(LOG_HEADER_BYTES, end);
+  if (crc32c(index) >>> 0 !== view.readUInt32BE(12)) return { kind: 'damaged' };
+  const runs = index
+    .toString()
+    .split('\n')
+    .slice(0, -1)
+    .map((line): RunFacts & PlacedRun => {
+      const [id, bytes, base, next, maxTs, committed, crc, start] = JSON.parse(line);
+      end += bytes;
+      return { id, bytes, base, next, maxTs, committed, crc, start, at: end - bytes, indexBytes: line.length + 1 };
+    });
+  return { kind: 'runs', runs, bytes: end };
 }

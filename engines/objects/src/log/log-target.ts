@@ -56,7 +56,7 @@ export class LogObjects implements LogTarget {
     const { session, names, random } = this.#options;
     const number = await session.number();
     const object = logObject(session.name, session.uid, number);
-    const { body, placed } = encodeLogObject({ uid: session.uid, number }, runs);
+    const { body, placed } = encodeLogObject(runs);
     const mayArriveLate = await putObject(this.#options, object, [body], random.uuid(), options);
     this.#options.keep(names.keyOf(object), body);
     return { object, number, mayArriveLate, objectBytes: body.length, placed, settled: () => {} };
@@ -72,13 +72,9 @@ export class LogFile implements LogTarget {
   }
 
   async put(runs: readonly Run[], options: Pick<RetryingOptions, 'for'>): Promise<StoredLog> {
-    const { session, names, file } = this.#options;
-    let encoded = encodeLogObject({ uid: session.uid, number: 0 }, []);
-    const { object, number, from, settled } = await file.append((current) => {
-      encoded = encodeLogObject({ uid: session.uid, number: current.number }, runs);
-      return [encoded.body];
-    }, options);
-    const { body, placed } = encoded;
+    const { names, file } = this.#options;
+    const { body, placed } = encodeLogObject(runs);
+    const { object, number, from, settled } = await file.append([body], options);
     this.#options.keep(appendedKey(names.keyOf(object), from), body);
     return { object, number, from, mayArriveLate: false, objectBytes: body.length, placed, settled };
   }

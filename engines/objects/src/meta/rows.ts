@@ -10,6 +10,7 @@
  *     c/<uid>              core's latest checkpoint of an open segment; deleted by the commit that
  *                          seals or deletes the segment
  *     p/<uid>/<base>       the location of a run of an open or not yet compacted segment, by segment uid
+ *     u/<uid>              the id of a segment that keeps its runs, because no manifest lists its image yet
  *     o/<object>           an object that exists or is about to be put
  *
  * In stored keys and rows, `life` is the number of a writer session.
@@ -82,6 +83,8 @@ export interface SegmentRow {
    */
   readonly state?: string;
   readonly stateObject?: { readonly object: string; readonly bytes: number; readonly strayed?: boolean };
+  /** A restore can find the segment in its runs. Absent once `place` is set. */
+  readonly hasLabel?: boolean;
   /** Set for an ingested segment. */
   readonly ingest?: { readonly attempt: string; readonly bytes: number; readonly crc: number };
   readonly place?: Place;
@@ -106,6 +109,8 @@ export interface PointerRow {
   readonly maxTs: number;
   /** CRC32C of the run. */
   readonly crc: number;
+  /** Its part of the object's index. Earlier releases do not record it. */
+  readonly indexBytes?: number;
 }
 
 export interface ObjectRow {
@@ -148,10 +153,13 @@ export const objectCodec: RowCodec<ObjectRow> = rowCodec('O', 1, (json) =>
   requireFields(json, ['kind', 'state', 'life'], []),
 );
 
+/** The writer session recorded for adopted segments. Sessions are numbered from 1, so session 0 counts as ended. */
+export const ADOPTED_SESSION_NAME = '0-0';
 export const MEDIUM_KEY = 'medium';
 export const SEGMENT_PREFIX = 's/';
 export const POINTER_PREFIX = 'p/';
 export const OBJECT_PREFIX = 'o/';
+export const UNLISTED_PREFIX = 'u/';
 export const DEAD_PREFIX = 'dead/';
 export const SESSION_PREFIX = 'life/';
 

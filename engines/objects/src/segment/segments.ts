@@ -29,7 +29,7 @@ import { type Content, SegmentView, ViewReader } from './view.ts';
  * Core's state at the start of a segment is stored in the segment's row up to this size, and in a separate object if it
  * is larger.
  */
-const INLINE_STATE_BYTES = 8 * 1024;
+export const INLINE_STATE_BYTES: number = 8 * 1024;
 
 export interface FoundSegment {
   readonly row: SegmentRow;

@@ -8,6 +8,7 @@ import {
   type SegmentWriter,
   StorageError,
 } from '@robustmq/core';
+import type { SegmentStart } from '../log/log-object.ts';
 import type { Window } from '../log/window.ts';
 import type { PointerRow } from '../meta/rows.ts';
 import type { PointerLog } from './pointers.ts';
@@ -33,6 +34,8 @@ export interface WriterParts {
   readonly base: number;
   /** The revision of the segment's row in Meta, which guards the commit of every run. */
   readonly revision: number;
+  /** Until the first run has taken it. */
+  start?: SegmentStart | undefined;
   readonly window: Window;
   readonly log: PointerLog;
   readonly view: SegmentView;
@@ -147,6 +150,12 @@ export class ObjectWriter implements SegmentWriter {
     this.fail(new StorageError('CLOSED', 'The writer is closed', { where: this.id, outcome: 'unknown' }));
     this.#parts.closed();
     await this.#parts.view.close();
+  }
+
+  takeStart(): SegmentStart | undefined {
+    const { start } = this.#parts;
+    this.#parts.start = undefined;
+    return start;
   }
 
   /** Adds a run whose row has been committed in Meta. */

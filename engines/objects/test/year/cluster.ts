@@ -6,10 +6,10 @@ import {
   noopMetrics,
   openInstance,
   openStorage,
-  readManifest,
   restoreArchive,
   silentLogger,
 } from '@robustmq/core';
+import { manifestToRestore } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { CORE_SCHEMA } from '../../../../core/src/config/schema.ts';
@@ -159,7 +159,7 @@ export class YearCluster {
   }
 
   /** Restores a new single node from copies of the stores. */
-  async restored(random): Promise<YearCluster> {
+  async restored(random, options = {}): Promise<YearCluster> {
     const copy = new YearCluster(random, Object.fromEntries([...this.stores].map(([name, { kind }]) => [name, kind])));
     await copy.clock.skipTo(this.clock.monotonic());
     const { clock, meta } = copy;
@@ -168,7 +168,9 @@ export class YearCluster {
     const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
     const engines = new Set(['hot', ...this.stores.keys()]);
-    await clock.run(restoreArchive({ ...first, otherTiers, meta, clock, random, engines, defaultEngine: 'hot' }));
+    await clock.run(
+      restoreArchive({ ...first, ...options, otherTiers, meta, clock, random, engines, defaultEngine: 'hot' }),
+    );
     await copy.start(1);
     return copy;
   }
@@ -179,7 +181,12 @@ export class YearCluster {
     const tiers = [];
     for (const instance of this.stores.keys()) {
       const reader = await openObjectArchive(ctx, this.#backend(instance, new Process()));
-      tiers.push({ instance, incarnation: reader.cluster, reader, manifest: await readManifest(reader) });
+      tiers.push({
+        instance,
+        incarnation: reader.cluster,
+        reader,
+        manifest: await manifestToRestore(reader, instance),
+      });
     }
     return tiers;
   }

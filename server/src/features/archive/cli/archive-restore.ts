@@ -70,6 +70,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
   const lateJson = late.length > 0 && { appendedLater: late };
   const { topics, discarded, unchecked } = await withProgress(io, (showProgress) =>
     restore(stores, skipped, {
+      isManifestOnly: flags.has('manifest'),
       erasesUnlisted: flags.has('erase-unlisted'),
       stray: (object) => orphans.add(object),
       progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`, done / of),
@@ -125,7 +126,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
 async function restore(
   [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
   skipped: readonly string[],
-  options: Pick<RestoreOptions, 'erasesUnlisted' | 'stray' | 'progress' | 'missing'>,
+  options: Pick<RestoreOptions, 'isManifestOnly' | 'erasesUnlisted' | 'stray' | 'progress' | 'missing'>,
 ): Promise<RestoreReport> {
   const data = await openDataDirectory(config.data);
   try {

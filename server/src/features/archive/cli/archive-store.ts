@@ -10,7 +10,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { archiveTiers, instancesOf, missingRanges } from '@robustmq/core/internal';
+import { archiveTiers, instancesOf, manifestToRestore, missingRanges } from '@robustmq/core/internal';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
@@ -67,7 +67,9 @@ export async function withStores<T>(
   const number = integerFlag(call, command, 'manifest');
   const clusters = tierClusters(call, command);
   return withReader(call, async (opened) => {
-    const stores: [Store, ...Store[]] = [{ ...opened, manifest: await readManifest(opened.reader, number) }];
+    const { reader, instance } = opened;
+    const manifest = await (number === undefined ? manifestToRestore(reader, instance) : readManifest(reader, number));
+    const stores: [Store, ...Store[]] = [{ ...opened, manifest }];
     const seen = new Set([stores[0].manifest.instance, opened.instance, ...call.flags.all('skip-tier')]);
     const withoutManifest: string[] = [];
     const follow = async (namedBy: (store: Store) => readonly string[]): Promise<void> => {
@@ -121,7 +123,11 @@ export async function lateAppends(
 
 /** Lists what a restore would lack of all topics, or of the one in the operand, on standard error. */
 export function warnOfMissing({ io, operands: [name] }: Call, stores: Stores): void {
-  const ranges = missingRanges(stores).filter(({ topic }) => name === undefined || topic === name);
+  // a restore finds the open segments of these stores
+  const labeled = stores.filter(({ manifest, reader }) => manifest.asOf && reader.appendedSegments);
+  const ranges = missingRanges(stores)
+    .filter(({ topic }) => name === undefined || topic === name)
+    .filter(({ unsealedIn }) => !labeled.some(({ instance }) => instance === unsealedIn));
   if (ranges.length > 0) io.error(`${missingText(ranges)}A restore from these manifests would need --accept-loss.\n`);
 }
 
@@ -204,10 +210,14 @@ async function openTier(call: Call, from: Store, instance: string, cluster: stri
   let reader: ArchiveReader | undefined;
   try {
     reader = await openReader(call, archiveIn(config, instance), cluster);
-    const manifest = await readManifest(reader);
+    const manifest = await manifestToRestore(reader, instance);
     // a restore changes the cluster's id, but not those of its topics
     const ids = new Set(from.manifest.topics.map(({ id }) => id));
-    if (manifest.cluster !== from.manifest.cluster && !manifest.topics.some(({ id }) => ids.has(id)))
+    if (
+      manifest.cluster !== '' &&
+      manifest.cluster !== from.manifest.cluster &&
+      !manifest.topics.some(({ id }) => ids.has(id))
+    )
       throw new StorageError('INVALID_ARGUMENT', 'its manifest belongs to another cluster');
     return { config, instance, reader, manifest };
   } catch (cause) {

@@ -1,0 +1,42 @@
+/** What an engine stores with a segment's first append, so that a restore can place it without a manifest. */
+import type { Topic } from '../adapter.ts';
+import type { Meta } from '../meta/port.ts';
+import { headCodec, headKey, type SegmentRow } from '../shard/chain.ts';
+import type { Clock } from '../world.ts';
+import type { ArchivedTopic, MetaPosition } from './manifest.ts';
+import { describeTopic } from './manifest-contents.ts';
+import { manifestKey, manifestRowCodec } from './manifest-row.ts';
+
+export interface SegmentLabel {
+  readonly topic: Omit<ArchivedTopic, 'shards'>;
+  /** The topic existed at this position. */
+  readonly asOf: MetaPosition;
+  readonly logStart: number;
+  /** The end of the shard's earlier records. */
+  readonly follows: number;
+  readonly isMirror?: true;
+}
+
+export interface LabeledShard {
+  readonly environment: { readonly meta: Meta; readonly clock: Clock };
+  readonly topic: Topic;
+  readonly index: number;
+  readonly committed: number;
+  readonly rows: readonly SegmentRow[];
+}
+
+export async function segmentLabel(shard: LabeledShard, instance: string): Promise<string> {
+  const { environment, topic, index, rows } = shard;
+  const { meta, clock } = environment;
+  const [head, manifests] = await Promise.all([meta.get(headKey(topic.id, index)), meta.get(manifestKey(instance))]);
+  const era = (manifests && manifestRowCodec.decode(manifests.value, manifests.key).era) ?? 0;
+  const gap = rows[rows.findLastIndex(({ state }) => state !== 'LOST') + 1];
+  const label: SegmentLabel = {
+    topic: describeTopic(topic, clock.wall()),
+    asOf: { era, revision: head?.revision ?? 0 },
+    logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
+    follows: gap?.base ?? shard.committed,
+    ...(topic.mirror && { isMirror: true }),
+  };
+  return JSON.stringify(label);
+}

@@ -1,0 +1,95 @@
+/** Finds the segments in write-ahead objects without Meta. */
+import { type AppendedSegment, isStorageError } from '@robustmq/core';
+import type { PointerRow } from '../meta/rows.ts';
+import { type DecodedLog, decodeLogIndex, type RunFacts, type SegmentStart } from './log-object.ts';
+
+export interface ListedLog {
+  readonly name: string;
+  readonly bytes: number;
+  readonly putAt: number;
+}
+
+export interface LogScan {
+  readonly segments: readonly AppendedSegment[];
+  /** The objects of earlier releases, and those with a damaged index. */
+  readonly unread: readonly (ListedLog & { readonly isDamaged: boolean })[];
+}
+
+/** The location of a segment that has no image. */
+export type RunsPlace = Pick<SegmentStart, 'uid' | 'state'> & { readonly runs: readonly PointerRow[] };
+
+interface LogSource {
+  readonly objects: AsyncIterable<ListedLog>;
+  /** A failed append leaves part of its data at the end of a file. */
+  readonly hasFiles: boolean;
+  read(name: string, at: number, bytes: number): Promise<Uint8Array>;
+}
+
+interface FoundRun extends Pick<RunFacts, 'id' | 'committed' | 'start'> {
+  readonly pointer: PointerRow;
+  readonly putAt: number;
+}
+
+const OBJECTS_AT_ONCE = 16;
+/** One request gets the index of about 200 runs, or many small appends to a file. */
+const READ_BYTES = { object: 16 * 1024, file: 256 * 1024 };
+
+export async function scanLogs(source: LogSource): Promise<LogScan> {
+  const runs: FoundRun[] = [];
+  const unread: LogScan['unread'][number][] = [];
+  const work = async (): Promise<void> => {
+    for await (const object of source.objects)
+      try {
+        const problem = await scanObject(source, object, runs);
+        if (problem !== undefined) unread.push({ ...object, isDamaged: problem === 'damaged' });
+      } catch (error) {
+        // a running cluster has deleted it since the listing
+        if (!isStorageError(error, 'SEGMENT_LOST')) throw error;
+      }
+  };
+  await Promise.all(Array.from({ length: OBJECTS_AT_ONCE }, work));
+  return { segments: [...Map.groupBy(runs, ({ id }) => id)].map(([id, own]) => segmentOf(id, own)), unread };
+}
+
+async function scanObject(
+  { read, hasFiles }: LogSource,
+  { name: object, bytes: size, putAt }: ListedLog,
+  found: FoundRun[],
+): Promise<'old' | 'damaged' | undefined> {
+  const minBytes = READ_BYTES[hasFiles ? 'file' : 'object'];
+  let head: Uint8Array = new Uint8Array(0);
+  for (let from = 0; from < size; ) {
+    const log: DecodedLog = decodeLogIndex(head);
+    if (log.kind !== 'runs' && log.kind !== 'short') return log.kind;
+    if (from + (log.kind === 'runs' ? log.bytes : log.needed) > size) return hasFiles ? undefined : 'damaged';
+    if (log.kind === 'short') {
+      head = await read(object, from, Math.min(size - from, Math.max(minBytes, log.needed)));
+      continue;
+    }
+    for (const { id, committed, start, ...run } of log.runs) {
+      const pointer = { ...run, object, objectBytes: log.bytes, minTs: -1, ...(hasFiles && { from }) };
+      found.push({ id, committed, start, putAt, pointer });
+    }
+    from += log.bytes;
+    head = head.subarray(log.bytes);
+  }
+  return undefined;
+}
+
+/** A segment has one writer, so runs with the same base are attempts with the same records. */
+function segmentOf(id: string, all: readonly FoundRun[]): AppendedSegment {
+  const byBase = new Map(all.map((run) => [run.pointer.base, run]));
+  const first = all.find(({ start }) => start !== undefined);
+  const committed = all.reduce((most, run) => Math.max(most, run.committed), 0);
+  if (first?.start === undefined) return { id, committed };
+  const { uid, state, epoch, label } = first.start;
+  const pointers: PointerRow[] = [];
+  let last = first;
+  for (let run: FoundRun | undefined = first; run !== undefined; run = byBase.get(run.pointer.next)) {
+    pointers.push(run.pointer);
+    last = run;
+  }
+  const placeUpTo = (end: number): RunsPlace => ({ uid, state, runs: pointers.filter(({ next }) => next <= end) });
+  const { base } = first.pointer;
+  return { id, committed, stored: { epoch, label, base, end: last.pointer.next, appendedAt: last.putAt, placeUpTo } };
+}

@@ -1,0 +1,171 @@
+/** All disks are lost at some moment. A consumer of the restored node is compared with what producers were told. */
+import { encodeBatch, sleep } from '@robustmq/core';
+import { SeededRandom } from '@robustmq/core/testing';
+import { describe, expect, test } from 'vitest';
+import { consume } from '../../../../core/test/storage/consume.ts';
+import { batch, readAll } from '../../../../core/test/storage/harness.ts';
+import { cases, seed } from '../../../../test/support/seeds.ts';
+import { HEAVY_FAULTS, NO_FAULTS } from '../support/fault-profile.ts';
+import { YearCluster } from './cluster.ts';
+import { HOUR, MINUTE } from './skipping-clock.ts';
+
+async function openWorld(kind, { nodes = 1, from = 1 } = {}) {
+  const cluster = new YearCluster(new SeededRandom(from), { lake: kind });
+  await (nodes > 1 ? cluster.found(nodes) : cluster.start(1));
+  return worldOf(cluster);
+}
+
+function worldOf(cluster) {
+  const { clock, random } = cluster;
+  const storage = () => cluster.running[0].storage;
+  const shard = (name, index = 0) => cluster.shard(name, index)?.shard;
+  const { objects } = cluster.stores.get('lake').bucket;
+  return {
+    ...{ cluster, clock, random, storage, shard, objects },
+    logs: () => [...objects.keys()].filter((key) => key.includes('/log/')),
+    pass: (ms) => clock.run(sleep(cluster, ms)),
+    create: (name, more = {}) => clock.run(storage().createTopic(name, { overrides: { engine: 'lake', ...more } })),
+    write: (name, value) => clock.run(shard(name).append([batch([value])])),
+    read: (name, index = 0) => clock.run(readAll(shard(name, index))),
+    names: () => [...storage().topics()].map(({ name }) => name).sort(),
+    async restore() {
+      let missing = [];
+      const restored = await cluster.restored(random, { missing: (ranges) => (missing = ranges) });
+      return { ...worldOf(restored), missing };
+    },
+  };
+}
+
+describe.each(['objects', 'files'])('a store of %s', (kind) => {
+  test('has a record before its first manifest, and again right after a restore', async () => {
+    const world = await openWorld(kind);
+    await world.create('t', { shards: 2, retention: { ms: -1 } });
+    await world.write('t', 'one');
+    for (const key of world.objects.keys()) if (key.includes('/manifest/')) world.objects.delete(key);
+    const first = await world.restore();
+    expect(first.storage().topic('t').settings).toMatchObject({ shards: 2, engine: 'lake', retention: { ms: -1 } });
+    const { base } = await first.write('t', 'two');
+    const second = await first.restore();
+    expect([await second.read('t'), second.missing]).toEqual([['0:one', `${base}:two`], []]);
+    for (let hour = 0; hour < 8; hour++) await second.clock.skipTo(second.clock.monotonic() + HOUR);
+    expect(second.logs().filter((key) => !world.objects.has(key))).toEqual([]);
+    expect(await (await second.restore()).read('t')).toEqual(['0:one', `${base}:two`]);
+  });
+
+  test('does not bring back a deleted topic that shares an object, in any later restore', async () => {
+    const world = await openWorld(kind);
+    await world.create('kept');
+    await world.pass(2 * MINUTE);
+    await world.create('gone');
+    await world.clock.run(Promise.all(['kept', 'gone'].map((name) => world.shard(name).append([batch([name])]))));
+    await world.clock.run(world.storage().deleteTopic('gone'));
+    await world.pass(100);
+    const first = await world.restore();
+    await first.pass(20_000);
+    expect([first.names(), (await first.restore()).names()]).toEqual([['kept'], ['kept']]);
+  });
+
+  test('shows committed transactions only, also after a large producer state', async () => {
+    const world = await openWorld(kind);
+    await world.create('t');
+    const [shard, run] = [world.shard('t'), (promise) => world.clock.run(promise)];
+    const send = (id) => {
+      const key = Buffer.from(String(id));
+      const options = { producer: { id, epoch: 0, sequence: 0 }, transactional: true };
+      return shard.append([encodeBatch([{ timestamp: 1, key, value: key }], options)]);
+    };
+    await run(Promise.all(Array.from({ length: 400 }, (_, id) => send(id))));
+    await run(shard.log.rollNow());
+    for (const [producerId, outcome] of ['commit', 'abort', 'commit'].entries())
+      await run(shard.endTransaction({ producerId, producerEpoch: 0, outcome, transaction: 1 }));
+    const restored = await world.restore();
+    await restored.pass(2 * MINUTE);
+    for (const one of [restored, await restored.restore()])
+      expect([...(await one.clock.run(consume(one.shard('t')))).newest.keys()]).toEqual(['0', '2']);
+  });
+});
+
+test.each([
+  ['first', 'deleted', 0],
+  ['second', 'deleted', 1],
+  ['second', 'damaged', 1],
+  ['last', 'damaged', 2],
+])('a restore reports the loss if the %s object of an open segment is %s', async (_, what, at) => {
+  const world = await openWorld('objects');
+  await world.create('t');
+  await world.pass(2 * MINUTE);
+  for (const value of ['a', 'b', 'c']) await world.write('t', value);
+  const key = world.logs()[at];
+  const { bytes } = world.objects.get(key);
+  if (what === 'deleted') world.objects.delete(key);
+  else bytes[bytes.length - 1] ^= 1;
+  const restored = await world.restore();
+  expect(restored.missing).toMatchObject([{ topic: 't', base: at, unsealedIn: 'lake' }]);
+  expect(await restored.read('t')).toEqual(['0:a', '1:b'].slice(0, at));
+});
+
+const SEEDS = Array.from({ length: cases(24) }, (_, at) => seed + at);
+
+test.each(SEEDS)('no acknowledged record is lost or displaced (seed %i)', { timeout: 5 * MINUTE }, async (from) => {
+  const world = await openWorld(from % 2 ? 'objects' : 'files', { nodes: 3, from });
+  const { cluster, clock, random, pass } = world;
+  const pick = (all) => all[Math.floor(random.next() * all.length)];
+  const told = new Map();
+  let count = 0;
+  const create = async () => {
+    const name = `t${++count}`;
+    await world.create(name, pick([{}, { segment: { ms: 2000 } }, { segment: { bytes: 1024 } }]));
+    told.set(name, []);
+  };
+  const send = () => {
+    for (const [name, records] of told) {
+      const value = `v${++count}`.padEnd(300, '.');
+      const sent = world.shard(name)?.append([batch([value])]);
+      sent?.then(({ base }) => records.push(`${base}:${value}`)).catch(() => {});
+    }
+  };
+  const load = async () => {
+    for (let left = pick([2, 12]); left > 0; left--) await pass(pick([10, 300, 1500])).then(send);
+  };
+  const steps = [
+    create,
+    load,
+    load,
+    () => clock.skipTo(clock.monotonic() + pick([MINUTE, HOUR])),
+    async () => {
+      cluster.stores.get('lake').weather = { ...HEAVY_FAULTS, replyLost: 0.2 };
+      await load();
+      cluster.stores.get('lake').weather = NO_FAULTS;
+    },
+    // a frozen node uploads its buffer after others have taken its shards
+    async () => {
+      const { id, process } = pick(cluster.running);
+      send();
+      await pass(1);
+      process[pick(['pause', 'pause', 'kill'])]();
+      await pass(15_000);
+      await load();
+      await (process.isDead ? cluster.start(id) : process.resume());
+      await pass(1000);
+    },
+  ];
+  await create();
+  await world.write('t1', 'first');
+  for (let step = 0; step < 25; step++) {
+    await pick(steps)();
+    const expected = structuredClone(told);
+    const restored = await world.restore();
+    for (const [name, records] of expected) {
+      const found = new Set(records.length > 0 ? await restored.read(name) : []);
+      expect(
+        records.filter((one) => !found.has(one)),
+        `${name} at step ${step}`,
+      ).toEqual([]);
+    }
+    // only a segment whose first upload has not arrived may look like a loss
+    for (const { topic, base, unsealedIn } of restored.missing)
+      expect([unsealedIn, expected.get(topic).filter((one) => Number.parseInt(one, 10) >= base)]).toEqual(['lake', []]);
+    restored.cluster.running[0].process.kill();
+  }
+  expect([...told.values()].flat().length).toBeGreaterThan(20);
+});
