@@ -7,7 +7,7 @@ import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
 import { ErasureChecks } from './erasure-checks.ts';
-import { isStorageError } from './errors.ts';
+import { isStorageError, StorageError } from './errors.ts';
 import { rowsOf } from './meta/rows-of.ts';
 import { chainPrefix, segmentCodec } from './shard/chain.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
@@ -65,6 +65,7 @@ export class Background {
   readonly #erasure: ErasureChecks;
   readonly #upkeeps: Lanes<ShardLog>;
   readonly #moves: Lanes<ShardLog>;
+  readonly #repairs: Lanes<ShardLog>;
   readonly #reopens: Lanes<ShardLog>;
   /** The subjects are `<topic id>/<shard>`. */
   readonly #opens: Lanes<string>;
@@ -90,6 +91,7 @@ export class Background {
     this.rounds = new Rounds(environment, this.#stopping.signal);
     this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
     this.#moves = new Lanes({ name: 'moves', atOnce: tuning.movesAtOnce, clock, logger });
+    this.#repairs = new Lanes({ name: 'repairs', atOnce: tuning.movesAtOnce, clock, logger });
     this.#reopens = new Lanes({ name: 'reopen', atOnce: REOPEN_CONCURRENCY, clock, logger });
     this.#opens = new Lanes({ name: 'scan', atOnce: 1, clock, logger });
     this.#drops = new Lanes({ name: 'drops', atOnce: 1, clock, logger });
@@ -184,6 +186,7 @@ export class Background {
       this.#upkeeps,
       this.#moves,
       ...Object.values(this.rounds.lanes),
+      this.#repairs,
       this.#reopens,
       this.#opens,
       this.#drops,
@@ -216,7 +219,10 @@ export class Background {
   }
 
   async #planUpkeep(): Promise<void> {
-    await this.#forEachLog((log) => this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log)));
+    await this.#forEachLog((log) => {
+      this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log));
+      if (log.repairs.isDue) this.#repairs.add(laneOf(log), log, (progress) => this.#repair(log, progress));
+    });
     await this.#deletedTopics.sweep();
     await this.#planDrops();
   }
@@ -233,6 +239,15 @@ export class Background {
       if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
         this.#environment.logger.warn({ shard: log.where, err: error }, 'upkeep failed');
     }
+  }
+
+  async #repair(log: ShardLog, progress: () => void): Promise<void> {
+    await log.repairs.run(() => {
+      if (this.#stopping.signal.aborted) throw new StorageError('CLOSED', 'the node is stopping');
+      progress();
+    });
+    // local copies may have waited for the check
+    this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log));
   }
 
   #planReliefs(): void {

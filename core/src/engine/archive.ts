@@ -26,6 +26,11 @@ export interface ArchiveShelf {
    * @throws IO_ERROR
    */
   putManifest(number: number, bytes: Uint8Array): Promise<void>;
+  /**
+   * Drops what the engine has cached of the segment, unless that is younger than `maxAgeMs`. With this method, core
+   * reads an archived segment back before it deletes the local copy.
+   */
+  evict?(id: SegmentId, options: { readonly maxAgeMs: number }): Promise<void>;
   /** Idempotent, also for a number that was never used. @throws IO_ERROR */
   deleteManifest(number: number): Promise<void>;
   /**

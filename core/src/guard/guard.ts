@@ -133,6 +133,9 @@ class GuardedEngine implements StorageEngine {
         checkCount(number, 'number', Number.MAX_SAFE_INTEGER);
         await this.#call('delete a manifest', String(number), () => shelf.deleteManifest(number));
       },
+      ...(shelf.evict && {
+        evict: (id, options) => this.#call('evict a segment', id, async () => shelf.evict?.(id, options)),
+      }),
       ...(shelf.listed && {
         listed: (ids) => this.#call('release listed segments', 'all', async () => shelf.listed?.(ids)),
       }),

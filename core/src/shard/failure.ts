@@ -10,6 +10,11 @@ export function asStorageError(error: unknown, where: string): StorageError {
   });
 }
 
+/** Whether the data of a sealed segment is missing or damaged, and not merely out of reach. */
+export function isDamage(error: unknown): error is StorageError {
+  return isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'SEGMENT_NOT_SEALED');
+}
+
 /** Whether a retry would fail in the same way. */
 export function needsOperator(error: StorageError): boolean {
   return isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW');

@@ -1,13 +1,12 @@
-/**
- * Handles data loss that an operator has explicitly accepted: sealed segments that can no longer be read become offset
- * gaps.
- */
-import { isStorageError } from '../errors.ts';
+/** Handles data loss that an operator has accepted: offsets that no copy can supply become gaps. */
 import type { SegmentRow } from './chain.ts';
 import { isUnconfigured } from './environment.ts';
+import { isDamage } from './failure.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
+import { useSegment } from './reading.ts';
 import { readRows } from './rewrite.ts';
+import { bypassCaches, findRemains, salvage } from './salvage.ts';
 
 export type AbandonedRanges = readonly Pick<SegmentRow, 'base' | 'end'>[];
 
@@ -25,22 +24,27 @@ export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   ];
 }
 
-/** Reads every sealed segment and marks those that are damaged or missing as LOST. */
+/** Reads every sealed segment, and replaces those that are damaged or missing. */
 async function giveUpUnreadable(log: ShardLog): Promise<void> {
-  for (const row of log.rows.filter((candidate) => candidate.state === 'SEALED')) {
+  for (const row of [...log.rows]) {
+    if (row.state !== 'SEALED' || (row.end <= log.logStart && row.endState !== undefined)) continue;
     if (await isReadable(log, row)) continue;
-    if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
+    const remains = await findRemains(log, row);
+    if (remains.ranges.length > 0) await salvage(log, row, remains);
+    else if (await leaveOffsetGap(log, row)) await log.recorder.deleteUnused(row);
   }
-  log.forgetDamage();
+  log.repairs.forgetDamage();
 }
 
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
   if (isUnconfigured(log.environment, row.instance)) return false;
   try {
+    await bypassCaches(log, row);
+    await useSegment(log, row, (reader) => reader.state());
     for await (const _chunk of readRows(log, [row], {})); // each read verifies its data
     return true;
   } catch (error) {
-    if (isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'SEGMENT_NOT_SEALED')) return false;
+    if (isDamage(error)) return false;
     throw error;
   }
 }

@@ -38,5 +38,8 @@ export interface LogView {
   confirm(): Promise<void> | undefined;
   rollNow(): Promise<void>;
   change(plan: () => ChainChange | undefined): Promise<boolean>;
-  damaged(row: SegmentRow, error: StorageError): void;
+  readonly repairs: {
+    damaged(row: SegmentRow, at: number, error: StorageError): void;
+    unverifiedOf(copy: SegmentRow): SegmentRow | undefined;
+  };
 }

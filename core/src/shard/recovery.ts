@@ -12,8 +12,9 @@ import { isStorageError, StorageError } from '../errors.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
-import { type HeadRow, isUnsealed, type SegmentRow, SegmentStats } from './chain.ts';
+import { type HeadRow, isUnsealed, liveSegments, type SegmentRow, SegmentStats } from './chain.ts';
 import { instanceOf, isUnconfigured, openSealed, remoteDiskOf, type ShardEnvironment } from './environment.ts';
+import { readableChunks, unlessDamaged } from './readable.ts';
 import { type CheckpointState, decodeSegmentCheckpoint } from './segment-checkpoint.ts';
 
 /**
@@ -46,6 +47,7 @@ interface SettleContext extends RecoveryOptions {
   readonly endStates: Map<string, ShardState>;
   /** The ids of segments that may have lost their tail. */
   readonly short: Set<string>;
+  readonly hasLocalCopy: boolean;
 }
 
 /**
@@ -62,8 +64,10 @@ export async function recoverChain(
   const dropped: SegmentRow[] = [];
   const endStates = new Map<string, ShardState>();
   const truncated = new Set<string>();
+  const copies = rows.filter((row) => row.kept === true);
   for (const row of [...rows].sort((a, b) => a.seq - b.seq)) {
-    const now = await settle(environment, row, { ...options, endStates, short: truncated });
+    const hasLocalCopy = copies.some(({ base, end }) => base >= row.base && end <= row.end);
+    const now = await settle(environment, row, { ...options, endStates, short: truncated, hasLocalCopy });
     if (now === undefined) dropped.push(row);
     else settled.push({ was: row, now });
     if (now?.state === 'SEALED' && truncated.has(row.id))
@@ -141,6 +145,8 @@ async function settle(
     if (isUnsealed(row)) throw nodeDown(row.id, node);
     return row;
   }
+  // give-up.ts stores it again
+  if (options.acceptLoss && options.hasLocalCopy) return row;
   if (options.acceptLoss && isUnconfigured(environment, row.instance))
     return { ...row, state: 'LOST', end: isUnsealed(row) ? -1 : row.end };
   const instance = instanceOf(environment, row.instance);
@@ -196,7 +202,8 @@ async function seal(
     if (base === end) return mayBeShort ? { ...row, state: 'LOST', end: -1 } : undefined;
     const now = timeToStore(environment.clock);
     const checkpointState = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
-    const { state, stats } = await replaySegment(reader, row.id, { from: base, end }, now, checkpointState);
+    const replay = acceptLoss ? replayReadable : replaySegment;
+    const { state, stats } = await replay(reader, row.id, { from: base, end }, now, checkpointState);
     endStates.set(row.id, state);
     return sealedRow({ ...row, base }, end, stats, state, deletionTime(environment.clock));
   } finally {
@@ -246,6 +253,32 @@ export async function replaySegment(
   return { state, stats };
 }
 
+/** Like {@link replaySegment}, but skips damage. That may hold markers, so it aborts the open transactions. */
+async function replayReadable(
+  ...[reader, where, { from, end }, now, checkpointState]: Parameters<typeof replaySegment>
+): ReturnType<typeof replaySegment> {
+  let state = checkpointState?.state ?? ShardState.decode(await reader.state(), where);
+  const stats = checkpointState?.stats ?? new SegmentStats();
+  let next = checkpointState?.at ?? from;
+  const skipTo = (offset: number): void => {
+    if (offset === next) return;
+    for (const open of state.transactions.list()) stats.addAborted({ ...open, last: next });
+    stats.appendMaxTs = Math.floor(now);
+    state = new ShardState();
+  };
+  const source = { base: next, end, read: reader.read.bind(reader) };
+  for await (const chunk of readableChunks([source], source)) {
+    skipTo(chunk.base);
+    forEachBatch(chunk.bytes, (header, at) => {
+      stats.addAborted(state.apply(header, chunk.bytes, at, now));
+      stats.add(header, chunk.bytes, at, now);
+    });
+    next = chunk.end;
+  }
+  skipTo(end);
+  return { state, stats };
+}
+
 /** Every batch of a range of a segment, in order. */
 export async function* batchesOf(
   reader: Pick<SegmentReader, 'read'>,
@@ -261,24 +294,31 @@ export async function* batchesOf(
   }
 }
 
-/** The shard state at the end of the chain, derived from the newest segment only. */
+/** The shard state at the end of the chain, derived from the newest segment or its local copy. */
 export async function stateAtEnd(
   environment: ShardEnvironment,
   rows: readonly SegmentRow[],
-  endStates?: EndStates,
+  { endStates, acceptLoss }: { readonly endStates?: EndStates; readonly acceptLoss: boolean },
 ): Promise<ShardState> {
-  const newest = rows.filter((row) => row.state === 'SEALED').at(-1);
-  if (newest === undefined || newest !== rows.at(-1)) return new ShardState();
+  const newest = liveSegments(rows).at(-1);
+  if (newest?.state !== 'SEALED') return new ShardState();
   const known = endStates?.get(newest.id);
   if (known !== undefined) return known;
   if (newest.endState !== undefined) return ShardState.decode(Buffer.from(newest.endState, 'base64'), newest.id);
-  const reader = await openSealed(environment, newest);
-  try {
-    const range = { from: newest.base, end: newest.end };
-    return (await replaySegment(reader, newest.id, range, timeToStore(environment.clock))).state;
-  } finally {
-    await reader.close();
-  }
+  const stateAfter = async (row: SegmentRow, replay = replaySegment): Promise<ShardState> => {
+    const reader = await openSealed(environment, row);
+    try {
+      return (await replay(reader, row.id, { from: row.base, end: row.end }, timeToStore(environment.clock))).state;
+    } finally {
+      await reader.close();
+    }
+  };
+  const copy = rows.find(({ kept, end }) => kept === true && end === newest.end);
+  // as in a read, the archive stands in for a local copy that fails
+  const copied = copy && (await stateAfter(copy).catch(() => undefined));
+  if (copied !== undefined || !acceptLoss) return copied ?? (await stateAfter(newest));
+  if (isUnconfigured(environment, newest.instance)) return new ShardState();
+  return (await unlessDamaged(stateAfter(newest, replayReadable))) ?? new ShardState();
 }
 
 function toSegmentLostError(error: unknown, row: SegmentRow): unknown {

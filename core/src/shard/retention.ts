@@ -164,6 +164,7 @@ export async function sweepDeleting(
   const due = log.deleting
     .filter((row) => instance === undefined || row.instance === instance)
     .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
+    .filter((row) => row === unwanted || log.repairs.unverifiedOf(row) === undefined)
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];
   const remove = async (row: SegmentRow): Promise<void> => {

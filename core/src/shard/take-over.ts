@@ -53,7 +53,7 @@ export async function takeOver(
     const live = liveSegments(rows);
     const row = options.next === undefined ? undefined : recorder.newRow(options.next, options.epoch);
     await recorder.takeOver(head, endOf(live, options.logStart), row);
-    return { rows, logStart: options.logStart, state: await stateAtEnd(environment, live) };
+    return { rows, logStart: options.logStart, state: await stateAtEnd(environment, rows, options) };
   }
   const recovering = rows.map((row) => (row.state === 'OPEN' ? { ...row, state: 'RECOVERING' as const } : row));
   await store.commit({ head, puts: recovering.filter((row) => row.state === 'RECOVERING') });
@@ -88,7 +88,11 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
     environment.engines.get(row.instance)?.engine.replication !== undefined;
   const givenUp = recovered.changed.filter((row) => row.state === 'LOST' && isReplicated(row));
   for (const row of [...recovered.dropped, ...givenUp]) await recorder.deleteUnused(row);
-  return { rows: kept, logStart, state: await stateAtEnd(environment, live, recovered.endStates) };
+  return {
+    rows: kept,
+    logStart,
+    state: await stateAtEnd(environment, kept, { ...options, endStates: recovered.endStates }),
+  };
 }
 
 /** Whether the segment was on a non-durable instance that has restarted, or on the disk of a removed node. */

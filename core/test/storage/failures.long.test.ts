@@ -425,12 +425,13 @@ describe('Shard with a failing writer', () => {
     await expect(shard.append([forged])).rejects.toMatchObject({ code: 'BATCH_INVALID' });
   });
 
-  it('reads up to a damaged batch, reports it in the status, and turns the segment into a gap when the loss is accepted', async () => {
+  it('reads up to a damaged batch, reports it in the status, and turns it into a gap when the loss is accepted', async () => {
     const meta = new MemoryMeta();
     let damaged = false;
     const corrupt = (bytes: Uint8Array) => {
       const copy = Uint8Array.from(bytes);
-      if (damaged) copy[copy.length - 1] = (copy.at(-1) ?? 0) ^ 1;
+      // the last record ends with its value and the number of its headers
+      if (damaged && copy.at(-2) === 'c'.charCodeAt(0)) copy[copy.length - 1] ^= 1;
       return copy;
     };
     const open: EngineDefinition['open'] = async (ctx) => {
@@ -471,12 +472,12 @@ describe('Shard with a failing writer', () => {
     expect(await shard.read(0, { maxBytes: 10_000 })).toMatchObject({ next: 2 });
     await expect(shard.read(2, { maxBytes: 10_000 })).rejects.toMatchObject({ code: 'CORRUPT' });
     expect(storage.status().problems).toMatchObject([{ code: 'CORRUPT', where: 't/0' }]);
-    expect(await storage.acceptLosses('t')).toMatchObject([{ shard: 0, base: 0, end: 3 }]);
+    expect(await storage.acceptLosses('t')).toMatchObject([{ shard: 0, base: 2, end: 3 }]);
     expect(await storage.acceptLosses('t')).toEqual([]);
     expect(storage.status().ready).toBe(true);
     damaged = false;
     expect(await shard.append([batch(['d'])])).toMatchObject({ base: 3 });
-    expect(await readAll(shard)).toEqual(['3:d']);
+    expect(await readAll(shard)).toEqual(['0:a', '1:b', '3:d']);
   });
 
   it('aborts an append before admission, and only the wait after admission', async () => {

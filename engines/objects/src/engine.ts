@@ -81,6 +81,7 @@ export class ObjectEngine implements StorageEngine {
   get shelf(): ArchiveShelf {
     return {
       place: (id) => this.#locationOf(id),
+      evict: (id, { maxAgeMs }) => this.#segments.evict(id, maxAgeMs),
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
       listed: (ids) => this.#parts.compaction.listed(ids),
       deleteManifest: (number) => this.#deleteManifest(number),

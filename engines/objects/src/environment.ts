@@ -49,6 +49,6 @@ export interface Environment {
    * @throws INSTANCE_CHANGED if the store belongs to another cluster
    */
   deletable(): Promise<void>;
-  /** Evicts an object from the cache. */
-  forget(object: string): void;
+  /** Evicts an object from the cache, or the append to a file that begins at `from`. */
+  forget(object: string, from?: number): void;
 }

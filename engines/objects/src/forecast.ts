@@ -44,7 +44,7 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
     settings.requestBudget;
   const manifests = hourlyManifests(load);
   const others = log.puts + manifests.puts;
-  const getsPerNode = images.gets + manifests.gets;
+  const getsPerNode = images.gets + manifests.gets + readBackGets(written, settings, load, billing);
   // each node has its own budget and never exceeds it: requests over the budget wait
   const putsPerNode = others + images.puts;
   const putsPerHour = Math.min(putsPerNode, maxPuts) * load.nodes;
@@ -235,6 +235,14 @@ function objectsOf(
     { count: 1, images: count % images, bytes },
     { count: Math.floor(count / images), images, bytes },
   ].filter((objects) => objects.count * objects.images > 0);
+}
+
+/** The check before a local copy is deleted. In a class that charges for retrieval, it reads only the index. */
+function readBackGets(images: HourlyImages, settings: ObjectSettings, load: ForecastLoad, billing: Billing): number {
+  if (load.isReadBack !== true || load.bytesPerSecond === 0) return 0;
+  const objects = ((load.bytesPerSecond / load.nodes) * 3600) / images.objectBytes;
+  if (billing.lasting.minMs > 0 || images.objectBytes <= TAIL_BYTES) return objects;
+  return objects * (1 + getsToReadImage(images.objectBytes + settings.pieceBytes, settings));
 }
 
 /** Adds the reads that copy every segment to the next tier. */

@@ -205,8 +205,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       doubt: reportUnknownPut,
       mayArriveLate: (object) => objects.mayArriveLate(object, clock.monotonic() + settings.orphanGraceMs),
       deletable: () => ownership.deletable(),
-      forget: (object) => {
-        const key = names.keyOf(object);
+      forget: (object, from) => {
+        const key = appendedKey(names.keyOf(object), from);
         pieces.drop(key);
         indexes.drop(key);
       },

@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import type { FormatProblem, Placement } from './format.ts';
 
-const HINT = 'Restore the original object, or give up the segment with `topic recover --accept-loss`';
+const HINT = 'Restore the original object, or give up the damaged records with `topic recover --accept-loss`';
 
 export function corruptImageError(place: Placement, what: string): StorageError {
   return new StorageError('CORRUPT', `The stored segment is damaged: ${what}`, { where: whereOf(place), hint: HINT });

@@ -22,6 +22,7 @@ import {
 } from '../meta/rows.ts';
 import { fencedSessionError } from '../meta/writer-session.ts';
 import { planObject, putObject } from '../put-object.ts';
+import { appendedKey } from '../read/appended.ts';
 import { PointerLog } from './pointers.ts';
 import { type Content, SegmentView, ViewReader } from './view.ts';
 
@@ -39,6 +40,8 @@ export interface FoundSegment {
 /** Accesses the rows of segments and the data that they point to. */
 export class Segments {
   readonly #environment: Environment;
+  /** When objects were last evicted, in monotonic ms, oldest first. */
+  readonly #evictedAt = new Map<string, number>();
 
   constructor(environment: Environment) {
     this.#environment = environment;
@@ -160,6 +163,20 @@ export class Segments {
     if (row.end < 0)
       throw new StorageError('SEGMENT_NOT_SEALED', 'An open segment is read through its writer', { where: id });
     return new ViewReader({ base: row.base, end: row.end }, this.view(id, content));
+  }
+
+  async evict(id: string, maxAgeMs: number): Promise<void> {
+    const place = (await this.find(id))?.row.place;
+    if (place === undefined) return;
+    const now = this.#environment.clock.monotonic();
+    for (const [key, at] of this.#evictedAt) {
+      if (now - at < maxAgeMs) break;
+      this.#evictedAt.delete(key);
+    }
+    const key = appendedKey(place.object, place.from);
+    if (this.#evictedAt.has(key)) return;
+    this.#evictedAt.set(key, now);
+    this.#environment.forget(place.object, place.from);
   }
 
   view(id: string, content: Content): SegmentView {

@@ -169,6 +169,7 @@ async function forecastTiers(
       retentionMs,
       archived: at > 0,
       ...(at === 0 && { engineSettings }),
+      ...(at === 1 && fromMs < keepLocalMs && keepLocalMs < toMs && { isReadBack: true }),
       ...(rounds && { rounds }),
       ...(next && { nextTierSegmentMs }),
     };
