@@ -260,9 +260,12 @@ export class Background {
   #expediteIfShort(): void {
     const { shortage, engines, clock } = this.#environment;
     const wasShort = shortage.affectsAny;
+    const withSpace = [...engines.values()].filter(({ name }) => !shortage.affects(name));
     shortage.update();
     // unopened shards may hold deleted records that were not worth a rewrite before
     if (shortage.affectsAny && !wasShort) this.scans.addAll();
+    // a file is deleted only once it is closed for appends
+    for (const { name, engine } of withSpace) if (shortage.isStoreFull(name)) engine.erasure?.expedite();
     const affected = [...engines.values()].filter(({ name }) => shortage.affects(name));
     if (affected.length === 0 || clock.monotonic() - this.#expeditedAt < SHORTAGE_INTERVAL_MS) return;
     this.#expeditedAt = clock.monotonic();

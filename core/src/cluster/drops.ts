@@ -8,7 +8,7 @@ import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
-import type { SegmentRow } from '../shard/chain.ts';
+import { headCodec, type SegmentRow } from '../shard/chain.ts';
 import { diskOf, remoteDiskOf, type ShardEnvironment } from '../shard/environment.ts';
 import { deleteWithPrefix, emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
 
@@ -19,6 +19,9 @@ interface Drop {
   readonly after?: number;
   /** The segment's size, if it is known. */
   readonly bytes?: number;
+  /** The key of its shard's head row and its end offset, which show whether its records have expired. */
+  readonly head?: string;
+  readonly end?: number;
 }
 
 /** All segments that a deleted topic may have left on a node's disk. */
@@ -26,10 +29,17 @@ interface DropTopic {
   readonly prefix: string;
 }
 
-export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, prefix, after, bytes }) => {
+export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, (json) => {
+  const { instance, id, prefix, after, bytes, head, end } = json;
   if (typeof prefix === 'string') return { prefix };
   if (typeof instance !== 'string' || typeof id !== 'string') throw new Error('a field is missing');
-  return { instance, id, ...(typeof after === 'number' && { after }), ...(typeof bytes === 'number' && { bytes }) };
+  return {
+    instance,
+    id,
+    ...(typeof after === 'number' && { after }),
+    ...(typeof bytes === 'number' && { bytes }),
+    ...(typeof head === 'string' && typeof end === 'number' && { head, end }),
+  };
 });
 
 const CONTROLLER = 'controller';
@@ -45,7 +55,7 @@ type Put = { readonly key: string; readonly value: Uint8Array };
 /** The row that delegates a segment's deletion to the node that can do it, or `undefined` if this node can. */
 export function delegateDeletion(
   environment: Pick<ShardEnvironment, 'cluster' | 'engines'>,
-  { instance, id, node, bytes = 0 }: Omit<Drop, 'after'> & { readonly node?: number | undefined },
+  { instance, id, node, bytes = 0, head, end }: Omit<Drop, 'after'> & { readonly node?: number | undefined },
 ): Put | undefined {
   const { cluster, engines } = environment;
   if (cluster === undefined) return undefined;
@@ -54,7 +64,8 @@ export function delegateDeletion(
   // a segment that only a removed node held is already gone
   if (disk !== undefined && cluster.stateOf(disk) === 'removed') return undefined;
   const by = disk ?? (isShelved && !cluster.isController ? CONTROLLER : undefined);
-  return by === undefined ? undefined : { key: `drop/${by}/${id}`, value: dropCodec.encode({ instance, id, bytes }) };
+  const drop = { instance, id, bytes, ...(head !== undefined && end !== undefined && { head, end }) };
+  return by === undefined ? undefined : { key: `drop/${by}/${id}`, value: dropCodec.encode(drop) };
 }
 
 /**
@@ -128,7 +139,8 @@ async function sweep(environment: ShardEnvironment, prefix: string, instance: st
 async function dropSegment(environment: ShardEnvironment, drop: Drop): Promise<boolean> {
   const { engines, readers, counters, logger } = environment;
   const instance = engines.get(drop.instance);
-  if (instance === undefined || !environment.mayDelete(drop)) return false;
+  if (instance === undefined) return false;
+  if (!environment.mayDelete(drop) && !(await isExpiredInFullStore(environment, drop))) return false;
   if (drop.after !== undefined && deletionTime(environment.clock) < drop.after) return false;
   try {
     readers.drop(drop.id);
@@ -140,6 +152,13 @@ async function dropSegment(environment: ShardEnvironment, drop: Drop): Promise<b
       logger.warn({ segment: drop.id, err: error }, 'a segment could not be deleted yet');
     return false;
   }
+}
+
+async function isExpiredInFullStore({ meta, shortage }: ShardEnvironment, drop: Drop): Promise<boolean> {
+  if (drop.head === undefined || drop.end === undefined || !shortage.isStoreFull(drop.instance)) return false;
+  const found = await meta.get(drop.head);
+  // a deleted topic has no head
+  return found === undefined || drop.end <= headCodec.decode(found.value, found.key).logStart;
 }
 
 async function dropTopic(environment: ShardEnvironment, { prefix }: DropTopic, isEmpty: IsEmpty): Promise<boolean> {

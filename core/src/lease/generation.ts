@@ -18,6 +18,8 @@ export interface Generation {
   readonly isReleased: boolean;
   /** How often the store was taken over. */
   readonly takeovers?: number | undefined;
+  /** The places of the holders. A copy can add its own to its Meta, but not to a store that refuses writes. */
+  readonly places?: readonly string[];
 }
 
 export interface Holder {

@@ -9,7 +9,7 @@ import { Condition } from '../async/condition.ts';
 import { Loop } from '../async/loop.ts';
 import { RecentCheck } from '../async/recent-check.ts';
 import { settlesWithin } from '../async/timeout.ts';
-import { StorageError } from '../errors.ts';
+import { isStorageError, StorageError } from '../errors.ts';
 import type { FollowedRows } from '../meta/followed-rows.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import {
@@ -81,7 +81,8 @@ export class StoreLease {
   #ended: StorageError | undefined;
   #answeredClaim: string | undefined;
   #hasChanges = false;
-  #advancedAt = 0;
+  /** Undefined until the store has a generation from this process. */
+  #advancedAt: number | undefined;
 
   constructor(store: LeasedStore, options: LeaseOptions, host: LeaseHost) {
     this.#store = store;
@@ -120,7 +121,9 @@ export class StoreLease {
   /** Call it before anything is deleted or overwritten. @throws as {@link acquire} */
   async confirm(): Promise<void> {
     await this.acquire();
-    await this.#checked.within(CHECK_VALID * this.#pollMs, () => this.#check());
+    // a store without a generation from this process may look released, so a copy could take it without a claim
+    if (this.#advancedAt === undefined) await this.#check();
+    else await this.#checked.within(CHECK_VALID * this.#pollMs, () => this.#check());
     this.noteChange();
   }
 
@@ -158,7 +161,7 @@ export class StoreLease {
   }
 
   async #acquire(): Promise<void> {
-    const { node, takeOverBefore, clock, random, logger } = this.#options;
+    const { node, place, takeOverBefore, clock, random, logger } = this.#options;
     const text = await this.#get('generation');
     let found = parseGeneration(text);
     const isUnreadable = text !== undefined && found === undefined;
@@ -171,7 +174,9 @@ export class StoreLease {
       this.#lose(unfinishedError(this.#store.where, clock));
     // without a generation, Meta may be a backup from an earlier clean stop
     const isCurrent = found !== undefined || (row.number === 0 && !isUnreadable);
-    const isFree = foreign ? foreign.isReleased : (isCurrent && isReleased(row)) || this.#isAdmitted(row);
+    const isNamed = found?.places?.includes(place);
+    const isBack = this.#isAdmitted(row) && isNamed !== false;
+    const isFree = foreign ? foreign.isReleased : (isCurrent && isReleased(row)) || isBack;
     const isAbandoned = !isFree && (await this.#claim(found, foreign));
     // an idle store cannot tell that this node is a copy, but another one could
     const refusal = this.#host.refusal();
@@ -192,6 +197,9 @@ export class StoreLease {
         ...((isTaken || isAbandoned) && { seizedAt: clock.wall() }),
         ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
       };
+    }).catch((error: unknown) => {
+      // only deletions make room for a generation, and the polls keep trying
+      if (!(isStorageError(error, 'DISK_FULL') && isBack && isNamed && !foreign)) throw error;
     });
     this.#throwIfEnded();
     if (foreign) logger.warn({ store: this.#store.where, from: foreign.by }, 'this node has taken over the store');
@@ -224,7 +232,7 @@ export class StoreLease {
 
   async #poll(): Promise<void> {
     if (!this.#isHeld) return await this.acquire();
-    const sinceMs = this.#options.clock.monotonic() - this.#advancedAt;
+    const sinceMs = this.#options.clock.monotonic() - (this.#advancedAt ?? Number.NEGATIVE_INFINITY);
     const isDue = this.#hasChanges && sinceMs >= (this.#store.minAdvanceMs ?? 0);
     if (!isDue && !this.#hasWaiters && (await this.#get('claim')) === this.#answeredClaim) return;
     const found = await this.#check();
@@ -272,6 +280,7 @@ export class StoreLease {
         pollMs: this.#pollMs,
         isReleased: isReleased(row),
         takeovers: row.takeovers,
+        places: row.holders.map((holder) => holder.place),
       };
       await this.#put('generation', JSON.stringify(generation));
     } catch (error) {

@@ -7,7 +7,7 @@ import { StorageError } from '../errors.ts';
 import { appliesRetention, retainedSince } from '../mirror/settings.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { TopicHold } from '../topics/hold.ts';
-import type { HeadRow, SegmentRow } from './chain.ts';
+import { type HeadRow, headKey, type SegmentRow } from './chain.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -90,9 +90,13 @@ export async function applyRetention(log: LogView): Promise<void> {
   const expired = expiredRows(log, wall).slice(0, MAX_ROWS);
   const last = expired.at(-1);
   if (last === undefined) return;
-  if (last.end <= log.logStart && expired.length === 1 && last === neededForProducerState(log)) return;
-  await log.own();
-  await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
+  if (last.end > log.logStart || expired.length > 1 || last !== neededForProducerState(log)) {
+    await log.own();
+    await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
+  }
+  // its row has the producer state, from which erasure.ts makes a segment once the store has space
+  if (log.rows[0] === last && last.endState !== undefined && last.bytes > 0 && isExpiredInFullStore(log, last))
+    await environment.engines.get(last.instance)?.engine.delete(last.id);
 }
 
 /**
@@ -158,12 +162,12 @@ export async function sweepDeleting(
     (row.movedTo === undefined && (deletionDueAt(log, row) <= wall || (row.kept === true && row.end <= log.logStart)));
   const delegated = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
   for (const row of log.deleting) {
-    const put = delegateDeletion(environment, row);
+    const put = delegateDeletion(environment, { ...row, head: headKey(log.topic.id, log.index) });
     if (put !== undefined) delegated.set(row, put);
   }
   const due = log.deleting
     .filter((row) => instance === undefined || row.instance === instance)
-    .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
+    .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row) || isExpiredInFullStore(log, row)))
     .filter((row) => row === unwanted || log.repairs.unverifiedOf(row) === undefined)
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];
@@ -190,6 +194,10 @@ export async function sweepDeleting(
     otherPuts: done.flatMap((row) => delegated.get(row) ?? []),
   }));
   environment.counters.deletedSegments.value += done.length;
+}
+
+function isExpiredInFullStore({ environment, logStart }: LogView, { instance, end }: SegmentRow): boolean {
+  return end <= logStart && environment.shortage.isStoreFull(instance);
 }
 
 function deletionDueAt({ environment }: LogView, { instance, kept, deleteAfter = 0 }: SegmentRow): number {

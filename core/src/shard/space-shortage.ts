@@ -29,6 +29,11 @@ export class SpaceShortage {
     return this.#endsAt.has(instance);
   }
 
+  /** A full store takes no manifest, so deleted and expired records must leave it although the last one lists them. */
+  isStoreFull(instance: string): boolean {
+    return this.affects(instance) && this.#options.engines.get(instance)?.capabilities.durability === 'object-store';
+  }
+
   /** Call periodically. */
   update(): void {
     const { engines, cluster, clock } = this.#options;

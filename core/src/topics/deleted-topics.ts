@@ -181,7 +181,7 @@ async function deleteSegment(
   const instance = environment.engines.get(name);
   if (instance === undefined) return false; // the instance is not currently configured
   if (incarnation !== undefined && incarnation !== instance.engine.incarnation) return true;
-  if (!environment.mayDelete({ instance: name, id })) return false;
+  if (!environment.mayDelete({ instance: name, id }) && !environment.shortage.isStoreFull(name)) return false;
   try {
     await instance.engine.delete(id);
     environment.counters.deletedSegments.value++;

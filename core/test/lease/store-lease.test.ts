@@ -157,3 +157,16 @@ test('a time in the future takes nothing over', async () => {
   await owner.stop();
   expect(await (await start(copy, { takeOverBefore: clock.wall() + 3_600_000 })).change()).toBe(REFUSED);
 });
+
+test.each(['stop', 'kill'])('after a %s, the owner may delete from a full store, and a copy may not', async (end) => {
+  const { owner, store, start, meta, clock } = await withCopy();
+  await owner[end]();
+  store.before = (kind) => kind === 'put' && Promise.reject(new StorageError('DISK_FULL', 'full'));
+  const other = await start(await copyOf(meta));
+  expect([await other.change(), await other.change()]).toEqual(['DISK_FULL', 'DISK_FULL']);
+  const restarted = await start(meta, owner);
+  expect(await restarted.change(0)).toBe('done');
+  await clock.advance(61_000);
+  store.before = () => {};
+  expect([await other.change(), await restarted.change()]).toEqual([REFUSED, 'done']);
+});

@@ -63,7 +63,7 @@ export class StoreHealth {
     this.#scheduleCheck();
   }
 
-  /** Records a request that has failed after all retries. */
+  /** Records a request that has failed after all retries, or because the store is full. */
   recordFailure(access: Access, trouble: StoreErrorKind, error: StorageError): void {
     if (!STORE_WIDE_ERRORS.has(trouble) || this.#closed) return;
     this.#errors.set(access, error);

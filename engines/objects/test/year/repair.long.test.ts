@@ -1,5 +1,5 @@
 /** Objects are lost or damaged. Consumers and restores are compared with what producers were told. */
-import { encodeBatch } from '@robustmq/core';
+import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { lakeWorld } from './lake-world.ts';
@@ -37,6 +37,27 @@ test('topic recover uploads a lost object again, also if the producer state is o
   expect(await world.recover('t')).toEqual([]);
   await world.skip(5 * MINUTE);
   expect([await world.read('t'), await (await world.restore()).read('t')]).toEqual([told, told]);
+});
+
+test('a damaged local copy and a damaged object complete each other', async () => {
+  const world = await lakeWorld();
+  await world.create('t', ARCHIVED);
+  const told = await world.write(
+    't',
+    ['first', 'second'].map((value) => value.padEnd(200_000)),
+  );
+  await world.skip(5 * MINUTE);
+  world.flip('second');
+  const { openReader } = world.cluster.hot;
+  world.cluster.hot.openReader = async (id) => {
+    const reader = await openReader(id);
+    const read = reader.read.bind(reader);
+    reader.read = (from, options) => (from > 0 ? read(from, options) : Promise.reject(new StorageError('CORRUPT', id)));
+    return reader;
+  };
+  await world.restart();
+  expect(await world.recover('t')).toEqual([]);
+  expect(await world.read('t')).toEqual(told);
 });
 
 test('a local copy is kept while the store cannot take it again', async () => {

@@ -144,6 +144,7 @@ const topicRecover: Command = {
   flags: { ...ADMIN_FLAG, 'accept-loss': { help: 'Required: accept the loss' }, json: JSON_FLAG },
   notes: [
     'First try to restore the disk or store: abandoned records are gone permanently. Their offsets are never reused.',
+    'Archived records that still have a local copy are uploaded again. Only unreadable records are abandoned.',
     'A range includes offsets that were reserved but never written, so it can be far larger than the number of lost records.',
   ],
   async run(call) {
