@@ -74,7 +74,12 @@ test.each([
       ...DEFAULTS,
       retention: { ms: retentionMs, bytes: -1 },
       segment: { bytes: segmentBytes, ms: HOUR_MS },
-      archive: { to: 'warm', after: 10 * MINUTE_MS, keepLocal: 0, tiers: [{ to: 'cold', after: coldAfterMs }] },
+      archive: {
+        to: 'warm',
+        after: 10 * MINUTE_MS,
+        keepLocal: 20 * MINUTE_MS,
+        tiers: [{ to: 'cold', after: coldAfterMs }],
+      },
     };
     const { clock, settle, stores, configured, node } = await start(config, defaults);
     const topic = await settle(node.storage.createTopic('t', { overrides: { shards } }));
@@ -134,7 +139,7 @@ test.each([
       ...DEFAULTS,
       retention: { ms: retentionMs, bytes: -1 },
       segment: { bytes: segmentBytes, ms: HOUR_MS },
-      archive: { to: 'warm', after: 10 * MINUTE_MS, within: MINUTE_MS, keepLocal: 0 },
+      archive: { to: 'warm', after: 10 * MINUTE_MS, within: MINUTE_MS, keepLocal: 2 * MINUTE_MS },
     };
     const { clock, settle, stores, configured, node } = await start(settingsOf({}), defaults);
     await clock.advance(retentionMs / 8 - (clock.wall() % (retentionMs / 8)));

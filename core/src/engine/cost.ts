@@ -15,8 +15,8 @@ export interface ForecastLoad {
   readonly retentionMs: number;
   /** True if data is written to another engine first, and archived here segment by segment. */
   readonly archived: boolean;
-  /** Set if local copies outlive the move here, so that each segment is read back before its copy is deleted. */
-  readonly isReadBack?: boolean;
+  /** Set if local copies outlive the move here: the age at which their segment is read back, and they are deleted. */
+  readonly readBackAfterMs?: number;
   /**
    * Set if each segment is read once from here, to be copied to the next tier: how old a segment of that tier would be
    * when sealed. It exceeds `segmentMs` if the move merges segments.

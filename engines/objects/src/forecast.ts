@@ -203,6 +203,7 @@ function hourlyRounds(settings: ObjectSettings, load: ForecastLoad, mergeWindows
     const perShard = (bytesPerMs * spanMs) / shards;
     const rest = { count: shards, bytes: perShard % load.segmentBytes };
     const full = { count: shards * Math.floor(perShard / load.segmentBytes), bytes: load.segmentBytes };
+    const readBack = readBackShare(load, spanMs, nextMs);
     const isCached = bytesPerMs * (nextMs ?? 0) <= settings.cacheBytes / 2;
     for (const { count, images, bytes } of [rest, full].flatMap((some) => objectsOf(some, settings))) {
       const objects = timesPerHour * count;
@@ -213,6 +214,8 @@ function hourlyRounds(settings: ObjectSettings, load: ForecastLoad, mergeWindows
       total.gets += objects * (isInPieces ? pieces : images * READ_BACK_REQUESTS);
       total.readBytes += objects * (isInPieces ? objectBytes : images * TAIL_BYTES);
       total.objectBytes = objectBytes;
+      // the checks that start together each fetch an index before the first piece is cached
+      total.gets += readBack * objects * (pieces + (isInPieces ? 0 : Math.min(images, pieces + 1)));
       if (nextMs === undefined || (isInPieces && isCached)) continue;
       // a merge reads its sources, and before that the state of the first one
       const states = isInPieces ? 0 : (count * Math.min(images, pieces) * HOUR_MS) / nextMs;
@@ -221,6 +224,18 @@ function hourlyRounds(settings: ObjectSettings, load: ForecastLoad, mergeWindows
     }
   }
   return total;
+}
+
+/** The share of a level's segments whose first local copy expires before the next merge replaces them. */
+function readBackShare(
+  { readBackAfterMs, segmentMs }: ForecastLoad,
+  spanMs: number,
+  nextMs: number | undefined,
+): number {
+  if (readBackAfterMs === undefined) return 0;
+  // a merge starts about a round after the end of its window
+  const unreadMs = Math.floor((readBackAfterMs - segmentMs) / spanMs) * spanMs;
+  return nextMs === undefined ? 1 : Math.max(0, 1 - unreadMs / nextMs);
 }
 
 /** Packs `count` images of `bytes` each into one partly filled object and a number of full ones. */
@@ -239,7 +254,7 @@ function objectsOf(
 
 /** The check before a local copy is deleted. In a class that charges for retrieval, it reads only the index. */
 function readBackGets(images: HourlyImages, settings: ObjectSettings, load: ForecastLoad, billing: Billing): number {
-  if (load.isReadBack !== true || load.bytesPerSecond === 0) return 0;
+  if (load.readBackAfterMs === undefined || load.rounds !== undefined || load.bytesPerSecond === 0) return 0;
   const objects = ((load.bytesPerSecond / load.nodes) * 3600) / images.objectBytes;
   if (billing.lasting.minMs > 0 || images.objectBytes <= TAIL_BYTES) return objects;
   return objects * (1 + getsToReadImage(images.objectBytes + settings.pieceBytes, settings));

@@ -169,7 +169,7 @@ async function forecastTiers(
       retentionMs,
       archived: at > 0,
       ...(at === 0 && { engineSettings }),
-      ...(at === 1 && fromMs < keepLocalMs && keepLocalMs < toMs && { isReadBack: true }),
+      ...(at === 1 && fromMs < keepLocalMs && keepLocalMs < toMs && { readBackAfterMs: keepLocalMs }),
       ...(rounds && { rounds }),
       ...(next && { nextTierSegmentMs }),
     };
