@@ -58,7 +58,7 @@ test('a segment that expires before its next tier, a size limit, compaction and 
     segment(2 * DAY_MS, { instance: 'local' }),
   ]);
   const { tiers, lostOffsets } = await node.api('topics/compacted/layout');
-  expect(tiers.map(stepsOf)).toEqual([[['uncompacted', 'warm', 1, undefined]], [['move', 'cold', 1, 624]], []]);
+  expect(tiers.map(stepsOf)).toEqual([[['waiting-move', 'warm', 1, -24]], [['move', 'cold', 1, 624]], []]);
   expect(lostOffsets).toBe(100);
 });
 

@@ -61,6 +61,8 @@ export interface CompactOptions {
   readonly nowMs: number;
   /** How long a tombstone outlives the last older record of its key. */
   readonly deleteRetentionMs: number;
+  /** Set if the pass leaves out older segments, whose records a tombstone must outlive. */
+  readonly keepsTombstones?: boolean;
   /** The topic's expiry settings. If absent, nothing expires. */
   readonly expiry?: Pick<TopicSettings, 'messageTtlMs'> | undefined;
   readonly maxDecompressedBytes?: number;
@@ -138,7 +140,7 @@ async function compactBatch(
   }
   // a horizon in a batch that was never compacted is not trusted, since a client may set that bit
   const hasTrustedHorizon = hasDeleteHorizon(header) && nextOffset(header) <= keys.from;
-  const expired = hasTrustedHorizon && header.baseTimestamp <= nowMs;
+  const expired = !options.keepsTombstones && hasTrustedHorizon && header.baseTimestamp <= nowMs;
   const expiry = nextOffset(header) <= keys.to ? options.expiry : undefined;
   const kept = new KeptRecords(cursor.bytes.length);
   while (cursor.next()) {

@@ -31,8 +31,6 @@ export function nextStepsOf(log: LogView, now: number): (row: SegmentRow) => Ste
       return { kind: 'waiting-move', to: target, at: colder.find(({ at }) => at <= now)?.at };
     const move = colder.find(({ to, at }) => targetInstanceOf(row, settings, Math.max(at, now)) === to);
     if (move !== undefined && (isHeld || move.at < expiresAt)) return { kind: 'move', ...move };
-    if (settings.cleanup !== 'delete' && row.compacted !== true && colder[0] !== undefined && colder[0].at <= now)
-      return { kind: 'uncompacted', to: colder[0].to };
     if (isHeld && expiresAt <= now) return { kind: 'held' };
     return expires ? { kind: 'delete', at: expiresAt } : undefined;
   };

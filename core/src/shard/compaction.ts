@@ -3,6 +3,7 @@
  * `../compaction`.
  */
 
+import { NO_ARCHIVE } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
 import { compact } from '../compaction/compact.ts';
 import { DecidedTransactions } from '../compaction/decided-transactions.ts';
@@ -11,29 +12,37 @@ import { deletionTime } from '../deletion-clock.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { abortedIn } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';
+import { bytesOf, type CompactionScope, compactionScopes, isSealed, isTooSoon } from './compaction-scope.ts';
+import { instanceOf } from './environment.ts';
 import { adjacentRuns, appendedFrom } from './grouping.ts';
 import type { ShardLog } from './log.ts';
-import { heldFrom } from './retention.ts';
 import { type RewriteOptions, readRows, rewrite } from './rewrite.ts';
 import { maxSegmentAgeMs } from './tiering.ts';
 
 /** Maximum keys per pass. Each takes 24 bytes of memory, and 50% more while the map grows. */
 const MAX_KEYS = 1_000_000;
-/** A source does not tell how far it has compacted, and a mirror that never compacted would grow without limit. */
-const MIRROR_LAG_MS = 3_600_000;
+/** Maximum rows changed per commit. */
+const MAX_RELEASED = 100;
 
-export function isCompactionDue(log: ShardLog): boolean {
-  if (!log.topic.settings.cleanup.startsWith('compact')) return false;
-  const rows = compactableSegments(log).filter(isSealed);
-  const total = rows.reduce((sum, row) => sum + row.bytes, 0);
-  const dirty = rows.reduce((sum, row) => sum + (row.compacted ? 0 : row.bytes), 0);
+/** The segments that are due for a pass, if any. */
+export function dueCompaction(log: ShardLog): CompactionScope | undefined {
+  if (!log.topic.settings.cleanup.startsWith('compact')) return undefined;
+  return compactionScopes(log).find((scope) => isDue(log, scope));
+}
+
+function isDue(log: ShardLog, scope: CompactionScope): boolean {
+  if (hasWaitedTooLong(log, scope.dirty)) return true;
+  if (isTooSoon(log, scope)) return false;
+  const rows = scope.rows.filter(isSealed);
+  const total = bytesOf(rows);
+  const dirty = bytesOf(scope.dirty);
   if (dirty > 0 && dirty >= total * log.topic.settings.minDirtyRatio) return true;
-  if (hasWaitedTooLong(log, rows)) return true;
+  if (scope.kind === 'tail') return false;
   return log.topic.internal && total > log.topic.settings.segment.bytes && isMostlyObsolete(log, rows);
 }
 
-function hasWaitedTooLong({ topic: { settings }, environment }: ShardLog, rows: readonly SegmentRow[]): boolean {
-  const oldest = rows.find((row) => !row.compacted && row.bytes > 0);
+function hasWaitedTooLong({ topic: { settings }, environment }: ShardLog, dirty: readonly SegmentRow[]): boolean {
+  const oldest = dirty.find((row) => row.bytes > 0);
   if (oldest === undefined || settings.maxCompactionLagMs === undefined) return false;
   // a row only records its last append; the first may be older by the maximum age of an open segment
   return (
@@ -64,11 +73,16 @@ function isMostlyObsolete(log: ShardLog, rows: readonly SegmentRow[]): boolean {
  * One compaction pass. Maps each key to its newest offset, starting where the last pass ended, then rewrites the
  * segments below the end of the map, oldest first.
  */
-export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, 'to' | 'unreadable'>): Promise<void> {
+export async function compactPass(
+  log: ShardLog,
+  { kind, rows, dirty }: CompactionScope,
+  options: Pick<RewriteOptions, 'to' | 'unreadable'>,
+): Promise<void> {
   const { environment } = log;
-  const rows = compactableSegments(log);
+  // the tail's tombstones and markers may refer to archived records
+  const isTail = kind === 'tail';
   const sealed = rows.filter(isSealed);
-  const from = sealed.find((row) => !row.compacted)?.base ?? sealed.at(-1)?.end;
+  const from = dirty[0]?.base ?? sealed.at(-1)?.end;
   if (from === undefined) return;
   const pace = new Pace(environment.clock);
   const end = sealed.at(-1)?.end ?? from;
@@ -76,12 +90,8 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
     abortedIn(log.rows, log.open?.stats.aborted ?? [], { from: 0, to: end }),
     end,
   );
-  const keys = await mapKeys(readRows(log, sealed, { ...options, from }), {
-    from,
-    maxKeys: MAX_KEYS,
-    pace,
-    transactions,
-  });
+  const shared = isTail ? { pace, keepsTombstones: true } : { pace, transactions };
+  const keys = await mapKeys(readRows(log, sealed, { ...options, from }), { ...shared, from, maxKeys: MAX_KEYS });
   // the last segment may end in an offset gap, which its batches do not show
   if (keys.size < MAX_KEYS) keys.to = end;
   const { settings } = log.topic;
@@ -96,18 +106,44 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
     const own = environment.engines.get(row.instance);
     return own !== undefined && isWeaker(options.to, own) ? own : options.to;
   };
-  for (const group of adjacentRuns(rows, covered, settings).flatMap((run) => splitByDestination(run, destinationOf))) {
-    if (environment.signal.aborted) return;
-    const first = group[0];
+  const runs = adjacentRuns(rows, covered, settings);
+  const groups = kind === 'archive' ? runs : runs.flatMap((run) => splitByDestination(run, destinationOf));
+  const appendMinTs = sealed.reduce((min, row) => Math.min(min, appendedFrom(row)), nowMs);
+  const placeOf = (last: SegmentRow): RewriteOptions => {
+    // an object that it shared would have to be rewritten after the next pass
+    if (kind === 'archive')
+      return { to: instanceOf(environment, last.instance), isolated: true, keepUntil: () => undefined };
+    // a record is due for the archive when the oldest one that it may have replaced is
+    return {
+      to: destinationOf(last),
+      ...(settings.archive.to !== NO_ARCHIVE && { appendMinTs: Math.floor(appendMinTs) }),
+    };
+  };
+  if (!isTail) await releaseLocalCopies(log, keys.to);
+  for (const group of groups) {
+    const last = group.at(-1);
+    if (environment.signal.aborted || last === undefined) return;
     const isSwapped = await rewrite(log, group, {
       ...options,
-      to: first === undefined ? options.to : destinationOf(first),
-      transform: (chunks) => compact(chunks, { keys, nowMs, deleteRetentionMs, expiry, pace, transactions }).batches,
+      ...placeOf(last),
+      transform: (chunks) => compact(chunks, { ...shared, keys, nowMs, deleteRetentionMs, expiry }).batches,
       hasMarker: (aborted) => transactions.hasMarker(aborted),
-      compacted: (group.at(-1)?.end ?? 0) <= keys.to,
+      compacted: !isTail && last.end <= keys.to,
     });
     // later tombstones and markers may be removed only after the records that they refer to
     if (!isSwapped) return;
+  }
+  if (isTail) log.tailCompactedTo = keys.to;
+}
+
+/** Readers prefer the copies that `keepLocal` keeps, which would still have the records that compaction removes. */
+async function releaseLocalCopies(log: ShardLog, below: number): Promise<void> {
+  const { clock, tuning } = log.environment;
+  const deleteAfter = Math.floor(deletionTime(clock) + tuning.deleteGraceMs);
+  const copies = () => log.deleting.filter(({ kept, base }) => kept && base < below).slice(0, MAX_RELEASED);
+  while (copies().length > 0) {
+    await log.own();
+    await log.change(() => ({ puts: copies().map(({ kept: _, ...row }) => ({ ...row, deleteAfter })) }));
   }
 }
 
@@ -122,31 +158,4 @@ function splitByDestination<Place>(rows: readonly SegmentRow[], placeOf: (row: S
     place = placeOf(row);
   }
   return pieces;
-}
-
-/**
- * The segments that may be compacted: from the log start up to, but excluding, the newest segment, whose batches are
- * needed to rebuild the producer state. LOST rows are included. They hold no data and separate the groups, and a
- * tombstone may be removed only after everything before it has been rewritten, on both sides of a gap. The result is
- * empty while a segment awaits recovery. It ends before the first segment with a record that is too recent, held, or
- * part of an open transaction.
- */
-function compactableSegments(log: ShardLog): readonly SegmentRow[] {
-  const lagMs = Math.max(log.topic.settings.minCompactionLagMs, log.topic.mirror === undefined ? 0 : MIRROR_LAG_MS);
-  const oldEnough = deletionTime(log.environment.clock) - lagMs;
-  const held = heldFrom(log);
-  const firstIneligible = log.rows.findIndex(
-    (row) => (lagMs > 0 && row.appendMaxTs > oldEnough) || row.end > held || !log.isDecided(row),
-  );
-  // recovery drops an open segment that is empty
-  const hasNewerData = log.open !== undefined && log.open.row.base !== log.committed;
-  const canWait = log.open === undefined && log.topic.settings.maxCompactionLagMs === undefined;
-  const isNewestNeeded = canWait || (!hasNewerData && log.rows.at(-1)?.endState === undefined);
-  const end = firstIneligible >= 0 ? firstIneligible : isNewestNeeded ? -1 : undefined;
-  const rows = log.rows.slice(0, end);
-  return rows.every((row) => isSealed(row) || row.state === 'LOST') ? rows : [];
-}
-
-function isSealed(row: SegmentRow): boolean {
-  return row.state === 'SEALED';
 }

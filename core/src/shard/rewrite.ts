@@ -54,6 +54,8 @@ export interface RewriteOptions {
   readonly hasMarker?: (aborted: AbortedTransaction) => boolean;
   /** Marks the result as compacted up to its end. */
   readonly compacted?: boolean;
+  /** Dates the result earlier than its sources. */
+  readonly appendMinTs?: number;
   /**
    * Set when archiving. The result is marked as archived, and each source segment for which this returns a time is kept
    * until then as a local copy for readers.
@@ -99,6 +101,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
     uncommitted: stillUncommitted(log, last),
     compacted: options.compacted ?? false,
     archived: options.keepUntil !== undefined,
+    appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
     erasedTo: options.start?.offset ?? first.erasedTo,
   });
   const swap = (): ReturnType<LogView['change']> =>
@@ -289,6 +292,7 @@ function replacement(
     uncommitted: readonly BegunTransaction[];
     compacted: boolean;
     archived: boolean;
+    appendMinTs: number;
     erasedTo: number | undefined;
   },
 ): SegmentRow {
@@ -309,7 +313,7 @@ function replacement(
     ...(epochs.length > 1 ? { epochs } : {}),
     ...made.stats.fields(),
     appendMaxTs: Math.max(...rows.map((row) => row.appendMaxTs)),
-    appendMinTs: Math.min(...rows.map(appendedFrom)),
+    appendMinTs: made.appendMinTs,
     ...(first.firstAppendTs !== undefined && !made.archived && { firstAppendTs: first.firstAppendTs }),
     ...(aborted.length > 0 ? { aborted } : {}),
     ...(uncommitted.length > 0 ? { uncommitted } : {}),

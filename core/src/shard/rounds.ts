@@ -83,7 +83,7 @@ export class Rounds {
     const isLarge = bytes >= MAX_SHARED_BYTES;
     const sharing = {
       // an object is deleted only with its last segment, so its segments should leave the tier at the same time
-      group: JSON.stringify([isMerge, within, settings.retention, tiers[0]?.after]),
+      group: JSON.stringify([isMerge, within, settings.cleanup, settings.retention, tiers[0]?.after]),
       gather: async (): Promise<void> => {
         await (isMerge ? this.#mergeStarts.run(async () => {}) : this.#sealing.get(within));
         await sleep(this.#time, GATHER_MS);

@@ -6,7 +6,7 @@
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import { archiveTiers, isArchiveTier } from '../topics/tiers.ts';
 import type { SegmentRow } from './chain.ts';
-import { adjacentRuns, tierMergeGroup, windowMergeGroup } from './grouping.ts';
+import { adjacentRuns, appendedFrom, tierMergeGroup, windowMergeGroup } from './grouping.ts';
 
 export interface Move {
   /** Adjacent segments that move together. */
@@ -23,13 +23,13 @@ const MERGE_WINDOW_FRACTION = 1 / 8;
 /** A segment is about to expire in this last fraction of its retention time, but at most in its last day. */
 const EXPIRING_FRACTION = 1 / 10;
 const MAX_EXPIRING_MS = 86_400_000;
+/** Before compaction, a record is sealed, archived, merged and left to settle. Each takes this part of its lag. */
+const COMPACTION_STEP_FRACTION = 1 / 5;
 
 /** The instance on which a sealed segment should be stored now. */
 export function targetInstanceOf(row: SegmentRow, settings: TopicSettings, wall: number): string {
-  // in a compacted topic only compacted segments are archived, since the others will be rewritten soon
-  const isReady = settings.cleanup === 'delete' || row.compacted === true;
   const isDue = ({ to, at }: ScheduledMove): boolean =>
-    isReady && at <= wall && (to === settings.archive.to || !isExpiring(row, settings, wall));
+    at <= wall && (to === settings.archive.to || !isExpiring(row, settings, wall));
   // a segment stays in its tier, even if the tier's age has been raised since
   return scheduleOf(row, settings).findLast((move) => move.to === row.instance || isDue(move))?.to ?? settings.engine;
 }
@@ -41,13 +41,23 @@ export interface ScheduledMove {
 }
 
 /** When the segment is old enough for each archive tier, from the warmest to the coldest. */
-export function scheduleOf({ appendMaxTs, bytes }: SegmentRow, settings: TopicSettings): ScheduledMove[] {
+export function scheduleOf(row: SegmentRow, settings: TopicSettings): ScheduledMove[] {
+  const { appendMaxTs, bytes } = row;
   return archiveTiers(settings).map(({ to, after }, index) => {
     if (index === 0 && settings.archive.within !== undefined) return { to, at: appendMaxTs };
+    // compaction keeps joining old records with new ones, which must not postpone them
+    if (index === 0 && settings.cleanup !== 'delete')
+      return { to, at: appendedFrom(row) + Math.min(after, maxCompactionStepMs(settings)) };
     // rounding up makes adjacent small segments due at the same time, so that one move merges them
     const windowMs = index > 0 ? mergeWindowMs(bytes, after) : 1;
     return { to, at: Math.ceil(appendMaxTs / windowMs) * windowMs + after };
   });
+}
+
+/** The longest that one step on the way to compaction in the archive may take. */
+export function maxCompactionStepMs({ cleanup, maxCompactionLagMs }: TopicSettings): number {
+  if (cleanup === 'delete' || maxCompactionLagMs === undefined) return Number.POSITIVE_INFINITY;
+  return Math.ceil(maxCompactionLagMs * COMPACTION_STEP_FRACTION);
 }
 
 /** Segments of this size that end within the same window move together to a colder tier of this age. */
@@ -95,26 +105,34 @@ export function nextMerge(
   const { cleanup, retention, segment } = settings;
   const tiers = archiveTiers(settings);
   const index = tiers.findIndex(({ to }) => to === instance);
-  // compaction merges the segments of compacted topics
-  if (index < 0 || cleanup !== 'delete') return [];
+  if (index < 0) return [];
   const orUnlimited = (limit = -1): number => (limit < 0 ? Number.POSITIVE_INFINITY : limit);
+  const kept = cleanup === 'compact' ? { ms: -1, bytes: -1 } : retention;
+  const ms = Math.min(
+    orUnlimited(kept.ms),
+    orUnlimited(tiers[index + 1]?.after),
+    maxCompactionStepMs(settings) / MERGE_WINDOW_FRACTION,
+  );
   const limits = {
-    cleanup,
-    retention: { ...retention, ms: Math.min(orUnlimited(retention.ms), orUnlimited(tiers[index + 1]?.after)) },
-    segment: { ...segment, bytes: Math.min(segment.bytes, orUnlimited(retention.bytes) * MERGE_WINDOW_FRACTION) },
+    cleanup: 'delete' as const,
+    retention: { ...kept, ms },
+    segment: { ...segment, bytes: Math.min(segment.bytes, orUnlimited(kept.bytes) * MERGE_WINDOW_FRACTION) },
   };
   const stays = (row: SegmentRow): boolean =>
     row.archived === true && targetInstanceOf(row, settings, wall) === instance && !isExpiring(row, settings, wall);
-  const fits = (row: SegmentRow): boolean => stays(row) && isAllowed(row);
+  // joined with newer records, a compacted segment would count as uncompacted again
+  const fits = (row: SegmentRow): boolean => (cleanup === 'delete' || !row.compacted) && stays(row) && isAllowed(row);
   const { within } = settings.archive;
   if (index > 0 || within === undefined) return tierMergeGroup(rows, instance, limits, fits);
   return windowMergeGroup(rows, instance, limits, fits, { within, wall });
 }
 
 /** The maximum age of an open segment, capped by the archive delay and the maximum compaction lag. */
-export function maxSegmentAgeMs({ segment, archive, cleanup, maxCompactionLagMs = segment.ms }: TopicSettings): number {
+export function maxSegmentAgeMs(settings: TopicSettings): number {
+  const { segment, archive, cleanup, maxCompactionLagMs = segment.ms } = settings;
   const age = cleanup === 'delete' ? segment.ms : Math.min(segment.ms, maxCompactionLagMs);
-  return archive.to === NO_ARCHIVE ? age : Math.min(age, Math.max(archive.after, archive.within ?? 0));
+  if (archive.to === NO_ARCHIVE) return age;
+  return Math.min(age, maxCompactionStepMs(settings), Math.max(archive.after, archive.within ?? 0));
 }
 
 /**

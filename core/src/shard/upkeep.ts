@@ -2,7 +2,7 @@
 
 import { Backoffs } from './backoffs.ts';
 import type { SegmentRow } from './chain.ts';
-import { compactPass, isCompactionDue } from './compaction.ts';
+import { compactPass, dueCompaction } from './compaction.ts';
 import { diskOf, remoteDiskOf } from './environment.ts';
 import { eraseSome, sealTrimmed } from './erasure.ts';
 import { mergeGroup } from './grouping.ts';
@@ -82,8 +82,9 @@ async function rewriteNext(
   options: Pick<RewriteOptions, 'to' | 'unreadable'>,
 ): Promise<void> {
   const { settings } = log.topic;
-  if (isCompactionDue(log) && log.rows.every(isNotBackedOff)) {
-    await compactPass(log, options);
+  const scope = dueCompaction(log);
+  if (scope !== undefined && log.rows.every(isNotBackedOff)) {
+    await compactPass(log, scope, options);
   } else {
     const mayMerge = (row: SegmentRow) => isNotBackedOff(row) && log.isDecided(row);
     const small = mergeGroup(log.rows, settings.engine, settings, mayMerge);

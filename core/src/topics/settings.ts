@@ -143,8 +143,6 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
 function withinOf(values: Record<string, unknown>, origins: Record<string, string>): Partial<TopicSettings['archive']> {
   const within = Number(values['archive.within'] ?? -1);
   if (within === -1 || values['archive.to'] === NO_ARCHIVE) return {};
-  // a rule or a default must not keep clients from creating compacted topics
-  if (values.cleanup !== 'delete' && origins['archive.within'] !== 'topic') return {};
   const isDefault = origins['archive.keepLocal'] === 'default' && values['archive.keepLocal'] === DEFAULT_KEEP_LOCAL_MS;
   return { within, ...(isDefault && { keepLocal: Math.min(2 * within, DEFAULT_KEEP_LOCAL_MS) }) };
 }

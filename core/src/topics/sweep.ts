@@ -7,7 +7,7 @@ import { headCodec, isUnsealed, type SegmentRow, segmentCodec } from '../shard/c
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { isNeighbor, isPartlyTrimmed, trimDueAt } from '../shard/erasure.ts';
 import { mayMove } from '../shard/moves.ts';
-import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
+import { maxCompactionStepMs, scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
 import type { TopicTable } from './table.ts';
 
 export interface ScanOptions {
@@ -119,6 +119,7 @@ function nextDueAt(row: SegmentRow, settings: TopicSettings, wall: number): numb
 
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
   if (isUnsealed(row) || row.state === 'DELETING' || isNeighbor(environment, row)) return true;
+  if (row.archived && !row.compacted && Number.isFinite(maxCompactionStepMs(settings))) return true;
   const wall = environment.clock.wall();
   const targetInstance = targetInstanceOf(row, settings, wall);
   if (

@@ -64,10 +64,8 @@ function checkWithin(request: TopicOverrides, { archive, cleanup }: TopicSetting
     throw new StorageError('TOPIC_INVALID', 'archive.within is set, but archive.to is none', {
       hint: 'Name the archive with archive.to (--archive-to)',
     });
-  if (cleanup !== 'delete')
-    throw new StorageError('TOPIC_INVALID', `archive.within is set, but cleanup is ${cleanup}`, {
-      hint: 'A compacted topic is archived only after compaction. Set archive.within to never (--archive-within never)',
-    });
+  // earlier releases accept these settings, because their compacted topics do not inherit `within`
+  if (cleanup !== 'delete' && typeof request.archive?.within !== 'number') return;
   if (engines.get(archive.to)?.hasMinimumDuration === true)
     throw new StorageError(
       'NOT_SUPPORTED',
