@@ -43,7 +43,8 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
       );
       // the segments that a merge has replaced would otherwise stay until the next start
       await vi.waitFor(async () => {
-        const isBusy = ({ log }) => log.rewriting || log.deleting.length + log.moves.routes().length > 0;
+        const isBusy = ({ log }) =>
+          log.copies.isRunning('rewrite') || log.deleting.length + log.moves.routes().length > 0;
         expect(node.storage.shards(node.storage.topic('audit')).some(isBusy)).toBe(false);
         expect((await archive('verify')).out).toContain('No other objects are in the store');
       }, ARCHIVE_WAIT_OPTIONS);

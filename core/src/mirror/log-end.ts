@@ -7,7 +7,7 @@ import type { ChainChange } from '../shard/chain-store.ts';
 import { instanceOf } from '../shard/environment.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { gapAfter, sealedRow } from '../shard/recovery.ts';
-import { dropUnswapped, storeCopy } from '../shard/rewrite.ts';
+import { storeCopy } from '../shard/rewrite.ts';
 import type { BegunTransaction } from '../transactions/aborted.ts';
 import { type CopiedBatch, piecesOf } from './copied-batches.ts';
 import { resetRow, resetState } from './reset.ts';
@@ -61,10 +61,8 @@ export class LogEnd {
     const bytes = batches.reduce((sum, { header }) => sum + header.bytes, 0);
     const { seq, id, head } = log.recorder.takeSeq();
     const prepared = log.recorder.newRow(to, epoch, { seq, id });
-    log.ingesting = id;
-    try {
-      const content = async () => ({ base, end, epoch, bytes, state: before, chunks: chunksOf(batches) });
-      const { stats, intentKey } = await storeCopy(log, { seq, id, head }, { to }, content);
+    const content = async () => ({ base, end, epoch, bytes, state: before, chunks: chunksOf(batches) });
+    await storeCopy(log, { seq, id, head }, { to }, content, async (stats, intentKey) => {
       for (const one of batches) stats.addAborted(state.apply(one.header, one.bytes, 0, now));
       const row: SegmentRow = {
         ...sealedRow({ ...prepared, base }, end, stats, state, deletionTime(environment.clock)),
@@ -74,10 +72,9 @@ export class LogEnd {
       await this.#commit(end, state, () => {
         const gap = this.#shrinkGap(base);
         return { ...gap, puts: [...(gap.puts ?? []), row], otherDeletes: [intentKey] };
-      }).catch((error: unknown) => dropUnswapped(error, to, id));
-    } finally {
-      log.ingesting = undefined;
-    }
+      });
+      return true;
+    });
     const records = batches.reduce((sum, { header }) => sum + header.recordCount, 0);
     dispatcher.count(records, bytes, batches.length);
   }

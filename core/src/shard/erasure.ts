@@ -29,7 +29,7 @@ export async function sealTrimmed(log: LogView): Promise<void> {
   if (log.open !== undefined && isTrimDue(log) && hasTrimmedRecords(log, log.open.row)) await log.rollNow();
 }
 
-/** Rewrites at most one segment for each case. The caller holds `log.rewriting`. */
+/** Rewrites at most one segment for each case. Call it in a `rewrite` job. */
 export async function eraseSome(log: LogView): Promise<void> {
   const [oldest] = log.rows;
   if (oldest !== undefined && oldest.end <= log.logStart && oldest.bytes > 0 && oldest === neededForProducerState(log))

@@ -5,6 +5,7 @@ import type { SegmentRow } from './chain.ts';
 import type { ChainRecorder } from './chain-recorder.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
+import type { Copies } from './copies.ts';
 import type { ShardEnvironment } from './environment.ts';
 import type { OpenSegment } from './open-segment.ts';
 import type { Phase } from './phase.ts';
@@ -27,9 +28,7 @@ export interface LogView {
   readonly logStart: number;
   readonly committed: number;
   readonly lastStable: number;
-  rewriting: boolean;
-  ingesting: string | undefined;
-  copiesSwept: boolean;
+  readonly copies: Copies;
   /** By segment, and apart from those of merges, which a failed archive must not delay. */
   erasureBackoffs: Backoffs | undefined;
   endFor(isolation: Isolation | undefined): number;

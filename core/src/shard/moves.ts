@@ -17,7 +17,7 @@ import type { SegmentRow } from './chain.ts';
 import { asStorageError } from './failure.ts';
 import type { LogView } from './log-view.ts';
 import { heldFrom } from './retention.ts';
-import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
+import { type RewriteOptions, rewrite } from './rewrite.ts';
 import { keptUntil, type Move, nextMerge, nextMove, targetInstanceOf } from './tiering.ts';
 
 /** A move in progress, for display. */
@@ -49,8 +49,6 @@ type MoveOptions = Pick<RewriteOptions, 'to' | 'sharing'> & { progress(): void }
 export class Moves {
   moving: Moving | undefined;
   failure: MoveFailure | undefined;
-  /** Whether the move of a round is running. */
-  isInRound = false;
   readonly #log: LogView;
   /** Backoffs for unreadable segments and unwritable instances. */
   readonly #backoffs = new Backoffs();
@@ -91,47 +89,21 @@ export class Moves {
     route: Route | undefined = this.routes()[0],
     sharing?: RewriteOptions['sharing'],
   ): Promise<boolean> {
-    const { topic, environment, rewriting } = this.#log;
+    const { topic, environment, copies } = this.#log;
     if (route === undefined || !this.#isActive) return false;
     const to = environment.engines.get(route.to);
     if (to === undefined) return false;
     const options = { to, progress, ...(sharing && { sharing }) };
-    if (isRoundMove(route, topic.settings)) return await this.#moveInRound(route, options);
-    if (rewriting) return false;
-    return await this.#exclusively(() => (route.from === route.to ? this.#merge(options) : this.#move(route, options)));
+    // A round does not wait for a long merge or a colder tier that hangs. If two rewrites have the same source, the
+    // later one drops its copy.
+    const job = isRoundMove(route, topic.settings) ? 'round' : 'rewrite';
+    return await copies.run(job, () => (route.from === route.to ? this.#merge(options) : this.#move(route, options)));
   }
 
   /** The size of the next move on the route, or `undefined` if none is due. */
   bytesOf(route: Route): number | undefined {
     const rows = route.from === route.to ? this.#mergeOn(route.to) : (this.#moveOn(route)?.rows ?? []);
     return rows.length === 0 ? undefined : rows.reduce((sum, row) => sum + row.bytes, 0);
-  }
-
-  /**
-   * Does not wait for a long merge or a colder tier that hangs. If two rewrites have the same source, the later one
-   * drops its copy.
-   */
-  async #moveInRound(route: Route, options: MoveOptions): Promise<boolean> {
-    const log = this.#log;
-    if (this.isInRound || (log.rewriting && !log.copiesSwept)) return false;
-    this.isInRound = true;
-    try {
-      // a later sweep would mistake this copy for an unfinished one
-      if (!log.copiesSwept) await this.#exclusively(() => sweepCopies(log));
-      log.copiesSwept = true;
-      return await this.#move(route, options);
-    } finally {
-      this.isInRound = false;
-    }
-  }
-
-  async #exclusively<T>(work: () => Promise<T>): Promise<T> {
-    this.#log.rewriting = true;
-    try {
-      return await work();
-    } finally {
-      this.#log.rewriting = false;
-    }
   }
 
   #moveOn(route: Route): Move | undefined {
@@ -143,7 +115,9 @@ export class Moves {
   }
 
   get #isFailureStale(): boolean {
-    return (this.failure?.until ?? 0) < this.#log.environment.clock.monotonic() && !this.#log.rewriting;
+    return (
+      (this.failure?.until ?? 0) < this.#log.environment.clock.monotonic() && !this.#log.copies.isRunning('rewrite')
+    );
   }
 
   get #isActive(): boolean {
@@ -221,7 +195,8 @@ export class Moves {
         },
       });
       // the success of each round must not hide a colder tier's failure
-      if (!this.isInRound || this.failure?.to === move.to || this.#isFailureStale) this.failure = undefined;
+      if (!isRoundMove(route, log.topic.settings) || this.failure?.to === move.to || this.#isFailureStale)
+        this.failure = undefined;
       // a success says nothing about the other instances
       const others = [...environment.engines.keys()].filter((name) => name !== move.to).map(instanceKey);
       this.#backoffs.keepOnly(new Set([...log.rows.map((row) => row.id), ...others]));

@@ -23,7 +23,7 @@ export async function sealReclaimable(log: LogView): Promise<void> {
   if (isReclaimable(log, { ...open.row, end: log.committed, bytes: open.stats.bytes })) await log.rollNow();
 }
 
-/** Replaces the oldest segment with a copy of the records that must stay. The caller holds `log.rewriting`. */
+/** Replaces the oldest segment with a copy of the records that must stay. Call it in a `rewrite` job. */
 export async function reclaimOldest(log: LogView): Promise<void> {
   const [row] = log.rows;
   if (row?.state !== 'SEALED' || !log.environment.shortage.affects(row.instance)) return;

@@ -78,52 +78,71 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   await log.own();
   const { environment } = log;
   const { seq, id, head } = log.recorder.takeSeq();
-  const { stats, intent, intentKey } = await storeCopy(log, { seq, id, head }, options, async () => {
+  const content = async (): Promise<CopyContent> => {
     const { start, unreadable, transform } = options;
     const state = start?.state ?? (await readSegment(log, first, (reader) => reader.state(), unreadable));
     const chunks = readRows(log, rows, { from: start?.offset ?? 0, unreadable });
     const bytes = rows.reduce((sum, row) => sum + row.bytes, 0);
     return { base: first.base, end: last.end, epoch: last.epoch, state, bytes, chunks: transform?.(chunks) ?? chunks };
-  });
-  const deleteAfter = Math.floor(deletionTime(environment.clock) + environment.tuning.deleteGraceMs);
-  const replaced = rows.map((row) => {
-    const kept = options.keepUntil?.(row);
-    const copy = { ...markMoved(row, options.to), ...(kept !== undefined && { kept: true }) };
-    return { ...row, ...copy, state: 'DELETING' as const, deleteAfter: Math.max(deleteAfter, kept ?? 0) };
-  });
-  const row = replacement(rows, {
-    seq,
-    id,
-    to: options.to,
-    disk: ownDisk(environment, options.to),
-    stats,
-    aborted: rows.flatMap((row) => row.aborted ?? []).filter(options.hasMarker ?? (() => true)),
-    uncommitted: stillUncommitted(log, last),
-    compacted: options.compacted ?? false,
-    archived: options.keepUntil !== undefined,
-    appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
-    erasedTo: options.start?.offset ?? first.erasedTo,
-  });
-  const swap = (): ReturnType<LogView['change']> =>
-    log.change(() => {
+  };
+  return await storeCopy(log, { seq, id, head }, options, content, async (stats, intentKey) => {
+    const deleteAfter = Math.floor(deletionTime(environment.clock) + environment.tuning.deleteGraceMs);
+    const replaced = rows.map((row) => {
+      const kept = options.keepUntil?.(row);
+      const copy = { ...markMoved(row, options.to), ...(kept !== undefined && { kept: true }) };
+      return { ...row, ...copy, state: 'DELETING' as const, deleteAfter: Math.max(deleteAfter, kept ?? 0) };
+    });
+    const row = replacement(rows, {
+      seq,
+      id,
+      to: options.to,
+      disk: ownDisk(environment, options.to),
+      stats,
+      aborted: rows.flatMap((row) => row.aborted ?? []).filter(options.hasMarker ?? (() => true)),
+      uncommitted: stillUncommitted(log, last),
+      compacted: options.compacted ?? false,
+      archived: options.keepUntil !== undefined,
+      appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
+      erasedTo: options.start?.offset ?? first.erasedTo,
+    });
+    const isSwapped = await log.change(() => {
       if (environment.pause.isRewritingPaused(log)) return undefined;
       const at = log.rows.indexOf(first);
       // retention or a trim removed one of the source segments meanwhile, so the copy is obsolete
       if (rows.some((candidate, index) => log.rows[at + index] !== candidate)) return undefined;
       return { puts: [row, ...replaced], otherDeletes: [intentKey] };
     });
-  const isSwapped = await swap().catch((error: unknown) => dropUnswapped(error, options.to, id));
-  if (isSwapped) environment.counters.rewrittenBytes.value += stats.bytes;
-  else await dropCopy(log, intent, intentKey);
-  return isSwapped;
+    if (isSwapped) environment.counters.rewrittenBytes.value += stats.bytes;
+    return isSwapped;
+  });
 }
 
 interface CopyContent extends Pick<IngestOptions, 'base' | 'end' | 'epoch' | 'state' | 'bytes'> {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** Stores and verifies a segment. The commit that adds it to the chain must delete `intentKey`. */
-export async function storeCopy(
+/**
+ * Stores and verifies a segment, which no sweep deletes meanwhile.
+ * @param swap adds it to the chain in a commit that deletes `intentKey`, or returns false if it is obsolete
+ */
+export function storeCopy(
+  log: LogView,
+  taken: ReturnType<LogView['recorder']['takeSeq']>,
+  options: RewriteOptions,
+  content: () => Promise<CopyContent>,
+  swap: (stats: SegmentStats, intentKey: string) => Promise<boolean>,
+): Promise<boolean> {
+  return log.copies.register(taken.id, async () => {
+    const { stats, intent, intentKey } = await ingestCopy(log, taken, options, content);
+    const isSwapped = await swap(stats, intentKey).catch((error: unknown) =>
+      dropUnswapped(error, options.to, taken.id),
+    );
+    if (!isSwapped) await dropCopy(log, intent, intentKey);
+    return isSwapped;
+  });
+}
+
+async function ingestCopy(
   log: LogView,
   { seq, id, head }: ReturnType<LogView['recorder']['takeSeq']>,
   options: RewriteOptions,
@@ -182,7 +201,7 @@ function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransact
  * Deletes a copy whose swap was rejected. Another owner may have swept the intent before the copy existed.
  * @throws the given error
  */
-export async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Promise<never> {
+async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Promise<never> {
   if (isStorageError(error) && error.outcome === 'none') await to.engine.delete(id).catch(() => {});
   throw error;
 }
@@ -221,8 +240,7 @@ export async function sweepCopies(log: LogView): Promise<void> {
   if (entries.length > 0) await log.confirm();
   for (const { key, value } of entries) {
     const intent = intentCodec.decode(value, key);
-    // a mirror adds segments during the sweep
-    const isInUse = intent.id === log.ingesting || [...log.rows, ...log.deleting].some(({ id }) => id === intent.id);
+    const isInUse = log.copies.has(intent.id) || [...log.rows, ...log.deleting].some(({ id }) => id === intent.id);
     if (!isInUse) await dropCopy(log, intent, key);
   }
 }

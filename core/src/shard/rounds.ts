@@ -109,7 +109,9 @@ export class Rounds {
     this.#sealing.set(within, sealing);
     await sealing;
     if (this.#sealing.get(within) === sealing) this.#sealing.delete(within);
-    const undecided = logs.filter((log) => log.rows.some((row) => isWaiting(log, row)) && !log.moves.isInRound);
+    const undecided = logs.filter(
+      (log) => log.rows.some((row) => isWaiting(log, row)) && !log.copies.isRunning('round'),
+    );
     if (undecided.length === 0) return;
     await sleep(this.#time, within * GRACE_FRACTION);
     for (const log of undecided) this.#planMove(log);

@@ -26,23 +26,14 @@ export async function upkeep(log: ShardLog): Promise<void> {
     await sweepDeleting(log);
   }
   await sealTrimmed(log);
-  if (log.open?.row.base === 0) {
-    // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
-    log.copiesSwept = true;
-    return;
-  }
-  if (log.rewriting || pause.isRewritingPaused(log)) return;
-  // a copy started during the sweep would be mistaken for an unfinished one
-  log.rewriting = true;
-  try {
-    if (!log.copiesSwept) await sweepCopies(log);
-    log.copiesSwept = true;
+  // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
+  if (log.open?.row.base === 0 || pause.isRewritingPaused(log)) return;
+  await log.copies.run('rewrite', async () => {
+    await log.copies.sweepOnce(() => sweepCopies(log));
     await reclaimOldest(log);
     await eraseSome(log);
     await rewriteSome(log);
-  } finally {
-    log.rewriting = false;
-  }
+  });
 }
 
 /** The node whose disk holds the shard's newest node-local segment, if that is another node and it can serve again. */

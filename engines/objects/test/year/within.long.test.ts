@@ -1,5 +1,6 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { describe, expect, it, vi } from 'vitest';
+import { sweepCopies } from '../../../../core/src/shard/rewrite.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { DAY, HOUR, MINUTE } from './skipping-clock.ts';
 import { ARCHIVE, withinWorld } from './within-world.ts';
@@ -10,7 +11,6 @@ describe('the setting archive.within', () => {
     [{ archive: { within: HOUR + 1 } }, 'from 5000 to 3600000'],
     [{ archive: { to: 'none', within: MINUTE } }, 'archive.to is none'],
     [{ archive: { to: 'cold' } }, 'minimum storage duration'],
-    [{ cleanup: 'compact' }, 'cleanup is compact'],
   ])('refuses %j', async (changes, message) => {
     const { cluster, clock, storage } = await withinWorld();
     cluster.running[0].engines.get('cold').hasMinimumDuration = true;
@@ -81,6 +81,16 @@ describe('rounds', { timeout: MINUTE }, () => {
     await round();
     await write(['c']);
     expect([await local(), await read()]).toEqual([[], ['0:a', '1:b', '2:c']]);
+  });
+
+  it('keep their copy if a sweep runs just before its swap', async () => {
+    const { shard, write, round, pass, read } = await withinWorld();
+    await write(['a']);
+    const { log } = shard();
+    const change = log.change.bind(log);
+    vi.spyOn(log, 'change').mockImplementationOnce((plan) => sweepCopies(log).then(() => change(plan)));
+    await round().then(() => pass(5 * MINUTE));
+    expect(await read()).toEqual(['0:a']);
   });
 
   it('hold at most 64 MiB while the bucket hangs', async () => {
