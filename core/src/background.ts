@@ -3,6 +3,7 @@ import type { Manifests } from './archive/manifests.ts';
 import { Lanes } from './async/lanes.ts';
 import { Loop, type Round } from './async/loop.ts';
 import { Pace } from './async/pace.ts';
+import { settlesWithin } from './async/timeout.ts';
 import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
@@ -32,6 +33,10 @@ const BEHIND_AFTER_MS: number = 10 * 60 * 1000;
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 /** While space is short, the work that frees it runs at least this often. */
 const SHORTAGE_INTERVAL_MS = 2000;
+/** Half of the default `node.drainTimeoutMs`, which leaves time to list what has been moved. */
+const LAST_ROUND_MS = 5000;
+/** How long the last round's manifest waits for the other shards, so that one document serves all. */
+const LAST_MANIFEST_WAIT_MS = 1000;
 
 export interface BackgroundOptions {
   readonly environment: ShardEnvironment;
@@ -163,6 +168,40 @@ export class Background {
     this.#stopping.abort();
     this.#erasure.stop();
     await Promise.all([...this.loops, this.#engines.lanes, ...this.#lanes].map((work) => work.stop()));
+  }
+
+  /** Stops, seals every shard, runs the last round of `archive.within`, and writes the last manifests. */
+  async drain(): Promise<void> {
+    const { manifests } = this.#options;
+    const { clock, engines } = this.#environment;
+    const logs = (): ShardLog[] => [...this.#options.logs()];
+    const sealed = this.stop().then(() => Promise.all(logs().map((log) => log.drain())));
+    const finish = async (instance: string): Promise<void> => {
+      const hadRound = await this.#lastRound(instance, logs());
+      if (!manifests.instances.includes(instance)) return;
+      // work on another store may hang beyond the stop's deadline
+      if (hadRound && !(await settlesWithin(clock, LAST_MANIFEST_WAIT_MS, sealed))) {
+        await this.#loop(MANIFEST_LOOP + instance)?.stop();
+        await manifests.drain(instance);
+      }
+      await sealed;
+      await manifests.drain(instance);
+    };
+    await Promise.all([sealed, ...[...engines.keys()].map(finish)]);
+  }
+
+  /** @returns whether any shard is archived to the instance in rounds */
+  async #lastRound(instance: string, all: readonly ShardLog[]): Promise<boolean> {
+    const logs = all.filter(({ topic: { settings } }) => settings.archive.within && settings.archive.to === instance);
+    if (logs.length === 0) return false;
+    const { clock, logger } = this.#environment;
+    const deadline = new AbortController();
+    const finished = new Rounds(this.#environment, deadline.signal).finish(logs);
+    await settlesWithin(clock, LAST_ROUND_MS, finished).finally(() => deadline.abort());
+    const behind = logs.filter(({ open, rows, topic }) => open || rows.at(-1)?.instance === topic.settings.engine);
+    if (behind.length > 0)
+      logger.warn({ engine: instance, shards: behind.length }, 'stopping with records that are not archived yet');
+    return true;
   }
 
   /** Reports the instances whose background work is far behind or makes no progress. */

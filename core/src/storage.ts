@@ -543,9 +543,7 @@ class NodeStorage implements InternalStorage {
   async drain(): Promise<void> {
     if (this.#draining) return;
     this.#draining = true;
-    await this.#background.stop();
-    await Promise.all([...this.#shards.logs()].map((log) => log.drain()));
-    await this.#manifests.drain();
+    await this.#background.drain();
   }
 
   async close(): Promise<void> {

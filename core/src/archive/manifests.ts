@@ -173,10 +173,10 @@ export class Manifests {
   }
 
   /** Writes whatever has changed. */
-  async drain(): Promise<void> {
+  async drain(instance: string): Promise<void> {
     // the watch may not have delivered the latest changes yet
-    for (const updater of this.#updaters.values()) updater.touchAll();
-    await Promise.all(this.instances.map((instance) => this.round(instance, { now: true })));
+    this.#updaters.get(instance)?.touchAll();
+    await this.round(instance, { now: true });
   }
 
   status(): ManifestStatus[] {

@@ -28,6 +28,7 @@ const GRACE_FRACTION = 1 / 20;
 const GATHER_MS = 250;
 /** A timer that fires early must not start the same round twice. */
 const TIMER_SLACK_MS = 50;
+const FINISH_POLL_MS = 100;
 
 export class Rounds {
   readonly lanes: Readonly<Record<'seals' | 'moves' | 'merges', Lanes<ShardLog>>>;
@@ -101,6 +102,22 @@ export class Rounds {
     const weight = isLarge ? Math.floor(MAX_BYTES / this.#environment.tuning.movesAtOnce) : bytes;
     this.lanes[isMerge ? 'merges' : 'moves'].add(lane, log, job, weight);
     return true;
+  }
+
+  /** Drains the shards and archives what they have left, until the signal is aborted. A failed move is not retried. */
+  async finish(logs: readonly ShardLog[]): Promise<void> {
+    const drained: ShardLog[] = [];
+    const drain = async (log: ShardLog): Promise<void> => {
+      await log.drain().catch(() => {}); // what it has sealed can still be archived
+      drained.push(log);
+    };
+    for (const log of logs) void drain(log);
+    while (!this.#time.signal.aborted) {
+      const due = drained.filter((log) => log.moves.routes().some((route) => isRoundMove(route, log.topic.settings)));
+      if (drained.length === logs.length && due.length === 0) return;
+      for (const log of due.sort(byShard)) if (!log.copies.isRunning('round')) this.#planMove(log);
+      await sleep(this.#time, FINISH_POLL_MS);
+    }
   }
 
   async #run(within: number, logs: readonly ShardLog[]): Promise<void> {
