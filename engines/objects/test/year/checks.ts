@@ -7,6 +7,8 @@ import { DAY, HOUR } from './skipping-clock.ts';
 import { STEP_MS } from './workload.ts';
 
 const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
+/** Every `after` and `within` is shorter than a step. Sealing, moving and listing can each wait for the next one. */
+const ARCHIVED_AFTER_MS = 4 * STEP_MS;
 const TOLERANCE = 0.1;
 /** The first weeks fill the retention, and set the level that no later week may exceed by more than this factor. */
 const BASELINE_WEEKS = 2;
@@ -148,8 +150,10 @@ export class Checks {
       if (this.#workload.topics.get(name).id !== id) this.#violation('restore', 'deleted topic', name);
     for (const shard of this.#workload.shards) {
       const ranges = archived.filter((row) => row.shard === `${shard.topic.id}/${shard.index}`);
-      const expected = retained(shard).filter(({ offset }) =>
-        ranges.some(({ base, end }) => base <= offset && offset < end),
+      const promisedTo = this.#now - (shard.topic.settings.engine === 'hot' ? ARCHIVED_AFTER_MS : 0);
+      const expected = retained(shard).filter(
+        ({ offset, ackedAt }) =>
+          ackedAt <= promisedTo || ranges.some(({ base, end }) => base <= offset && offset < end),
       );
       const found = storage.topic(shard.topic.name) ? await this.#read(copy, shard, 'restore') : new Set();
       const missing = expected.find((entry) => found?.has(entry) === false);

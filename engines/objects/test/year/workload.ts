@@ -22,6 +22,11 @@ const TOPICS = [
   { name: 'idle-tiered', everyMs: 8 * DAY, isIdempotent: true, overrides: { ...TIERED, shards: 2 } },
   { name: 'compacted', everyMs: 3 * HOUR, overrides: { engine: 'cold', cleanup: 'compact' } },
   { name: 'compacted-tiered', everyMs: 12 * HOUR, overrides: { ...TIERED, cleanup: 'compact' } },
+  {
+    name: 'compacted-rounds',
+    everyMs: 8 * HOUR,
+    overrides: { cleanup: 'compact', archive: { to: 'warm', within: MINUTE } },
+  },
   // these are deleted and created again
   { name: 'scratch', everyMs: 4 * HOUR, livesMs: 3 * DAY, overrides: { engine: 'warm' } },
   { name: 'scratch-tiered', everyMs: 8 * HOUR, livesMs: 5 * DAY, overrides: TIERED },
