@@ -65,36 +65,30 @@ export async function salvage(log: LogView, row: SegmentRow, { sources, ranges }
   const { clock, tuning, counters, engines } = log.environment;
   await log.own();
   const largest = ranges.toSorted((a, b) => sizeOf(b) - sizeOf(a)).slice(0, MAX_RANGES);
-  const stored: StoredPart[] = [];
-  const discard = async (): Promise<void> => {
-    for (const { part, intentKey } of stored) {
-      await engines.get(part.instance)?.engine.delete(part.id);
-      await log.store.commit({ otherDeletes: [intentKey] });
-    }
+  const kept = ranges.filter((range) => largest.includes(range));
+  const swap = (stored: readonly StoredPart[]): Promise<boolean> =>
+    log.change(() => {
+      if (!log.rows.includes(row)) return undefined;
+      const deleteAfter = Math.floor(deletionTime(clock) + tuning.deleteGraceMs);
+      const parts = stored.map(({ part }) => part);
+      const isConfigured = engines.has(row.instance);
+      return {
+        puts: [
+          ...withGaps(log, row, parts),
+          ...(isConfigured ? [{ ...row, state: 'DELETING' as const, deleteAfter }] : []),
+        ],
+        deletes: isConfigured ? [] : [row.seq],
+        head: log.recorder.takeSeq().head,
+        otherDeletes: stored.map(({ intentKey }) => intentKey),
+      };
+    });
+  // nested, so that each part is safe from the sweep until the swap, and is deleted if a later step fails
+  const storeRest = (stored: readonly StoredPart[]): Promise<boolean> => {
+    const range = kept[stored.length];
+    return range ? storePart(log, row, range, sources, (part) => storeRest([...stored, part])) : swap(stored);
   };
-  try {
-    for (const range of ranges) if (largest.includes(range)) stored.push(await storePart(log, row, range, sources));
-  } catch (error) {
-    await discard().catch(() => {}); // the intents are swept later
-    throw error;
-  }
-  const isSwapped = await log.change(() => {
-    if (!log.rows.includes(row)) return undefined;
-    const deleteAfter = Math.floor(deletionTime(clock) + tuning.deleteGraceMs);
-    const parts = stored.map(({ part }) => part);
-    const isConfigured = engines.has(row.instance);
-    return {
-      puts: [
-        ...withGaps(log, row, parts),
-        ...(isConfigured ? [{ ...row, state: 'DELETING' as const, deleteAfter }] : []),
-      ],
-      deletes: isConfigured ? [] : [row.seq],
-      head: log.recorder.takeSeq().head,
-      otherDeletes: stored.map(({ intentKey }) => intentKey),
-    };
-  });
+  const isSwapped = await storeRest([]);
   if (isSwapped) counters.lostOffsets.value += largest.reduce((left, range) => left - sizeOf(range), sizeOf(row));
-  else await discard();
   return isSwapped;
 }
 
@@ -113,32 +107,40 @@ function sizeOf({ base, end }: Range): number {
   return end - base;
 }
 
-async function storePart(log: LogView, row: SegmentRow, range: Range, sources: readonly Source[]): Promise<StoredPart> {
+function storePart(
+  log: LogView,
+  row: SegmentRow,
+  range: Range,
+  sources: readonly Source[],
+  swap: (stored: StoredPart) => Promise<boolean>,
+): Promise<boolean> {
   const { environment, topic, recorder } = log;
   const to = environment.engines.get(row.instance) ?? instanceOf(environment, topic.settings.engine);
   const { node: _, archived, ...slice } = sliceOf(row, range);
   const { seq, id, head } = recorder.takeSeq();
-  // a shared file may be the one that is damaged
-  const { stats, intentKey } = await storeCopy(log, { seq, id, head }, { to, isolated: true }, async () => ({
+  const content = async () => ({
     ...range,
     epoch: slice.epoch,
     bytes: Math.ceil((row.bytes * sizeOf(range)) / sizeOf(row)),
     state: await stateAt(log, row, range.base),
     chunks: wholeRange(sources, range, row.id),
-  }));
-  const part: SegmentRow = {
-    ...slice,
-    ...stats.fields(),
-    ...ownDisk(environment, to),
-    ...(archived && to.name === row.instance && { archived }),
-    seq,
-    id,
-    instance: to.name,
-    incarnation: to.engine.incarnation,
-    appendMaxTs: row.appendMaxTs,
-    appendMinTs: row.appendMinTs ?? row.appendMaxTs,
-  };
-  return { part, intentKey };
+  });
+  // a shared file may be the one that is damaged
+  return storeCopy(log, { seq, id, head }, { to, isolated: true }, content, (stats, intentKey) => {
+    const part: SegmentRow = {
+      ...slice,
+      ...stats.fields(),
+      ...ownDisk(environment, to),
+      ...(archived && to.name === row.instance && { archived }),
+      seq,
+      id,
+      instance: to.name,
+      incarnation: to.engine.incarnation,
+      appendMaxTs: row.appendMaxTs,
+      appendMinTs: row.appendMinTs ?? row.appendMaxTs,
+    };
+    return swap({ part, intentKey });
+  });
 }
 
 /** The row's epochs, transactions and producer state, as far as they concern the range. */
