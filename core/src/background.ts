@@ -3,11 +3,12 @@ import type { Manifests } from './archive/manifests.ts';
 import { Lanes } from './async/lanes.ts';
 import { Loop, type Round } from './async/loop.ts';
 import { Pace } from './async/pace.ts';
+import { settlesWithin } from './async/timeout.ts';
 import { instancesWithDrops, sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { EngineMaintenance } from './engine-maintenance.ts';
 import { ErasureChecks } from './erasure-checks.ts';
-import { isStorageError } from './errors.ts';
+import { isStorageError, StorageError } from './errors.ts';
 import { rowsOf } from './meta/rows-of.ts';
 import { chainPrefix, segmentCodec } from './shard/chain.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
@@ -32,6 +33,10 @@ const BEHIND_AFTER_MS: number = 10 * 60 * 1000;
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 /** While space is short, the work that frees it runs at least this often. */
 const SHORTAGE_INTERVAL_MS = 2000;
+/** Half of the default `node.drainTimeoutMs`, which leaves time to list what has been moved. */
+const LAST_ROUND_MS = 5000;
+/** How long the last round's manifest waits for the other shards, so that one document serves all. */
+const LAST_MANIFEST_WAIT_MS = 1000;
 
 export interface BackgroundOptions {
   readonly environment: ShardEnvironment;
@@ -65,6 +70,7 @@ export class Background {
   readonly #erasure: ErasureChecks;
   readonly #upkeeps: Lanes<ShardLog>;
   readonly #moves: Lanes<ShardLog>;
+  readonly #repairs: Lanes<ShardLog>;
   readonly #reopens: Lanes<ShardLog>;
   /** The subjects are `<topic id>/<shard>`. */
   readonly #opens: Lanes<string>;
@@ -90,6 +96,7 @@ export class Background {
     this.rounds = new Rounds(environment, this.#stopping.signal);
     this.#upkeeps = new Lanes({ name: 'upkeep', atOnce: 1, clock, logger });
     this.#moves = new Lanes({ name: 'moves', atOnce: tuning.movesAtOnce, clock, logger });
+    this.#repairs = new Lanes({ name: 'repairs', atOnce: tuning.movesAtOnce, clock, logger });
     this.#reopens = new Lanes({ name: 'reopen', atOnce: REOPEN_CONCURRENCY, clock, logger });
     this.#opens = new Lanes({ name: 'scan', atOnce: 1, clock, logger });
     this.#drops = new Lanes({ name: 'drops', atOnce: 1, clock, logger });
@@ -165,6 +172,40 @@ export class Background {
     await Promise.all([...this.loops, this.#engines.lanes, ...this.#lanes].map((work) => work.stop()));
   }
 
+  /** Stops, seals every shard, runs the last round of `archive.within`, and writes the last manifests. */
+  async drain(): Promise<void> {
+    const { manifests } = this.#options;
+    const { clock, engines } = this.#environment;
+    const logs = (): ShardLog[] => [...this.#options.logs()];
+    const sealed = this.stop().then(() => Promise.all(logs().map((log) => log.drain())));
+    const finish = async (instance: string): Promise<void> => {
+      const hadRound = await this.#lastRound(instance, logs());
+      if (!manifests.instances.includes(instance)) return;
+      // work on another store may hang beyond the stop's deadline
+      if (hadRound && !(await settlesWithin(clock, LAST_MANIFEST_WAIT_MS, sealed))) {
+        await this.#loop(MANIFEST_LOOP + instance)?.stop();
+        await manifests.drain(instance);
+      }
+      await sealed;
+      await manifests.drain(instance);
+    };
+    await Promise.all([sealed, ...[...engines.keys()].map(finish)]);
+  }
+
+  /** @returns whether any shard is archived to the instance in rounds */
+  async #lastRound(instance: string, all: readonly ShardLog[]): Promise<boolean> {
+    const logs = all.filter(({ topic: { settings } }) => settings.archive.within && settings.archive.to === instance);
+    if (logs.length === 0) return false;
+    const { clock, logger } = this.#environment;
+    const deadline = new AbortController();
+    const finished = new Rounds(this.#environment, deadline.signal).finish(logs);
+    await settlesWithin(clock, LAST_ROUND_MS, finished).finally(() => deadline.abort());
+    const behind = logs.filter(({ open, rows, topic }) => open || rows.at(-1)?.instance === topic.settings.engine);
+    if (behind.length > 0)
+      logger.warn({ engine: instance, shards: behind.length }, 'stopping with records that are not archived yet');
+    return true;
+  }
+
   /** Reports the instances whose background work is far behind or makes no progress. */
   warnings(): StorageProblem[] {
     const warnings: StorageProblem[] = [];
@@ -184,6 +225,7 @@ export class Background {
       this.#upkeeps,
       this.#moves,
       ...Object.values(this.rounds.lanes),
+      this.#repairs,
       this.#reopens,
       this.#opens,
       this.#drops,
@@ -216,7 +258,10 @@ export class Background {
   }
 
   async #planUpkeep(): Promise<void> {
-    await this.#forEachLog((log) => this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log)));
+    await this.#forEachLog((log) => {
+      this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log));
+      if (log.repairs.isDue) this.#repairs.add(laneOf(log), log, (progress) => this.#repair(log, progress));
+    });
     await this.#deletedTopics.sweep();
     await this.#planDrops();
   }
@@ -235,6 +280,15 @@ export class Background {
     }
   }
 
+  async #repair(log: ShardLog, progress: () => void): Promise<void> {
+    await log.repairs.run(() => {
+      if (this.#stopping.signal.aborted) throw new StorageError('CLOSED', 'the node is stopping');
+      progress();
+    });
+    // local copies may have waited for the check
+    this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log));
+  }
+
   #planReliefs(): void {
     this.#expediteIfShort();
     for (const instance of this.#environment.engines.values())
@@ -245,9 +299,12 @@ export class Background {
   #expediteIfShort(): void {
     const { shortage, engines, clock } = this.#environment;
     const wasShort = shortage.affectsAny;
+    const withSpace = [...engines.values()].filter(({ name }) => !shortage.affects(name));
     shortage.update();
     // unopened shards may hold deleted records that were not worth a rewrite before
     if (shortage.affectsAny && !wasShort) this.scans.addAll();
+    // a file is deleted only once it is closed for appends
+    for (const { name, engine } of withSpace) if (shortage.isStoreFull(name)) engine.erasure?.expedite();
     const affected = [...engines.values()].filter(({ name }) => shortage.affects(name));
     if (affected.length === 0 || clock.monotonic() - this.#expeditedAt < SHORTAGE_INTERVAL_MS) return;
     this.#expeditedAt = clock.monotonic();

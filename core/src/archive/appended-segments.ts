@@ -148,7 +148,13 @@ async function readSegment(
     const { linked, ...fields } = stats.fields();
     const uncommitted = state.transactions.list().slice(0, MAX_ABORTED);
     return {
-      ...{ id, seq, base, end, epoch, place, ...fields },
+      id,
+      seq,
+      base,
+      end,
+      epoch,
+      place,
+      ...fields,
       ...(uncommitted.length > 0 && { uncommitted }),
       // a mirror's markers name the shards of another cluster
       ...(linked && !label?.isMirror && { linked }),

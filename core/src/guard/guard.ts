@@ -136,6 +136,9 @@ class GuardedEngine implements StorageEngine {
       ...(shelf.putSchemas && {
         putSchemas: (bytes) => this.#call('put the schemas', 'all', async () => shelf.putSchemas?.(bytes)),
       }),
+      ...(shelf.evict && {
+        evict: (id, options) => this.#call('evict a segment', id, async () => shelf.evict?.(id, options)),
+      }),
       ...(shelf.listed && {
         listed: (ids) => this.#call('release listed segments', 'all', async () => shelf.listed?.(ids)),
       }),

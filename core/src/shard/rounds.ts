@@ -28,6 +28,7 @@ const GRACE_FRACTION = 1 / 20;
 const GATHER_MS = 250;
 /** A timer that fires early must not start the same round twice. */
 const TIMER_SLACK_MS = 50;
+const FINISH_POLL_MS = 100;
 
 export class Rounds {
   readonly lanes: Readonly<Record<'seals' | 'moves' | 'merges', Lanes<ShardLog>>>;
@@ -83,7 +84,7 @@ export class Rounds {
     const isLarge = bytes >= MAX_SHARED_BYTES;
     const sharing = {
       // an object is deleted only with its last segment, so its segments should leave the tier at the same time
-      group: JSON.stringify([isMerge, within, settings.retention, tiers[0]?.after]),
+      group: JSON.stringify([isMerge, within, settings.cleanup, settings.retention, tiers[0]?.after]),
       gather: async (): Promise<void> => {
         await (isMerge ? this.#mergeStarts.run(async () => {}) : this.#sealing.get(within));
         await sleep(this.#time, GATHER_MS);
@@ -103,13 +104,31 @@ export class Rounds {
     return true;
   }
 
+  /** Drains the shards and archives what they have left, until the signal is aborted. A failed move is not retried. */
+  async finish(logs: readonly ShardLog[]): Promise<void> {
+    const drained: ShardLog[] = [];
+    const drain = async (log: ShardLog): Promise<void> => {
+      await log.drain().catch(() => {}); // what it has sealed can still be archived
+      drained.push(log);
+    };
+    for (const log of logs) void drain(log);
+    while (!this.#time.signal.aborted) {
+      const due = drained.filter((log) => log.moves.routes().some((route) => isRoundMove(route, log.topic.settings)));
+      if (drained.length === logs.length && due.length === 0) return;
+      for (const log of due.sort(byShard)) if (!log.copies.isRunning('round')) this.#planMove(log);
+      await sleep(this.#time, FINISH_POLL_MS);
+    }
+  }
+
   async #run(within: number, logs: readonly ShardLog[]): Promise<void> {
     this.#next.delete(within);
     const sealing = this.#sealAll(within, logs);
     this.#sealing.set(within, sealing);
     await sealing;
     if (this.#sealing.get(within) === sealing) this.#sealing.delete(within);
-    const undecided = logs.filter((log) => log.rows.some((row) => isWaiting(log, row)) && !log.moves.isInRound);
+    const undecided = logs.filter(
+      (log) => log.rows.some((row) => isWaiting(log, row)) && !log.copies.isRunning('round'),
+    );
     if (undecided.length === 0) return;
     await sleep(this.#time, within * GRACE_FRACTION);
     for (const log of undecided) this.#planMove(log);

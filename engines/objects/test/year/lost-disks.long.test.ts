@@ -21,7 +21,12 @@ function worldOf(cluster) {
   const shard = (name, index = 0) => cluster.shard(name, index)?.shard;
   const { objects } = cluster.stores.get('lake').bucket;
   return {
-    ...{ cluster, clock, random, storage, shard, objects },
+    cluster,
+    clock,
+    random,
+    storage,
+    shard,
+    objects,
     logs: () => [...objects.keys()].filter((key) => key.includes('/log/')),
     pass: (ms) => clock.run(sleep(cluster, ms)),
     create: (name, more = {}) => clock.run(storage().createTopic(name, { overrides: { engine: 'lake', ...more } })),
