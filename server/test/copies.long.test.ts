@@ -181,10 +181,10 @@ test('a backup gets the archived topics and shards that are newer, and reuses no
     };
     const overrides = { shards: 1, archive: { to: 'lake', after: 1 } };
     let node = await start('original');
-    await node.storage.createTopic('grown', { overrides });
+    await node.storage.createTopic('grown', { overrides: { ...overrides, retention: { ms: 1 } } });
     copy();
     await node.storage.createTopic('newer', { overrides });
-    await node.storage.alterTopic('grown', { shards: 2 });
+    await node.storage.alterTopic('grown', { shards: 2, retention: { ms: -1 } });
     await append(node, 'newer', ['kept']);
     await append(node, 'grown', ['kept'], 1);
     for (const topic of ['newer', 'grown'])
@@ -194,6 +194,7 @@ test('a backup gets the archived topics and shards that are newer, and reuses no
 
     node = await goBack();
     expect([await recordsOf(node, 'newer'), await recordsOf(node, 'grown', 1)]).toEqual([['0 kept'], ['0 kept']]);
+    expect(node.storage.topic('grown').settings.retention.ms).toBe(-1);
     expect(await register('string')).toBeGreaterThan(id);
     await node.stop();
   }));

@@ -11,6 +11,8 @@ export interface JoinedTopic<Tier> {
 export interface JoinedShard extends ArchivedShard {
   /** The sources of moves that were not finished: their records are also in `segments`. */
   readonly replaced: readonly ArchivedSegment[];
+  /** Only if some listed segments do not exist. */
+  readonly listedEnd?: number;
 }
 
 /** Joins the topics of all tiers. Segments that `exists` rejects are left out, so that an older copy is used. */
@@ -79,6 +81,9 @@ function joinShards(parts: readonly ArchivedShard[], exists: (segment: ArchivedS
     .map((shard) => {
       const all = shard.segments.filter(exists);
       const current = new Set(withoutReplaced(all));
-      return { ...shard, segments: [...current], replaced: all.filter((segment) => !current.has(segment)) };
+      const lost = all.length < shard.segments.length && {
+        listedEnd: withoutReplaced(shard.segments).at(-1)?.end ?? 0,
+      };
+      return { ...shard, ...lost, segments: [...current], replaced: all.filter((segment) => !current.has(segment)) };
     });
 }

@@ -73,6 +73,8 @@ function scansOf({ shards, settings }: ArchivedTopic): Map<number, ShardScan> {
 /** Whether the producer's records below `end` are all readable after the restore, or were deleted before it. */
 function reaches(other: ShardScan | undefined, end: number, { producerId, timestamp }: LinkedCommit): boolean {
   const { segments = [], logStart = 0 } = other?.shard ?? {};
+  // objects that are gone, as after a deletion from a full store, are reported as holes
+  if (other?.lostTail !== undefined && end !== UNKNOWN_END && end <= other.lostTail.end) return true;
   const readableTo = Math.max(logStart, other?.openFrom.get(producerId) ?? segments.at(-1)?.end ?? 0);
   if (end !== UNKNOWN_END) return end <= readableTo;
   if (segments.length === 0) return logStart > 0;

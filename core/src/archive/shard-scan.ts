@@ -32,11 +32,13 @@ export class ShardScan {
   readonly commits: Map<number, Map<ArchivedSegment, Commits>> = new Map();
   /** Missing or unreadable offsets before the end of the archive. An earlier restore has checked its own gap. */
   readonly holes: Span[];
+  /** The listed offsets after the last segment that exists. */
+  readonly lostTail: Span | undefined;
   /** Covers the records of all transactions that are visible, but may be partial. */
   unverified: Span | undefined;
   #hasKafkaMarkers = false;
 
-  constructor(shard: ArchivedShard, isCompacted: boolean) {
+  constructor(shard: ArchivedShard & { readonly listedEnd?: number }, isCompacted: boolean) {
     const { segments, logStart } = shard;
     this.shard = shard;
     this.isCompacted = isCompacted || segments.some(({ compacted }) => compacted);
@@ -46,6 +48,9 @@ export class ShardScan {
       const base = before?.end ?? logStart;
       return base < segment.base && !(before && followsRestore(before, segment)) ? { base, end: segment.base } : [];
     });
+    const tail = { base: segments.at(-1)?.end ?? logStart, end: shard.listedEnd ?? 0 };
+    this.lostTail = tail.base < tail.end ? tail : undefined;
+    if (this.lostTail) this.holes.push(tail);
   }
 
   /** Reads only the last segment of a shard that shows no sign of Kafka transactions. */

@@ -4,9 +4,9 @@
  */
 import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
-import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from '../archive/manifest.ts';
+import type { ArchivedSegment, ArchivedShard } from '../archive/manifest.ts';
 import { archivedBatches } from '../archive/read-segments.ts';
-import { putChain, putManifestRow, putTopic, type RestoreOptions } from '../archive/restore.ts';
+import { putChain, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { SegmentScanner } from '../archive/segment-scanner.ts';
 import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
@@ -16,11 +16,12 @@ import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { type HeadRow, isUnsealed, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
 import { readChain } from '../shard/read-chains.ts';
-import { TOPICS, topicCodec, topicKey } from '../topics/table.ts';
-import { instancesOf } from '../topics/tiers.ts';
+import type { TopicPolicy } from '../topics/policy.ts';
+import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Random } from '../world.ts';
 import { findFork, firstOverlap, isSameSegment } from './fork.ts';
 import { hideNewerTransactions } from './newer-transactions.ts';
+import { resumeTopic } from './resume-topic.ts';
 import { resumedChain } from './resumed-chain.ts';
 import { copySegment, findReplacements, replayed, type SegmentAccess, withEnd } from './stored-segments.ts';
 
@@ -32,6 +33,7 @@ export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest'
 interface ResumeOptions extends SegmentAccess {
   readonly meta: Meta;
   readonly random: Random;
+  readonly policy: TopicPolicy;
   readonly stores: readonly ResumedStore[];
   /** Since the backup, including this one. */
   readonly takeovers: number;
@@ -41,9 +43,14 @@ interface TopicOptions extends ResumeOptions {
   readonly topicId: string;
   readonly engine: string;
   readonly isMirror: boolean;
+  /** In monotonic ms. */
+  readonly retriesUntil: number;
   tierOf(segment: ArchivedSegment): ResumedStore;
   hasManifest(instance: string): boolean;
 }
+
+/** How long the other nodes may take to start. */
+const NODES_TIMEOUT_MS = 10 * 60_000;
 
 /** @returns the names of the archived topics that cannot be added to the backup */
 export async function resumeFromBackup(options: ResumeOptions): Promise<string[]> {
@@ -55,15 +62,16 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     });
   const tierOf = tierLookup(stores);
   const hasManifest = (name: string): boolean => stores.some(({ instance }) => instance === name);
+  const shared = { ...options, tierOf, hasManifest, retriesUntil: options.clock.monotonic() + NODES_TIMEOUT_MS };
   const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
-  for (const topic of remaining.values()) await addNewerShards(options, topic);
+  for (const topic of remaining.values()) await resumeTopic(options, topic);
   const resumed: SkippedShard[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
     const { id: topicId, shards, mirror } = topicCodec.decode(value, key);
     const topic = remaining.get(topicId);
     remaining.delete(topicId);
     const isMirror = mirror !== undefined;
-    const ofTopic = { ...options, topicId, engine: topic?.settings.engine ?? '', isMirror, tierOf, hasManifest };
+    const ofTopic = { ...shared, topicId, engine: topic?.settings.engine ?? '', isMirror };
     const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
     for (let shard = 0; shard < shards; shard++) {
       await resumeFromManifests(ofTopic, archived.get(shard));
@@ -86,20 +94,6 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
 
 function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
   return reader.cluster === incarnation;
-}
-
-/** Otherwise the next manifest would drop the topics and shards that were created after the backup. */
-async function addNewerShards(options: ResumeOptions, topic: ArchivedTopic): Promise<void> {
-  const { meta, random, engines } = options;
-  const key = topicKey(topic.name);
-  const found = await meta.get(key);
-  const row = found && topicCodec.decode(found.value, key);
-  if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
-    await putTopic(options, topic, false);
-  else if (row?.id === topic.id && row.shards < topic.shardCount) {
-    const value = topicCodec.encode({ ...row, shards: topic.shardCount });
-    await meta.commit({ id: random.uuid(), puts: [{ key, value }] });
-  }
 }
 
 async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard | undefined): Promise<void> {

@@ -1,6 +1,7 @@
 /** What a takeover asks of the engines, before the storage is open. */
 
 import { withoutReplaced } from '../archive/join-tiers.ts';
+import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
 import { SKIPPED_EPOCHS } from '../cluster/lost-commits.ts';
 import type { SegmentReader, SegmentState } from '../engine.ts';
@@ -20,10 +21,15 @@ interface Source {
   readonly tail: SegmentRow | undefined;
 }
 
+const RETRY_MS = 500;
 const LIST_PAGE_SIZE = 1000;
 
 /** Seals an open segment in its engine. The row stays open, and gets no end if this node cannot find it out. */
-export async function withEnd(access: SegmentAccess, row: SegmentRow, head: HeadRow): Promise<SegmentRow> {
+export async function withEnd(
+  access: SegmentAccess & { readonly retriesUntil: number },
+  row: SegmentRow,
+  head: HeadRow,
+): Promise<SegmentRow> {
   const engine = access.engines.get(row.instance)?.engine;
   // another node's disk has another incarnation
   if (engine?.incarnation !== row.incarnation) return isVolatile(access, row) ? { ...row, end: row.base } : row;
@@ -33,6 +39,8 @@ export async function withEnd(access: SegmentAccess, row: SegmentRow, head: Head
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
     if (!isStorageError(error) || engine.shelf !== undefined) throw error;
+    if (error.retryable && access.clock.monotonic() < access.retriesUntil)
+      return await sleep(access, RETRY_MS).then(() => withEnd(access, row, head));
     access.logger.warn({ segment: row.id, err: error }, 'the end of this segment is not known');
     return row;
   }

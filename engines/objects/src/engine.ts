@@ -47,6 +47,7 @@ export interface EngineParts {
   readonly log: LogWriter;
   readonly window: Window;
   readonly ownership: StoreOwnership;
+  readonly health: { readonly isFull: boolean };
   readonly tables: TableFiles;
   readonly leaseStore: RetryingStore | undefined;
   /** Files that are appended to. */
@@ -224,7 +225,7 @@ export class ObjectEngine implements StorageEngine {
     this.#writtenAtLastCheck = written;
     await ownership.writable();
     if (signal.aborted) return;
-    sweeper.sparesOldLogs = ownership.wasSeizedWithin(eraseWithinMs / 4);
+    sweeper.sparesOthers = ownership.wasSeizedWithin(eraseWithinMs / 4) && !this.#parts.health.isFull;
     const doneBefore = sweeper.deleted + compaction.compacted;
     // deleting comes first: it is cheap, and a steady load always has segments to compact
     let left = requestBudget - (await sweeper.run(requestBudget, signal));

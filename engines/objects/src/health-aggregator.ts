@@ -16,6 +16,10 @@ export class HealthAggregator {
     this.#report = report;
   }
 
+  get isFull(): boolean {
+    return this.#last.status === 'full';
+  }
+
   /** Records the current health of `part`. `undefined` means healthy. */
   update(part: string, health: EngineHealth | StorageError | undefined): void {
     this.#parts.set(part, health === undefined ? HEALTHY : 'status' in health ? health : failedHealth(health));

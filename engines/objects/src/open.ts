@@ -245,6 +245,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       compaction,
       window,
       ownership,
+      health,
       tables,
       leaseStore,
       growing: growingFiles,

@@ -59,8 +59,8 @@ export class Sweeper {
   deleted = 0;
   /** Since when no round has deleted all garbage, in monotonic ms. Infinite if the last one did. */
   dueSince: number = Number.POSITIVE_INFINITY;
-  /** Keeps the log objects of ended sessions, which a newer copy of Meta may know more of. */
-  sparesOldLogs = false;
+  /** Keeps the objects of other sessions, which a newer copy of Meta may still need. */
+  sparesOthers = false;
   readonly #environment: Environment;
   readonly #compaction: Compaction;
   readonly #sessions: SessionWatch;
@@ -75,6 +75,7 @@ export class Sweeper {
   #nodesCheckedAt = Number.NEGATIVE_INFINITY;
   #scannedAt = Number.NEGATIVE_INFINITY;
   #scanTookMs = 0;
+  #hasSpared = false;
   #liveSessionCount = 1;
 
   constructor(environment: Environment, compaction: Compaction, sessions: SessionWatch, orphanGraceMs: number) {
@@ -94,8 +95,9 @@ export class Sweeper {
       await this.#sessions.check();
       this.#liveSessionCount = (await this.#liveSessions()).size;
     }
-    if (expedites > 0 || now - this.#scannedAt >= this.#scanIntervalMs) {
-      await this.#scan(this.sparesOldLogs);
+    if (expedites > 0 || this.#hasSpared !== this.sparesOthers || now - this.#scannedAt >= this.#scanIntervalMs) {
+      await this.#scan(this.sparesOthers);
+      this.#hasSpared = this.sparesOthers;
       this.#scannedAt = now;
       this.#scanTookMs = this.#environment.clock.monotonic() - now;
     }
@@ -103,7 +105,7 @@ export class Sweeper {
     this.#pendingExpedites -= expedites;
     let used = await this.deleteGarbage(requests, signal);
     if (used < requests && (await this.#cleanUp())) used++;
-    if (!this.sparesOldLogs) used += await this.#deleteOrphans(requests - used, signal);
+    if (!this.sparesOthers) used += await this.#deleteOrphans(requests - used, signal);
     return used + (await this.#fileSizes.measure(requests - used, signal));
   }
 
@@ -211,7 +213,7 @@ export class Sweeper {
   /**
    * Scans all rows to find which objects of ended sessions are still referenced, and which work was left unfinished.
    */
-  async #scan(sparesOldLogs = false): Promise<void> {
+  async #scan(sparesOthers = false): Promise<void> {
     const { meta, objects, session } = this.#environment;
     const stored: StoredObject[] = [];
     const own = new Set<string>();
@@ -228,7 +230,7 @@ export class Sweeper {
     const inUse: StoredObject[] = [];
     for (const found of stored) {
       const { object, row, revision } = found;
-      if (sparesOldLogs && row.kind === 'log' && row.life !== session.name) continue;
+      if (sparesOthers && row.life !== session.name) continue;
       const mayGetReferences = row.isFinal !== true && revision >= (alive.get(row.life) ?? Number.POSITIVE_INFINITY);
       if ((row.life !== session.name && mayGetReferences) || own.has(object)) continue;
       if (row.strayed === true && !objects.isKnown(object)) this.#environment.mayArriveLate(object);

@@ -1,13 +1,18 @@
 import { createHmac } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { needsCertificate } from '@robustmq/broker-common';
-import type { Clock, ClusterNode, Listener, Logger, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
+import type { Clock, ClusterNode, Listener, Logger, Meta, Metrics, Peer, Peers, Random, Storage } from '@robustmq/core';
+import { FollowedRows, rowCodec } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { RefusedPeers } from '@robustmq/meta/internal';
-import { NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
+import { type Address, NodeLinks, type NodeLinksOptions, RemotePeer, serveStorage } from '@robustmq/proto';
 import { readAndWatchTls } from './cluster-tls.ts';
 
 const SETTING = 'cluster.port';
+const EARLY_ADDRESSES = {
+  prefix: 'cluster/starting/',
+  codec: rowCodec<Address>('A', 1, ({ host, port }) => ({ host: String(host), port: Number(port) })),
+};
 
 export interface ClusterLinks {
   readonly listener: Listener;
@@ -16,6 +21,8 @@ export interface ClusterLinks {
   /** For the storage layer. */
   readonly peers: Peers;
   readonly refused: RefusedPeers;
+  /** Until the storage is open, only nodes inside this call can reach each other. */
+  beforeStorage(meta: Meta, run: () => Promise<void>): Promise<void>;
   /** Serves this node's shards to the other nodes, and uses the storage's node list to find their addresses. */
   serve(storage: Storage): void;
   close(): Promise<void>;
@@ -43,6 +50,7 @@ export async function openLinks(
   const { host, port, advertised, tls } = cluster;
   const { node, secret, tokenFile, clock, random, logger, metrics, isRunning } = world;
   let storage: Storage | undefined;
+  let early: FollowedRows<Address> | undefined;
   const find = (other: number): ClusterNode | undefined => storage?.nodes?.().find(({ id }) => id === other);
   const peerCheck = tokenFile === undefined ? undefined : await incarnationCheck(node.id, secret, tokenFile);
   const refused = new RefusedPeers(clock);
@@ -50,7 +58,7 @@ export async function openLinks(
   const unwatch = watched?.unwatch;
   const nodes: NodeLinks = new NodeLinks({
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
-    address: (other) => find(other)?.listeners[SETTING],
+    address: (other) => find(other)?.listeners[SETTING] ?? early?.get(`${other}`),
     isRunning,
     ...(peerCheck && { peerCheck: { ...peerCheck, refused: (other, why) => refused.add(other, why) } }),
     traffic: (other) =>
@@ -90,6 +98,17 @@ export async function openLinks(
         peers.set(other, peer);
       }
       return peer;
+    },
+    beforeStorage: async (meta, run) => {
+      early = await FollowedRows.open({ ...world, ...EARLY_ADDRESSES, meta });
+      try {
+        await early.change(`${node.id}`, () => (advertised === undefined ? bound : addressOf(advertised)));
+        await run();
+        await early.change(`${node.id}`, () => undefined);
+      } finally {
+        await early.close();
+        early = undefined;
+      }
     },
     serve: (opened) => {
       storage = opened;

@@ -101,9 +101,10 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   });
   const added = new AddedEngines({ config: effectiveConfig, rows, engines, common });
   await steps.run('added engine instances', () => added.sync());
-  await takeOverStores(parts, common, engines);
+  const policy = added.policyOf(effectiveConfig);
+  await takeOverStores(parts, { ...common, policy }, engines);
   const startedStorage = await startStorage(parts, context, {
-    policy: added.policyOf(effectiveConfig),
+    policy,
     engines: engines.instances,
     isAddedInstance: (instance) => rows.current.instances.some(({ name }) => name === instance),
   });

@@ -10,11 +10,14 @@ import {
   openArchive,
   RobustError,
   readManifest,
+  type TopicPolicy,
 } from '@robustmq/core';
 import { markHistory, type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
+
+type TakeOverContext = CommonContext & { readonly policy: TopicPolicy };
 
 export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<StoreLeases> {
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
@@ -28,17 +31,18 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
 }
 
 /** Must run between the start of the engines and that of the storage. */
-export async function takeOverStores(parts: NodeParts, common: CommonContext, engines: NodeEngines): Promise<void> {
+export async function takeOverStores(parts: NodeParts, common: TakeOverContext, engines: NodeEngines): Promise<void> {
   // an added instance that does not open leaves the node running, but a copy must not serve
-  const { refusal } = parts.services.get(StoreLeases);
-  if (refusal !== undefined) throw refusal;
+  const leases = parts.services.get(StoreLeases);
+  if (leases.refusal !== undefined) throw leases.refusal;
   if (parts.config.node.takeOverStoresBefore === undefined) return;
-  await parts.steps.run('the stores that node.takeOverStoresBefore waits for', () =>
-    parts.services
-      .get(StoreLeases)
-      .finishTakeOver((takeovers) =>
-        resume({ ...common, nodeId: parts.nodeId, clusterId: parts.clusterId, takeovers }, engines),
-      ),
+  const { nodeId, clusterId, links } = parts;
+  const finish = (): Promise<void> =>
+    leases.finishTakeOver((takeovers) => resume({ ...common, nodeId, clusterId, takeovers }, engines));
+  // the end of an open journal segment is known only to its replicas
+  await parts.steps.run(
+    'the stores and nodes that node.takeOverStoresBefore waits for',
+    () => links?.beforeStorage(common.meta, finish) ?? finish(),
   );
 }
 
@@ -52,7 +56,7 @@ async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
 }
 
 async function resume(
-  common: CommonContext & { nodeId: number; clusterId: string | undefined; takeovers: number },
+  common: TakeOverContext & { nodeId: number; clusterId: string | undefined; takeovers: number },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();

@@ -2,7 +2,7 @@
 import { noopMetrics, sleep } from '@robustmq/core';
 import { resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import memoryEngine from '@robustmq/engine-memory';
-import { YearCluster } from '../year/cluster.ts';
+import { POLICY, YearCluster } from '../year/cluster.ts';
 
 export class Installation extends YearCluster {
   size = 1;
@@ -61,7 +61,7 @@ export class Installation extends YearCluster {
     const prepare = async ({ engines }, world) => {
       const resume = async (takeovers) => {
         if (this.without !== 'resume')
-          await resumeFromBackup({ ...world, engines, takeovers, stores: await this.tiers() });
+          await resumeFromBackup({ ...world, policy: POLICY, engines, takeovers, stores: await this.tiers() });
       };
       if (takeOverBefore && world.storeLeases) await this.clock.run(world.storeLeases.finishTakeOver(resume));
     };

@@ -74,9 +74,9 @@ async function simulate(seed, without) {
   }
 
   /** A node that is refused may fail to start, or fail later. */
-  async function deleteAllTopics(copy) {
+  async function deleteAllTopics(copy, takeOverBefore?) {
     try {
-      await copy.boot();
+      await copy.boot(takeOverBefore);
       for (const name of Object.keys(TOPICS)) await clock.run(copy.running[0].storage.deleteTopic(name));
       await copy.pass(SETTLE_MS);
       await work(undefined, 3);
@@ -114,6 +114,11 @@ async function simulate(seed, without) {
       backups.length = backups.indexOf(backup) + 1;
       site.kill();
       [site, acknowledged] = [await backup.disks.copy(), [...backup.acknowledged]];
+      await restart({ takesOver: true });
+    },
+    'a takeover that deletes all topics, and is regretted': async () => {
+      site.kill();
+      await deleteAllTopics(await pick(backups).disks.copy(), clock.wall() + 1);
       await restart({ takesOver: true });
     },
     // the store cannot tell this from a move, so the original has to take it back within six hours

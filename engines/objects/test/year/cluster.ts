@@ -30,6 +30,7 @@ import { defaultsOf, settingsOf } from '../support/settings.ts';
 import { SkippingClock } from './skipping-clock.ts';
 
 export const DEFAULTS = defaultsOf(CORE_SCHEMA.properties) as { defaults; storage };
+export const POLICY = { rules: [], defaults: { ...DEFAULTS.defaults, engine: 'hot' }, autoCreate: false };
 const HDFS_FILE_BYTES = 2 ** 27;
 const NO_DELAY = { timer: (_ms, run) => ({ cancel: () => {}, started: queueMicrotask(run) }) };
 
@@ -109,7 +110,7 @@ export class YearCluster {
         nodeId: id,
         engines: node.engines,
         peers: (other) => this.running.find((peer) => peer.id === other)?.storage,
-        policy: { rules: [], defaults: { ...DEFAULTS.defaults, engine: 'hot' }, autoCreate: false },
+        policy: POLICY,
         tuning: DEFAULTS.storage,
         busy: () => 0,
       }),

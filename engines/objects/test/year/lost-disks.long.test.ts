@@ -2,6 +2,7 @@
 import { encodeBatch, sleep } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
+import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
@@ -107,6 +108,24 @@ test.each([
   const restored = await world.restore();
   expect(restored.missing).toMatchObject([{ topic: 't', base: at, unsealedIn: 'lake' }]);
   expect(await restored.read('t')).toEqual(['0:a', '1:b'].slice(0, at));
+});
+
+test('a topic whose objects are gone, as from a full bucket, hides no transaction of another', async () => {
+  const { create, shard, clock, storage, pass, objects, restore } = await openWorld('objects');
+  const topics = [await create('freed'), await create('kept')];
+  const key = Buffer.from('paid');
+  const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+  for (const { name } of topics)
+    await clock.run(shard(name).append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
+  const linksOf = await linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])));
+  const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
+  for (const { id, name } of topics) await clock.run(shard(name).endTransaction({ ...end, links: linksOf(id, 0) }));
+  await clock.run(shard('freed').log.rollNow());
+  await pass(3 * MINUTE);
+  for (const name of objects.keys()) if (name.includes('/seg/')) objects.delete(name);
+  const restored = await restore();
+  expect(restored.missing).toMatchObject([{ topic: 'freed' }]);
+  expect([...(await restored.clock.run(consume(restored.shard('kept')))).newest.keys()]).toEqual(['paid']);
 });
 
 const SEEDS = Array.from({ length: cases(24) }, (_, at) => seed + at);
