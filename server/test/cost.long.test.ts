@@ -263,7 +263,7 @@ describe('the comparison', () => {
     expect(out).toMatch(/^1 node +local +local, archive within 1m +s3$/m);
     expect(out).toMatch(/^3 nodes in 3 zones +journal +journal, archive within 1m +s3$/m);
     expect(out).toMatch(/^Producers wait for +a disk sync on 2 nodes .* the next upload \(every 250ms\)$/m);
-    expect(out).toMatch(/^Failure of all disks loses +everything +the last 1m +open segments/m);
+    expect(out).toMatch(/^Failure of all disks loses +everything +the last 1m +nothing/m);
     expect(out).toMatch(/is assumed: \$326\.34 a month for producers.*\n.*client\.rack/);
   });
 });

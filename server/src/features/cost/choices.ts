@@ -1,7 +1,6 @@
 /** Compares the three ways to store a load: on disks, on disks with an archive, and directly in a bucket. */
 import { NO_ARCHIVE, type TopicSettings } from '@robustmq/core';
 import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
-import { roughDuration } from './format.ts';
 import { type Forecaster, forecastPolicy, type Load, monthlyCostOf, type TierForecast } from './policy.ts';
 import { clientTrafficPerMonth } from './traffic.ts';
 
@@ -73,17 +72,13 @@ export async function compareChoices(forecaster: Forecaster, scenario: Scenario)
   return { nodes: load.nodes, zones: 1, ...load.cluster, readers, assumedClientsPerMonth, choices };
 }
 
-/** Only Meta, which is on the nodes' disks, locates the records that no manifest lists yet. */
-function ofBucket({ bucket, settings, load }: Scenario): Tradeoff {
-  const fullAfterMs = (load.segmentBytes * load.topics * 1000) / load.bytesPerSecond;
-  const unlistedMs = Math.min(settings.segment.ms, fullAfterMs) + load.manifestIntervalMs;
-  const lost = `open segments (about ${roughDuration(Math.ceil(unlistedMs / 60_000) * 60_000)})`;
+function ofBucket({ bucket }: Scenario): Tradeoff {
   const { flushIntervalMs } = bucket.config;
   return {
     name: bucket.use,
     producersWaitFor: `the next upload${typeof flushIntervalMs === 'number' ? ` (every ${formatUnit('ms', flushIntervalMs)})` : ''}`,
-    lostWithOneDisk: (load.cluster?.nodes ?? 1) > 1 ? 'nothing' : lost,
-    lostWithAllDisks: lost,
+    lostWithOneDisk: 'nothing',
+    lostWithAllDisks: 'nothing',
   };
 }
 
