@@ -1,4 +1,4 @@
-/** How long a client that also uses other engine instances waits for a slow one, in ms. docs/topics.md has the effects. */
+/** How long a client that also uses other engine instances waits for a slow one, in ms. See docs/topics.md. */
 export const STORE_WAITS = {
   /** A read in a loop over several shards, which collects its result later. */
   poll: 250,

@@ -212,7 +212,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'kafka-clients': {
     what: 'all features of ten Kafka clients, and invalid requests',
     needs: ['kafka-clients'],
-    inputs: [...NODE, 'test/kafka-clients', 'test/kafka-errors', 'test/differential'],
+    inputs: [...NODE, 'engines/objects', 'engines/s3', 'test/kafka-clients', 'test/kafka-errors', 'test/differential'],
     run: 'vitest run --project kafka-clients',
   },
   zones: {

@@ -142,11 +142,13 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 }
 
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
-export async function restoreArchive(given: RestoreOptions): Promise<RestoreReport> {
-  const [first, ...otherTiers] = given.isManifestOnly
-    ? tiersOf(given)
-    : await withAppendedSegments(tiersOf(given), given.clock);
-  const options = { ...given, ...first, otherTiers };
+export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
+  if (options.isManifestOnly) return await restoreManifests(options);
+  const [first, ...otherTiers] = await withAppendedSegments(tiersOf(options), options.clock);
+  return await restoreManifests({ ...options, ...first, otherTiers });
+}
+
+async function restoreManifests(options: RestoreOptions): Promise<RestoreReport> {
   const { meta, random } = options;
   options.missing?.(missingRanges(tiersOf(options)));
   const schemaRows = await readSchemas(tiersOf(options));

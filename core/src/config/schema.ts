@@ -69,7 +69,7 @@ export const CORE_SCHEMA: JsonSchema = {
         type: 'string',
         pattern: '^\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d(:\\d\\d(\\.\\d+)?)?Z$',
         description:
-          'For one start from a backup: takes over the stores that the original last used before this time, such as 2030-01-31T12:00Z. The start waits for all stores, and fails if the original is running',
+          'For one start from a backup: takes over the stores that the original last used before this time, such as 2026-01-31T12:00Z. The start waits for all stores, and fails if the original is running',
       },
       zone: {
         type: 'string',

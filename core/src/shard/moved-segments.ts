@@ -19,7 +19,7 @@ export function markMoved(source: SegmentRow, to: EngineInstance): Pick<SegmentR
 
 /** Whether the records of this DELETING segment are also in its replacement, so that a full disk may drop it early. */
 export function isSpareCopy(row: SegmentRow): boolean {
-  return row.kept === true || row.movedTo !== undefined;
+  return row.kept === true || (row.movedTo !== undefined && row.movedTo !== row.instance);
 }
 
 export async function releaseMovedSegments(log: LogView): Promise<void> {

@@ -49,12 +49,14 @@ export function resumedChain(
     const seq = nextSeq++;
     return { ...gapAfter(row, { seq, id: segmentId(topicId, archived.shard, seq) }), end };
   });
+  const start = chain[0]?.base ?? 0;
   const head = {
     ...before,
     nextSeq,
     epoch: Math.max(before.epoch, archived.epoch),
     reserved: Math.max(before.reserved, archived.reserved),
-    logStart: Math.max(before.logStart, chain[0]?.base ?? 0),
+    // the original's deletions are repeated only if they take none of the backup's records
+    logStart: Math.max(before.logStart, start, start >= knownEnd && start === added[0]?.base ? archived.logStart : 0),
   };
   const sources = Map.groupBy(replaced, (row) => firstOverlap(added, row));
   return { head, rows: [...deleting, ...added.map((row) => withOwnOutcomes(row, sources.get(row))), ...gaps] };

@@ -54,3 +54,12 @@ test.each([
 ])('a manifest with %s is used as far as it loses nothing', (_, backup, manifest, end) => {
   expect(findFork(parse(backup), parse(manifest), (name) => name === 'lake')?.end).toBe(end);
 });
+
+test.each([
+  ['newer records stay deleted', [], 3],
+  ["the backup's own records return", parse('1:disk:0-2'), 0],
+])('after a deletion by the original, %s', (_, rows, logStart) => {
+  const archived = { ...NEW_HEAD, shard: 0, logStart: 3 };
+  const options = { topicId: 't', archived, listed: parse('9:lake:0-5'), hasManifest: () => false };
+  expect(resumedChain(NEW_HEAD, rows, options).head.logStart).toBe(logStart);
+});

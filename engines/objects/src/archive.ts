@@ -11,7 +11,6 @@ import {
   isStorageError,
   type Meta,
   type MetaMutation,
-  noopMetrics,
   type Random,
   type SegmentReader,
   type ShelvedSegment,
@@ -39,14 +38,13 @@ import {
   segmentCodec,
   segmentKey,
 } from './meta/rows.ts';
+import { operatorStore } from './operator-store.ts';
 import { appendedKey, readsOf } from './read/appended.ts';
 import { PieceCache } from './read/piece-cache.ts';
 import type { ObjectSettings } from './settings.ts';
 import { storeErrorKindOf } from './store/advice.ts';
-import { RequestBudget } from './store/budget.ts';
-import { Meter } from './store/meter.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
-import { RetryingStore } from './store/retrying.ts';
+import type { RetryingStore } from './store/retrying.ts';
 import { MARKER_BYTES, markerAfterRestore, uidOfMarker } from './store-ownership.ts';
 
 const INDEX_CACHE_FRACTION = 1 / 8;
@@ -79,23 +77,6 @@ export async function openObjectArchive(
     await store.close();
     throw error;
   }
-}
-
-/** Creates a store for operator commands. It has no request budget, which only applies to a running instance. */
-export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): RetryingStore {
-  const { config: settings, clock, random } = ctx;
-  return new RetryingStore({
-    store: backend.store,
-    settings,
-    hints: backend.hints,
-    budget: new RequestBudget({}, clock),
-    meter: new Meter('archive', noopMetrics, settings.prices, () => {}),
-    clock,
-    random,
-    isConditional: () => false,
-    checkKey: () => `${settings.prefix}${MARKER_OBJECT}`,
-    health: () => {},
-  });
 }
 
 class ObjectArchive implements ArchiveReader {

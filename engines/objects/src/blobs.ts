@@ -3,8 +3,8 @@
  * next to the cluster folders, and no engine reads them.
  */
 import { type ArchiveContext, type BlobStore, isStorageError, type Random } from '@robustmq/core';
-import { operatorStore } from './archive.ts';
 import type { ObjectBackend } from './backend.ts';
+import { operatorStore } from './operator-store.ts';
 import type { ObjectSettings } from './settings.ts';
 import { isFileStore } from './store/port.ts';
 import type { RetryingStore } from './store/retrying.ts';

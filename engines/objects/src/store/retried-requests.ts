@@ -90,8 +90,8 @@ export class RetriedRequests {
     for (;;) {
       let failure: StoreError;
       try {
-        const permitted = MUTATING_ACCESS.has(access) && this.#parts.beforeChange?.(key, access);
-        if (permitted) await permitted;
+        const permitted = MUTATING_ACCESS.has(access) ? this.#parts.beforeChange?.(key, access) : undefined;
+        if (permitted !== undefined) await permitted;
         const result = await this.#attempt(request, options, signal, run);
         this.#health?.recordSuccess(access);
         return result;

@@ -61,7 +61,7 @@ const succeeds: Attempt = async (body) => {
 async function* chunks(...texts: string[]): AsyncGenerator<Uint8Array> {
   for (const text of texts) yield Buffer.from(text);
 }
-const fourBytes = () => [Buffer.from('four')];
+const fourBytes = [Buffer.from('four')];
 
 describe('a growing file', () => {
   test('accepts consecutive appends until it is full', async () => {

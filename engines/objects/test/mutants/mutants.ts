@@ -121,7 +121,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'store/retrying.ts',
-        from: 'const ifAbsent = this.#parts.isConditional();',
+        from: 'const ifAbsent = options.overwrites !== true && this.#parts.isConditional();',
         to: 'const ifAbsent = key.length > 0;',
       },
     ],
@@ -164,7 +164,7 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'sweeper.ts',
-        from: 'if (expedites > 0 || now - this.#scannedAt >= this.#scanIntervalMs) {',
+        from: 'if (expedites > 0 || this.#hasSpared !== this.sparesOthers || now - this.#scannedAt >= this.#scanIntervalMs) {',
         to: 'if (now >= this.#scannedAt) {',
       },
     ],
