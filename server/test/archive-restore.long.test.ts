@@ -134,7 +134,7 @@ async function openBucketSite(store, sets) {
   const site = await Site.open([...FAST, ...sets]);
   const engine = `engines.hot=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
   const archive = (line) => command(['archive', ...line.split(' '), '--set', engine], { cwd: site.cwd });
-  const start = (data) => site.start(data, [engine]);
+  const start = (data, ...more) => site.start(data, [engine, ...more]);
   const first = await start('old');
   await first.storage.createTopic('orders', { overrides: { engine: 'hot' } });
   await append(first, 'orders', ['sealed']);
@@ -182,6 +182,34 @@ test('a restore has open segments, new topics and schemas, and only a dry run wo
     expect(await register(restored, 'string')).toBeGreaterThan(unarchived);
     expect(await (await fetch(`${urlOf(restored)}/schemas/ids/${id}`)).json()).toMatchObject({ schema: '"int"' });
     expect(await register(restored, 'int')).toBe(id);
+  }));
+
+test.each(['hot', 'late'])('a restore from %s includes a store that no manifest names yet', (named) =>
+  withStore(async (store) => {
+    const { archive, start, node: first } = await openBucketSite(store, HOURLY);
+    await first.stop();
+    const late = `engines.late=${JSON.stringify({ ...connectionTo(store), bucket: 'archive', prefix: 'late/' })}`;
+    const node = await start('old', late);
+    await append(node, 'orders', ['open']);
+    await node.storage.createTopic('young', { overrides: { engine: 'late' } });
+    await append(node, 'young', ['open']);
+    await loseNode(store, node);
+    expect(await archive(`${RESTORE} --engine ${named} --set ${late}`)).toMatchObject({ code: 0 });
+    const restored = await start('new', late);
+    expect(await recordsOf(restored, 'orders')).toEqual(['0 sealed', '1 open']);
+    expect(await recordsOf(restored, 'young')).toEqual(['0 open']);
+  }),
+);
+
+test('a dry run fails if it cannot read a segment', () =>
+  withStore(async (store) => {
+    const { archive, node } = await openBucketSite(store, []);
+    await node.stop();
+    for (const [key, { bytes }] of store.bucket.objects) if (key.includes('/seg/')) bytes.fill(0);
+    expect(await archive('restore --dry-run')).toMatchObject({
+      code: 1,
+      out: expect.stringContaining('archive verify'),
+    });
   }));
 
 test('clusters that share a bucket are named with their last manifest and their topics', () =>

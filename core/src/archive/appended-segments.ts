@@ -12,6 +12,7 @@ import type { Clock } from '../world.ts';
 import { joinTiers } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic, ArchiveManifest, MetaPosition } from './manifest.ts';
 import { readManifest } from './open-archive.ts';
+import { SEQ_GAP } from './restored-chain.ts';
 import type { SegmentLabel } from './segment-label.ts';
 
 interface Tier {
@@ -68,7 +69,8 @@ export async function manifestToRestore(reader: ArchiveReader, instance: string)
     if (!(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY')) throw error;
     const first = (await reader.appendedSegments?.())?.find(({ stored }) => stored)?.stored;
     if (first === undefined) throw error;
-    return { number: 0, pages: 0, writtenAt: Math.floor(first.appendedAt), cluster: '', instance, topics: [] };
+    const { cluster }: SegmentLabel = JSON.parse(first.label);
+    return { number: 0, pages: 0, writtenAt: Math.floor(first.appendedAt), cluster, instance, topics: [] };
   }
 }
 
@@ -103,7 +105,7 @@ function currentTopics(tiers: readonly Tier[], all: readonly Found[]): ArchivedT
 
 /** A fenced writer may have uploaded beyond the base of the next segment, whose records are the acknowledged ones. */
 async function placeInShard(shard: { listed: ArchivedShard | undefined; found: readonly Found[] }): Promise<Placed[]> {
-  const { segments = [], logStart: listedStart = 0 } = shard.listed ?? {};
+  const { segments = [], logStart: listedStart = 0, nextSeq = 0 } = shard.listed ?? {};
   const logStart = shard.found.reduce((most, { label }) => Math.max(most, label?.logStart ?? 0), listedStart);
   const listedEnd = Math.max(logStart, segments.at(-1)?.end ?? 0);
   const placed: Placed[] = [];
@@ -111,6 +113,8 @@ async function placeInShard(shard: { listed: ArchivedShard | undefined; found: r
   for (const found of shard.found.toSorted((a, b) => b.seq - a.seq)) {
     const { stored, label, committed } = found;
     if (stored === undefined || label === undefined) {
+      // without a label, only the skipped sequence numbers show that it is from an earlier era
+      if (found.seq < nextSeq - SEQ_GAP / 2) continue;
       // a gap before a later segment is reported anyway
       if (placed.length === 0 && committed > listedEnd) placed.push({ found, segment: undefined, lostFrom: listedEnd });
       continue;

@@ -28,7 +28,7 @@ const MAX_OFFSETS_PER_MS = 1000;
 const OFFSET_STEP: number = 1 << 20;
 /** Headroom for epochs and segments that may have been created after the manifest. */
 const EPOCH_GAP = 10_000;
-const SEQ_GAP: number = 1 << 20;
+export const SEQ_GAP: number = 1 << 20;
 
 /**
  * New offsets, epochs and segments are numbered above anything the old cluster may have assigned, so that no client

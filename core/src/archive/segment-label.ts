@@ -8,6 +8,7 @@ import { describeTopic } from './manifest-contents.ts';
 import { manifestKey, manifestRowCodec } from './manifest-row.ts';
 
 export interface SegmentLabel {
+  readonly cluster: string;
   readonly topic: Omit<ArchivedTopic, 'shards'>;
   /** The topic existed at this position. */
   readonly asOf: MetaPosition;
@@ -18,7 +19,7 @@ export interface SegmentLabel {
 }
 
 export interface LabeledShard {
-  readonly environment: { readonly meta: Meta; readonly clock: Clock };
+  readonly environment: { readonly meta: Meta; readonly clock: Clock; readonly clusterId?: string | undefined };
   readonly topic: Topic;
   readonly index: number;
   readonly committed: number;
@@ -32,6 +33,7 @@ export async function segmentLabel(shard: LabeledShard, instance: string): Promi
   const era = (manifests && manifestRowCodec.decode(manifests.value, manifests.key).era) ?? 0;
   const gap = rows[rows.findLastIndex(({ state }) => state !== 'LOST') + 1];
   const label: SegmentLabel = {
+    cluster: environment.clusterId ?? '',
     topic: describeTopic(topic, clock.wall()),
     asOf: { era, revision: head?.revision ?? 0 },
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,

@@ -108,6 +108,8 @@ test.each([
   const restored = await world.restore();
   expect(restored.missing).toMatchObject([{ topic: 't', base: at, unsealedIn: 'lake' }]);
   expect(await restored.read('t')).toEqual(['0:a', '1:b'].slice(0, at));
+  await restored.pass(5 * MINUTE);
+  expect((await restored.restore()).missing).toEqual([]);
 });
 
 test('a topic whose objects are gone, as from a full bucket, hides no transaction of another', async () => {

@@ -122,7 +122,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
     ...lateJson,
     notRestored,
   };
-  return printResult(call, json, () =>
+  const code = printResult(call, json, () =>
     [
       `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
       orphans.text(),
@@ -141,6 +141,8 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
         : `Start with: robust-server start --data ${config.data} and the same configuration\n`,
     ].join(''),
   );
+  // a dry run is a check, and cannot tell about a segment that it could not read
+  return flags.has('dry-run') && unchecked !== undefined ? 1 : code;
 }
 
 async function restore(

@@ -93,6 +93,13 @@ export async function withStores<T>(
     try {
       await follow((store) => storesInSettings(store, topic));
       const hasTopic = stores.some(({ manifest }) => manifest.topics.some(({ name }) => name === topic));
+      if (scope === 'cluster' && number === undefined)
+        for (const { name } of opened.config.engines.filter(hasManifests)) {
+          const store = seen.has(name) ? undefined : await openIfNew(call, stores[0], name, clusters.get(name));
+          if (store === undefined) continue;
+          stores.push(store);
+          seen.add(name);
+        }
       if (scope === 'cluster' || (topic !== undefined && !hasTopic))
         await follow((store) => [...storesInSettings(store, topic), ...(store.manifest.otherArchives ?? [])]);
       return await run(stores, withoutManifest);
@@ -204,6 +211,20 @@ function storesInSettings({ config, manifest }: Store, topic: string | undefined
     .filter((instance) => archives.includes(instance));
 }
 
+/** Opens a configured store that the cluster may have begun to use after the manifest of `from`. */
+async function openIfNew(call: Call, from: Store, instance: string, cluster?: string): Promise<Store | undefined> {
+  const { number, asOf, writtenAt, otherArchives = [] } = from.manifest;
+  if ((number > 0 && asOf === undefined) || otherArchives.includes(instance)) return undefined;
+  // it may be empty or another cluster's, and the restore names each store that it leaves out
+  const store = await openTier(call, from, instance, cluster).catch(() => undefined);
+  if (store === undefined) return undefined;
+  const { manifest, reader } = store;
+  const isNewer = manifest.topics.length > 0 && (number === 0 || manifest.writtenAt > writtenAt);
+  if (isNewer || (await reader.appendedSegments?.())?.some(({ stored }) => stored)) return store;
+  await reader.close();
+  return undefined;
+}
+
 /** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */
 async function openTier(call: Call, from: Store, instance: string, cluster: string | undefined): Promise<Store> {
   const { config } = from;
@@ -213,11 +234,7 @@ async function openTier(call: Call, from: Store, instance: string, cluster: stri
     const manifest = await manifestToRestore(reader, instance);
     // a restore changes the cluster's id, but not those of its topics
     const ids = new Set(from.manifest.topics.map(({ id }) => id));
-    if (
-      manifest.cluster !== '' &&
-      manifest.cluster !== from.manifest.cluster &&
-      !manifest.topics.some(({ id }) => ids.has(id))
-    )
+    if (manifest.cluster !== from.manifest.cluster && !manifest.topics.some(({ id }) => ids.has(id)))
       throw new StorageError('INVALID_ARGUMENT', 'its manifest belongs to another cluster');
     return { config, instance, reader, manifest };
   } catch (cause) {
