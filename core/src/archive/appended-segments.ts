@@ -122,9 +122,9 @@ async function placeInShard(shard: { listed: ArchivedShard | undefined; found: r
     const next = segments.find(({ end }) => end > stored.base);
     const end = Math.min(stored.end, limit, next?.gapFrom ?? next?.base ?? limit);
     limit = Math.min(limit, label.follows);
-    if (end <= Math.max(stored.base, logStart)) continue;
-    const segment = await readSegment(found, stored, end);
-    const readTo = segment?.end ?? stored.base;
+    if (end <= stored.base) continue;
+    const segment = end > logStart ? await readSegment(found, stored, end) : undefined;
+    const readTo = Math.max(segment?.end ?? stored.base, logStart);
     placed.unshift({ found, segment, lostFrom: readTo < Math.max(end, committed) ? readTo : undefined });
   }
   return placed;
@@ -186,7 +186,7 @@ function extendTopic(
   return { ...topic, shards: [...shards.values()].sort((a, b) => a.shard - b.shard) };
 }
 
-function extendShard(shard: ArchivedShard, { found, segment, lostFrom }: Placed): ArchivedShard {
+function extendShard({ unsealedFrom, ...shard }: ArchivedShard, { found, segment, lostFrom }: Placed): ArchivedShard {
   const segments = [...shard.segments, ...(segment ? [segment] : [])].sort((a, b) => a.base - b.base);
   return {
     ...shard,
@@ -195,6 +195,7 @@ function extendShard(shard: ArchivedShard, { found, segment, lostFrom }: Placed)
     logStart: Math.max(shard.logStart, found.label?.logStart ?? 0),
     reserved: Math.max(shard.reserved, found.committed, found.stored?.end ?? 0),
     nextSeq: Math.max(shard.nextSeq, found.seq + 1),
+    ...(unsealedFrom !== undefined && unsealedFrom !== found.stored?.base && { unsealedFrom }),
     ...(lostFrom !== undefined && { unsealedFrom: Math.max(lostFrom, segments.at(-1)?.end ?? 0) }),
   };
 }

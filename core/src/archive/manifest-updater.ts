@@ -113,7 +113,8 @@ export class ManifestUpdater {
 
   /** Call when a shard's log start has moved, possibly into the middle of a segment. */
   trimmed(shard: string, logStart: number): void {
-    if (this.#shards.has(shard) && this.#contents.starts.get(shard) !== logStart) this.#topicsChanged = true;
+    const isListed = this.#shards.has(shard) || this.#open.has(shard);
+    if (isListed && this.#contents.starts.get(shard) !== logStart) this.#topicsChanged = true;
   }
 
   /** Call when changes may have been missed. */

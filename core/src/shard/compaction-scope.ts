@@ -30,7 +30,10 @@ const ARCHIVE_PASS_INTERVAL_MS = 3_600_000;
 export function compactionScopes(log: ShardLog): CompactionScope[] {
   const { settings } = log.topic;
   const rows = compactableSegments(log);
-  if (settings.archive.to === NO_ARCHIVE) return [scopeOf('log', rows)];
+  if (settings.archive.to === NO_ARCHIVE) {
+    const mayBeHidden = log.environment.engines.get(settings.engine)?.engine.shelf && hasLinksFrom(log, 0);
+    return [scopeOf('log', mayBeHidden ? restorable(log, rows) : rows)];
+  }
   const archived = takeWhile(rows, (row) => !isSealed(row) || isArchiveTier(settings, row.instance));
   const tail = rows.slice(archived.length);
   const archive = scopeOf('archive', restorable(log, archived));

@@ -1,6 +1,7 @@
 /** The store refuses every write, whatever is deleted from it. */
 import { expect, test, vi } from 'vitest';
 import { rewrite } from '../../../../core/src/shard/rewrite.ts';
+import { batch } from '../../../../core/test/storage/harness.ts';
 import { errorResponse } from '../support/bucket.ts';
 import { lakeWorld } from './lake-world.ts';
 import { MINUTE } from './skipping-clock.ts';
@@ -67,4 +68,22 @@ test('a file that is still open for appends is freed too', async () => {
   await world.run(world.storage().deleteTopic('t'));
   await world.skip(2 * MINUTE);
   expect(world.holding('deleted record')).toHaveLength(0);
+});
+
+test('retention frees an open segment while a producer keeps trying', async () => {
+  const world = await lakeWorld();
+  await world.create('t', SETTINGS.direct);
+  await world.write('t', ['expired record']);
+  await world.skip(2 * MINUTE);
+  fill(world);
+  const send = () =>
+    world
+      .shard('t')
+      .append([batch(['refused'])])
+      .catch(() => world.cluster.clock.timer(100, send));
+  void send();
+  await world.cluster.pass(5000);
+  await world.run(world.storage().alterTopic('t', { retention: { ms: 1000 } }));
+  await world.cluster.pass(2 * MINUTE);
+  expect(world.holding('expired record')).toHaveLength(0);
 });

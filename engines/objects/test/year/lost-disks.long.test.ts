@@ -42,6 +42,12 @@ function worldOf(cluster) {
   };
 }
 
+async function commit({ clock, storage, shard }, topics) {
+  const linksOf = await linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])));
+  const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
+  for (const { id, name } of topics) await clock.run(shard(name).endTransaction({ ...end, links: linksOf(id, 0) }));
+}
+
 describe.each(['objects', 'files'])('a store of %s', (kind) => {
   test('has a record before its first manifest, and again right after a restore', async () => {
     const world = await openWorld(kind);
@@ -119,15 +125,48 @@ test('a topic whose objects are gone, as from a full bucket, hides no transactio
   const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
   for (const { name } of topics)
     await clock.run(shard(name).append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
-  const linksOf = await linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])));
-  const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
-  for (const { id, name } of topics) await clock.run(shard(name).endTransaction({ ...end, links: linksOf(id, 0) }));
+  await commit({ clock, storage, shard }, topics);
   await clock.run(shard('freed').log.rollNow());
   await pass(3 * MINUTE);
   for (const name of objects.keys()) if (name.includes('/seg/')) objects.delete(name);
   const restored = await restore();
   expect(restored.missing).toMatchObject([{ topic: 'freed' }]);
   expect([...(await restored.clock.run(consume(restored.shard('kept')))).newest.keys()]).toEqual(['paid']);
+});
+
+test.each([1, 2])(
+  'records that were deleted up to offset %i of an open segment neither return nor count as missing',
+  async (to) => {
+    const { create, write, shard, clock, pass, restore } = await openWorld('objects');
+    await create('t');
+    for (const value of ['a', 'b']) await write('t', value);
+    await pass(2 * MINUTE);
+    await clock.run(shard('t').trim(to));
+    await pass(2 * MINUTE);
+    const restored = await restore();
+    expect([await restored.read('t'), restored.missing]).toEqual([['0:a', '1:b'].slice(to), []]);
+  },
+);
+
+test('compaction in a bucket keeps a value while a restore would hide its successor', async () => {
+  const { create, shard, clock, storage, pass, restore } = await openWorld('objects');
+  const topics = [
+    await create('state', { cleanup: 'compact' }),
+    await create('slow', { engine: 'hot', archive: { to: 'lake' } }),
+  ];
+  const send = (name, key, value, options?) =>
+    clock.run(
+      shard(name).append([encodeBatch([{ timestamp: 1, key: Buffer.from(key), value: Buffer.from(value) }], options)]),
+    );
+  await send('state', 'k', 'old');
+  for (const { name } of topics)
+    await send(name, 'k', 'new', { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true });
+  await commit({ clock, storage, shard }, topics);
+  await clock.run(shard('state').log.rollNow());
+  await send('state', 'other', 'value');
+  await pass(4 * MINUTE);
+  const restored = await restore();
+  expect((await restored.clock.run(consume(restored.shard('state')))).newest.get('k')).toBe('old');
 });
 
 const SEEDS = Array.from({ length: cases(24) }, (_, at) => seed + at);
