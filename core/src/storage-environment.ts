@@ -14,7 +14,10 @@ import { Deadlines } from './wait/deadlines.ts';
 /** Creates what all shards of a node share. `own.clock` is the cluster's clock, and `options.clock` the machine's. */
 export function shardEnvironment(
   options: StorageOptions,
-  own: Pick<ShardEnvironment, 'clock' | 'cluster' | 'signal' | 'lost' | 'needsRound' | 'mayDelete'>,
+  own: Pick<
+    ShardEnvironment,
+    'clock' | 'cluster' | 'signal' | 'lost' | 'needsRound' | 'mayDelete' | 'hiddenAgeMs' | 'waitUntilListed'
+  >,
 ): ShardEnvironment {
   const { policy: _, tuning, busy = loopUtilization(), ...rest } = options;
   const counters = storageCounters(options.metrics);

@@ -137,6 +137,8 @@ class NodeStorage implements InternalStorage {
         if (log !== undefined) this.#background.rounds.add(log);
       },
       mayDelete: (row) => this.#manifests.mayDelete(row),
+      hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
+      waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
     });
     this.holds = this.services.set(Holds, this.#environment.holds);
     this.services.set(AppendFences, this.#environment.fences);
@@ -152,6 +154,7 @@ class NodeStorage implements InternalStorage {
       table: this.#table,
       intervalMs: manifestIntervalMs,
       wake: (instance) => this.#background.runManifests(instance),
+      released: () => this.#background.run('engines'),
       pause: () => sleep(this.#environment, 1000),
     });
     this.#changes = new TopicChanges(this.#environment, this.#table);
@@ -278,6 +281,7 @@ class NodeStorage implements InternalStorage {
       // during the wait, another request may have deleted the topic and a new one may have taken its name
       if (this.topic(name)?.id !== topic.id) throw unknownTopic(name);
       await this.#changes.delete(name);
+      await this.#manifests.waitUntilListed(topic);
       this.#background.runFor('upkeep', topic.id);
     };
     await this.holds.deleteWhenRead(topic, remove, options);

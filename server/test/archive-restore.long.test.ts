@@ -194,6 +194,12 @@ test.each(['hot', 'late'])('a restore from %s includes a store that no manifest 
     await node.storage.createTopic('young', { overrides: { engine: 'late' } });
     await append(node, 'young', ['open']);
     await loseNode(store, node);
+    if (named === 'hot') {
+      const unreadable = await archive(`${RESTORE} --engine hot --set ${late} --set engines.late.bucket=absent`);
+      expect(unreadable).toMatchObject({ code: 1, error: expect.stringContaining('--skip-tier late') });
+      const { objects } = store.bucket;
+      objects.set(`late/${crypto.randomUUID()}/medium`, [...objects.values()][0]);
+    }
     expect(await archive(`${RESTORE} --engine ${named} --set ${late}`)).toMatchObject({ code: 0 });
     const restored = await start('new', late);
     expect(await recordsOf(restored, 'orders')).toEqual(['0 sealed', '1 open']);
@@ -201,15 +207,35 @@ test.each(['hot', 'late'])('a restore from %s includes a store that no manifest 
   }),
 );
 
-test('a dry run fails if it cannot read a segment', () =>
+test('a damaged segment that a restore reads stops it until the loss is accepted', () =>
   withStore(async (store) => {
     const { archive, node } = await openBucketSite(store, []);
     await node.stop();
     for (const [key, { bytes }] of store.bucket.objects) if (key.includes('/seg/')) bytes.fill(0);
-    expect(await archive('restore --dry-run')).toMatchObject({
-      code: 1,
-      out: expect.stringContaining('archive verify'),
-    });
+    for (const line of ['restore --dry-run', RESTORE])
+      expect(await archive(line)).toMatchObject({ code: 1, out: expect.stringMatching(/^orders +0 +0 +1 .*seg/m) });
+    expect(await archive(`${RESTORE} --accept-loss`)).toMatchObject({ code: 0 });
+  }));
+
+test('a dry run repeats itself if the cluster changes the store meanwhile', () =>
+  withStore(async (store) => {
+    const { archive, node } = await openBucketSite(store, []);
+    await append(node, 'orders', ['open']);
+    await expect.poll(async () => (await archive('ls --json')).out, POLL_OPTIONS).toContain('unsealedFrom');
+    const { objects } = store.bucket;
+    const before = new Map(objects);
+    await node.stop();
+    const after = [...objects].filter(([key]) => !key.includes('/log/'));
+    const show = (entries) => {
+      objects.clear();
+      for (const [key, object] of entries) objects.set(key, object);
+    };
+    show(before);
+    objects.get = (key) => {
+      if (key.includes('/log/')) show(after);
+      return Map.prototype.get.call(objects, key);
+    };
+    expect(await archive('restore --dry-run')).toMatchObject({ code: 0, out: expect.not.stringContaining('missing') });
   }));
 
 test('clusters that share a bucket are named with their last manifest and their topics', () =>

@@ -234,6 +234,6 @@ export class AdditionsWriter {
   }
 }
 
-function isCopy({ archived, appendMinTs }: SegmentRow): boolean {
+export function isCopy({ archived, appendMinTs }: SegmentRow): boolean {
   return archived === true || appendMinTs !== undefined;
 }

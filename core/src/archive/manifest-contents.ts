@@ -7,6 +7,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { retentionAnnotations } from '../mirror/settings.ts';
 import { type HeadRow, NEW_HEAD } from '../shard/chain.ts';
 import { getTopicHold } from '../topics/hold.ts';
+import { topicKey } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
 import { headsOf, type OpenRow } from './chains.ts';
@@ -68,6 +69,13 @@ export class ManifestContents {
         gathered.push(await this.#describe(topic, shards));
     }
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** Read from Meta, so it may be ahead of the watch. */
+  async newestTopicRevision(): Promise<number> {
+    let newest = 0;
+    for await (const { revision } of rowsOf(this.#source.meta, topicKey(''))) newest = Math.max(newest, revision);
+    return newest;
   }
 
   /** For additions: only these shards, and their topics. */
@@ -146,7 +154,7 @@ export function digestOf(topics: readonly ArchivedTopic[], otherArchives: readon
   return hash.digest('hex');
 }
 
-function shardNamesOf({ id, shards }: Topic): string[] {
+export function shardNamesOf({ id, shards }: Topic): string[] {
   return Array.from({ length: shards }, (_, shard) => `${id}/${shard}`);
 }
 

@@ -12,6 +12,8 @@ export interface ManifestRow {
   readonly added?: DurableAdditions;
   /** The documents in the store reflect all moves from other instances that were committed up to this Meta revision. */
   readonly movesUpTo?: number;
+  /** The newest manifest has the urgent changes up to this Meta revision. */
+  readonly urgentUpTo?: number;
   /** The value of `next` at the last restore or takeover. */
   readonly era?: number;
 }
@@ -33,11 +35,12 @@ export interface DurableAdditions {
 export const NEW_MANIFESTS: ManifestRow = { next: 1, durable: [], cleared: 1 };
 
 export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, (json) => {
-  const { next, durable, cleared, added, movesUpTo, era } = json;
+  const { next, durable, cleared, added, movesUpTo, urgentUpTo, era } = json;
   if (!Number.isSafeInteger(next) || !Number.isSafeInteger(cleared) || !Array.isArray(durable))
     throw new Error('a field is missing');
-  const optional = { ...(typeof added === 'object' && { added }), ...(typeof movesUpTo === 'number' && { movesUpTo }) };
-  return { next, durable, cleared, ...optional, ...(typeof era === 'number' && { era }) } as ManifestRow; // every field was checked above
+  const numbers = Object.entries({ movesUpTo, urgentUpTo, era }).filter(([, value]) => typeof value === 'number');
+  const optional = { ...(typeof added === 'object' && { added }), ...Object.fromEntries(numbers) };
+  return { next, durable, cleared, ...optional } as ManifestRow; // every field was checked above
 });
 
 export const MANIFEST_ROWS = 'manifests/';

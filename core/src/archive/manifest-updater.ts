@@ -5,7 +5,7 @@
 
 import type { Topic } from '../adapter.ts';
 import type { ArchivePlace } from '../engine.ts';
-import { type ErrorJson, errorToJson, type StorageError } from '../errors.ts';
+import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import { asStorageError } from '../shard/failure.ts';
 import type { Timer } from '../world.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
@@ -15,12 +15,15 @@ import { type ArchivedSegment, type ArchivedTopic, encodeDocument, type MetaPosi
 import { digestOf, idsOf, ManifestContents, type ManifestSource } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import type { DurableManifest, ManifestRow } from './manifest-row.ts';
+import { UrgentChanges } from './urgent-changes.ts';
 
 export interface ManifestUpdaterOptions extends ManifestSource {
   /** At most one document of a full manifest is written per interval. */
   readonly intervalMs: number;
   /** Requests a round, because moves of a topic with `archive.within` must be listed now. */
   wake?(): void;
+  /** Requests the engine's maintenance, because it may now delete write-ahead objects. */
+  released?(): void;
 }
 
 /** Shown to operators. */
@@ -45,6 +48,7 @@ interface Draft extends Pick<DurableManifest, 'writtenAt' | 'digest'> {
   readonly topics: readonly ArchivedTopic[];
   readonly otherArchives: readonly string[];
   readonly movesUpTo: number;
+  readonly urgentUpTo: number;
   readonly asOf: MetaPosition;
 }
 
@@ -58,6 +62,7 @@ const MAX_DELETES_WITH_ADDITIONS = 2000;
 const EARLY_FRACTION = 1 / 10;
 
 export class ManifestUpdater {
+  readonly urgent: UrgentChanges;
   readonly #options: ManifestUpdaterOptions;
   readonly #contents: ManifestContents;
   readonly #additions: AdditionsWriter;
@@ -71,9 +76,11 @@ export class ManifestUpdater {
   #topicsChanged = false;
   /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
   #listed: Set<string> | undefined;
-  /** Deleted topics that a restore would still find, in the newest manifest or in write-ahead objects. */
-  #deletions = 0;
-  #deletionTimer: Timer | undefined;
+  /** As this node left it. */
+  #ledger: ManifestLedger | undefined;
+  #timer: Timer | undefined;
+  /** Whether write-ahead objects wait for the next manifest. */
+  #hasAppended = false;
   #writing = false;
   /** The shard whose chain is being read. */
   #reading: string | undefined;
@@ -84,6 +91,7 @@ export class ManifestUpdater {
 
   constructor(options: ManifestUpdaterOptions) {
     this.#options = options;
+    this.urgent = new UrgentChanges(options.clock, options.intervalMs);
     this.#contents = new ManifestContents(options);
     this.#additions = new AdditionsWriter(options, this.#contents, () => options.wake?.());
   }
@@ -133,7 +141,7 @@ export class ManifestUpdater {
 
   /** Cancels the timers. Rounds can still be requested. */
   stop(): void {
-    this.#deletionTimer?.cancel();
+    this.#timer?.cancel();
     this.#additions.stop();
   }
 
@@ -141,10 +149,21 @@ export class ManifestUpdater {
     this.#topicsChanged = true;
   }
 
+  /** Call with the Meta revision of an urgent change. */
+  hurry(revision: number): void {
+    this.urgent.revision = Math.max(this.urgent.revision, revision);
+    this.#wakeWhenDue();
+  }
+
+  /** Call when a segment that was appended to the instance has been sealed. */
+  appended(): void {
+    if (this.#hasAppended || this.#options.shelf.listed === undefined) return;
+    this.#hasAppended = true;
+    if (this.#dueAt > this.#options.clock.monotonic()) this.#wakeWhenDue();
+  }
+
   /** Call when a topic has been deleted. */
-  forget(topicId: string, hasUsedInstance = false): void {
-    if (hasUsedInstance) this.#deletions++;
-    this.#wakeForDeletions();
+  forget(topicId: string): void {
     this.#contents.others.forget(topicId);
     this.#drop((name) => name.startsWith(`${topicId}/`));
     this.#topicsChanged = true;
@@ -188,7 +207,7 @@ export class ManifestUpdater {
     try {
       await (isFull ? this.#writeFull() : this.#writeAdditions());
       this.#error = undefined;
-      this.#wakeForDeletions();
+      this.#wakeWhenDue();
     } catch (error) {
       this.#additions.retryLater();
       this.#error = asStorageError(error, `manifest of ${this.#options.instance}`);
@@ -205,21 +224,28 @@ export class ManifestUpdater {
   #isFullDue(): boolean {
     const { clock, intervalMs } = this.#options;
     const lateMs = clock.monotonic() - this.#dueAt;
-    if (this.#deletions > 0) return this.#deletionsDueInMs === 0;
+    if (clock.monotonic() >= this.urgent.dueAt) return true;
     if (this.#additions.isDue) return lateMs >= -EARLY_FRACTION * intervalMs;
     return lateMs >= Math.min(intervalMs, (this.#additions.shortestWithinMs() ?? 0) / 2);
   }
 
-  /** A deletion waits for only a fraction of the interval. */
-  get #deletionsDueInMs(): number {
-    const { clock, intervalMs } = this.#options;
-    return Math.max(0, Math.floor(this.#dueAt - (1 - EARLY_FRACTION) * intervalMs - clock.monotonic()));
+  #wakeWhenDue(): void {
+    const { clock, wake } = this.#options;
+    const ms = Math.min(this.urgent.dueAt, this.#hasAppended ? this.#dueAt : Infinity) - clock.monotonic();
+    this.#timer?.cancel();
+    if (ms <= 0) wake?.();
+    else if (wake && Number.isFinite(ms)) this.#timer = clock.timer(ms + 1, wake);
   }
 
-  #wakeForDeletions(): void {
-    const { clock, wake } = this.#options;
-    this.#deletionTimer?.cancel();
-    if (this.#deletions > 0 && wake) this.#deletionTimer = clock.timer(this.#deletionsDueInMs + 1, wake);
+  /** A node that was frozen may not have noticed yet that another one took over, nor what that one has listed. */
+  async #readLedger(): Promise<ManifestLedger> {
+    const ledger = await ManifestLedger.read(this.#options);
+    if (ledger.row.next !== (this.#ledger ?? ledger).row.next) {
+      this.#forgetChanges();
+      this.#listed = undefined;
+    }
+    this.#ledger = ledger;
+    return ledger;
   }
 
   #forgetChanges(): void {
@@ -244,7 +270,7 @@ export class ManifestUpdater {
   }
 
   async #writeAdditions(): Promise<void> {
-    await this.#additions.write(await ManifestLedger.read(this.#options));
+    await this.#additions.write(await this.#readLedger());
   }
 
   #includeAdditions(): void {
@@ -255,13 +281,21 @@ export class ManifestUpdater {
   }
 
   async #writeFull(): Promise<void> {
-    const ledger = await ManifestLedger.read(this.#options);
+    const ledger = await this.#readLedger();
+    const { clock, intervalMs, released } = this.#options;
+    const startedAt = clock.monotonic();
+    const hadAppended = this.#hasAppended;
     const touched = this.#touched;
     const topicsChanged = this.#topicsChanged;
     this.#touched = new Set();
     this.#topicsChanged = false;
+    this.#hasAppended = false;
     try {
       await this.#additions.supersede(() => this.#write(ledger, touched));
+      if (!hadAppended) return;
+      // the wait for the engine's rewrites counts towards the interval
+      this.#dueAt -= Math.min(clock.monotonic() - startedAt, intervalMs / 2);
+      released?.();
     } catch (error) {
       this.#restorePending(touched, topicsChanged);
       // the cause may be a segment of another topic, or the manifest's size
@@ -272,11 +306,15 @@ export class ManifestUpdater {
 
   async #write(ledger: ManifestLedger, touched: ReadonlySet<string> | 'all'): Promise<FullListing> {
     const writtenAt = Math.floor(this.#options.clock.wall());
+    const urgentUpTo = Math.max(this.urgent.revision, ledger.row.urgentUpTo ?? 0);
+    const isUrgent = urgentUpTo > (ledger.row.urgentUpTo ?? 0);
+    const topicsUpTo = touched === 'all' ? await this.#contents.newestTopicRevision() : 0;
     const movesUpTo = await this.#additions.during(ledger, this.#readChains(touched));
     // readers ignore the additions with lower numbers than this manifest
     this.#includeAdditions();
-    const deletions = this.#deletions;
     const asOf = { era: ledger.row.era ?? 0, revision: this.#options.topicsRevision?.() ?? 0 };
+    if (asOf.revision < topicsUpTo)
+      throw new StorageError('META_GUARD_FAILED', 'this node does not know all topics yet', { retryable: true });
     const topics = await this.#contents.allTopics((name) => ({
       segments: this.#shards.get(name) ?? [],
       open: this.#open.get(name),
@@ -288,11 +326,12 @@ export class ManifestUpdater {
     // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && next === newest.number + 1 && newest.digest === digest;
     const isUnused = newest === undefined && next === 1 && topics.length === 0;
-    if (deletions > 0 || (!isKnown && !isUnused))
-      await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, asOf });
+    if (isUrgent || (!isKnown && !isUnused))
+      await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
     this.#newest = ledger.row.durable.at(-1);
-    this.#deletions -= deletions;
+    if (isUrgent) this.urgent.wrote(1 + (this.#newest?.pages ?? 0));
+    this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
     this.#listed = ids;
     await this.#options.shelf.listed?.(ids);
@@ -301,7 +340,7 @@ export class ManifestUpdater {
 
   async #put(
     ledger: ManifestLedger,
-    { topics, otherArchives, writtenAt, digest, movesUpTo, asOf }: Draft,
+    { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf }: Draft,
   ): Promise<void> {
     const { clock, instance, cluster, shelf, written, pageBytes, intervalMs } = this.#options;
     const parts = paginate(topics, pageBytes);
@@ -317,7 +356,12 @@ export class ManifestUpdater {
     }
     const durable = [...ledger.row.durable, { number: first + pages, pages, writtenAt, digest }].slice(-MANIFESTS_KEPT);
     const cleared = await this.#additions.during(ledger, this.#deleteOldManifests(ledger.row, durable));
-    await ledger.change({ durable, cleared, ...(movesUpTo > (ledger.row.movesUpTo ?? 0) && { movesUpTo }) });
+    await ledger.change({
+      durable,
+      cleared,
+      urgentUpTo,
+      ...(movesUpTo > (ledger.row.movesUpTo ?? 0) && { movesUpTo }),
+    });
     this.#dueAt = clock.monotonic() + parts.length * intervalMs;
     written.value++;
   }

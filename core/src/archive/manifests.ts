@@ -10,9 +10,11 @@ import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
+import { isCopy } from './additions-writer.ts';
 import { SCHEMA_HEAD } from './archived-schemas.ts';
 import { shardNameOf } from './chains.ts';
 import { LinkedTopics } from './linked-topics.ts';
+import { shardNamesOf } from './manifest-contents.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 import { SchemaCopies } from './schema-copies.ts';
@@ -33,6 +35,8 @@ export interface ManifestsOptions {
   readonly pageBytes?: number;
   /** Requests a round for the instance now. */
   wake(instance: string): void;
+  /** Requests the maintenance of the engines. */
+  released?(): void;
   /** Waits between attempts to reach Meta. */
   pause(): Promise<void>;
 }
@@ -90,6 +94,7 @@ export class Manifests {
       topics: () => table.all(),
       topicsRevision: () => table.revision,
       wake: () => this.#options.wake(name),
+      released: () => this.#options.released?.(),
       archives: () => this.instances,
       written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
       failures: metrics.counter(
@@ -160,6 +165,17 @@ export class Manifests {
   /** False while a manifest lists the segment. It must then be kept until a newer manifest is in the store. */
   mayDelete({ instance, id }: { readonly instance: string; readonly id: string }): boolean {
     return this.#updaters.get(instance)?.mayDelete(id) ?? true;
+  }
+
+  /** Waits briefly until a restore would know that the topic has been deleted or promoted. */
+  async waitUntilListed({ settings }: Topic): Promise<void> {
+    await Promise.all(instancesOf(settings).map((instance) => this.#updaters.get(instance)?.urgent.wait()));
+  }
+
+  /** The age of the oldest transaction in the topic that a restore may hide. */
+  hiddenAgeMs(topicId: string): number {
+    const group = this.linked.groups().find((topics) => topics.some(({ id }) => id === topicId));
+    return this.#unlisted.ageMs(group ?? [{ id: topicId }]);
   }
 
   /** The instances that have manifests. */
@@ -238,8 +254,10 @@ export class Manifests {
 
   #manifestsChanged(event: MetaEvent): void {
     if (event.type !== 'put') return;
-    const { movesUpTo } = manifestRowCodec.decode(event.value, event.key);
-    this.#unlisted.listed(event.key.slice(MANIFEST_ROWS.length), movesUpTo);
+    const { movesUpTo, urgentUpTo } = manifestRowCodec.decode(event.value, event.key);
+    const instance = event.key.slice(MANIFEST_ROWS.length);
+    this.#unlisted.listed(instance, movesUpTo);
+    this.#updaters.get(instance)?.urgent.listed(urgentUpTo);
   }
 
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {
@@ -248,8 +266,13 @@ export class Manifests {
     if (type === 'altered') this.#trackLinked(signal);
     this.#schemas.wakeSoon();
     for (const [name, updater] of this.#updaters) {
-      if (type === 'deleted') updater.forget(topic.id, instancesOf(topic.settings).includes(name));
+      if (type === 'deleted') updater.forget(topic.id);
       else updater.markTopicsChanged();
+      // a mirror stores some records as sealed segments, which a restore finds only through a manifest
+      const isPromoted = type === 'altered' && topic.promoted !== undefined && topic.settings.engine === name;
+      if (isPromoted) for (const shard of shardNamesOf(topic)) updater.touch(shard);
+      if (isPromoted || (type === 'deleted' && instancesOf(topic.settings).includes(name)))
+        updater.hurry(this.#options.table.byId(topic.id)?.revision ?? this.#options.table.revision);
     }
   }
 
@@ -301,6 +324,7 @@ export class Manifests {
     if (movedTo !== undefined)
       this.#updaters.get(movedTo)?.movedIn(shardNameOf(key), revision, topic, firstAppendAt(row));
     if (state === 'OPEN') this.#updaters.get(instance)?.touch(shardNameOf(key));
+    if (state === 'SEALED' && !isCopy(row)) this.#updaters.get(instance)?.appended();
     if (state !== 'SEALED' && state !== 'DELETING' && state !== 'LOST') return;
     for (const [name, updater] of this.#updaters) {
       // a gap is recorded with the next segment, which may be on any instance

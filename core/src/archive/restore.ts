@@ -70,7 +70,7 @@ export interface RestoreOptions {
   readonly erasesUnlisted?: boolean;
   /**
    * Called with the records that cannot be restored, and may throw to stop the restore. It is called before anything is
-   * changed, and again before any topic is created, when lost objects are known too.
+   * changed, and again before any topic is created, when lost or damaged objects are found.
    */
   readonly missing?: (ranges: readonly MissingRange[]) => void;
   /** Leaves out the records that were appended to a store after its manifest. */
@@ -165,6 +165,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   const scanner = new SegmentScanner((segment) => tierOf(segment).reader);
   const archived = joined.map(({ topic }) => topic);
   const hidden = await hidePartialTransactions(archived, scanner, options.clock);
+  if (scanner.damaged.size > 0) options.missing?.(missingRanges(tiers, new Set([...lost, ...scanner.damaged])));
   // a later restore must not take the transactions of a new producer for those of an old one
   if (hidden.maxProducerId >= 0) await skipProducerIds(meta, random, hidden.maxProducerId + 1);
   const schemas = await resumeSchemas(meta, random, schemaRows);

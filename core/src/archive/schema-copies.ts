@@ -3,7 +3,7 @@ import type { Meta } from '../meta/port.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Timer } from '../world.ts';
-import { encodeSchemas } from './archived-schemas.ts';
+import { encodeSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
 
 interface SchemaCopiesOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
@@ -55,9 +55,15 @@ export class SchemaCopies {
   async write(instance: string): Promise<void> {
     const { engines, meta, clock } = this.#options;
     const version = this.#version;
-    const bytes = await encodeSchemas(meta, clock.wall());
-    this.#bytes = bytes.length;
-    await engines.get(instance)?.engine.shelf?.putSchemas?.(bytes);
+    const put = async (): Promise<void> => {
+      const bytes = await encodeSchemas(meta, clock.wall());
+      this.#bytes = bytes.length;
+      await engines.get(instance)?.engine.shelf?.putSchemas?.(bytes);
+    };
+    const before = await meta.get(SCHEMA_HEAD);
+    await put();
+    // a node that was frozen may have overwritten a newer copy, and writes no later one
+    if ((await meta.get(SCHEMA_HEAD))?.revision !== before?.revision) await put();
     this.#stored.set(instance, version);
   }
 

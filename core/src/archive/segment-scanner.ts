@@ -10,6 +10,8 @@ import { archivedBatches } from './read-segments.ts';
 export class SegmentScanner {
   /** The ids of the segments that could not be read. */
   readonly unchecked: Set<string> = new Set();
+  /** Those of them that are corrupt. */
+  readonly damaged: Set<string> = new Set();
   readonly #readerOf: (segment: ArchivedSegment) => ArchiveReader;
 
   constructor(readerOf: (segment: ArchivedSegment) => ArchiveReader) {
@@ -51,6 +53,7 @@ export class SegmentScanner {
       // a restore can do without a segment that has no links, such as one in an offline storage class
       if (error.code !== 'CORRUPT' && (segment.linked || error.retryable)) throw error;
       this.unchecked.add(segment.id);
+      if (error.code === 'CORRUPT') this.damaged.add(segment.id);
       return false;
     }
   }

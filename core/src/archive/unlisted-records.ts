@@ -88,17 +88,23 @@ export class UnlistedRecords {
 
   /** @param groups topics whose transactions a restore shows only as far as all of them have them */
   status(groups: readonly (readonly Topic[])[] = []): UnlistedStatus[] {
-    const wall = Math.floor(this.#clock.wall());
     const ages = new Map<string, number>();
-    for (const [id, { segments }] of this.#topics)
-      for (const { since } of segments.values()) ages.set(id, Math.max(ages.get(id) ?? 0, wall - since));
     for (const group of groups) {
-      const oldest = group.reduce((most, { id }) => Math.max(most, ages.get(id) ?? 0), 0);
+      const oldest = this.ageMs(group);
       for (const { id } of group) ages.set(id, oldest);
     }
     return [...this.#topics].flatMap(([id, { name, to, withinMs }]) =>
-      withinMs === undefined ? [] : { topic: name, to, withinMs, ageMs: ages.get(id) ?? 0 },
+      withinMs === undefined ? [] : { topic: name, to, withinMs, ageMs: ages.get(id) ?? this.ageMs([{ id }]) },
     );
+  }
+
+  /** The age of the oldest record of these topics that no manifest lists, or 0. */
+  ageMs(topics: readonly Pick<Topic, 'id'>[]): number {
+    const wall = Math.floor(this.#clock.wall());
+    let oldest = wall;
+    for (const { id } of topics)
+      for (const { since } of this.#topics.get(id)?.segments.values() ?? []) oldest = Math.min(oldest, since);
+    return wall - oldest;
   }
 
   #update({ to, segments }: TrackedTopic, key: string, row: SegmentRow, revision: number): void {

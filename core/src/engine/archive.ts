@@ -47,17 +47,17 @@ export interface AppendedSegment {
   readonly id: SegmentId;
   /** Its offsets below this are known to have been acknowledged. */
   readonly committed: number;
-  /** Its appends up to the first one that is missing. Absent without the first append, or without a label. */
-  readonly stored?: {
-    readonly label: string;
-    readonly epoch: number;
-    readonly base: number;
-    readonly end: number;
-    /** The wall time of the last one, in ms. */
-    readonly appendedAt: number;
-    /** A location for `openReader` and `adopt`. `end` is one at which the segment could have been sealed. */
-    placeUpTo(end: number): ArchivePlace;
-  };
+  /** Absent without the first append. */
+  readonly label?: string;
+  /** The offsets that the store has, in order. There are several ranges if acknowledged appends are missing. */
+  readonly ranges: readonly { readonly base: number; readonly end: number }[];
+  /** The wall time of the last append, in ms. */
+  readonly appendedAt: number;
+  /**
+   * A location for `openReader` and `adopt`, with whole appends from one of the ranges. Its state is empty unless it
+   * begins with the first append.
+   */
+  placeOf(range: { readonly base: number; readonly end: number }): ArchivePlace;
 }
 
 /** A segment as listed in a manifest. */

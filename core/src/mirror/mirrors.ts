@@ -211,6 +211,7 @@ export class Mirrors {
       const promoted = { source, clusterId, topicId, at, ends, hadOwnRetention: resolved.hasOwnRetention };
       return { ...row, overrides: mergeOverrides(resolved.taken, row.overrides), mirror: undefined, promoted };
     });
+    await this.#environment.waitUntilListed(changed);
     return changed.mirror === undefined;
   }
 

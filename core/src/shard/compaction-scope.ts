@@ -22,7 +22,7 @@ export interface CompactionScope {
 
 /** A source does not tell how far it has compacted, and a mirror that never compacted would grow without limit. */
 const MIRROR_LAG_MS = 3_600_000;
-/** Enough for a topic with the default `archive.after` to archive its part of a transaction. */
+/** Longer than a transaction may stay open. */
 const SETTLE_MS = 1_800_000;
 /** Rounds add a segment every few seconds, and each pass in the archive costs requests. */
 const ARCHIVE_PASS_INTERVAL_MS = 3_600_000;
@@ -101,7 +101,9 @@ function restorable(log: ShardLog, archived: readonly SegmentRow[]): readonly Se
 function settleMs(log: ShardLog): number {
   const { settings } = log.topic;
   const { after, within = after } = settings.archive;
-  return hasLinksFrom(log, 0) ? Math.min(2 * within + SETTLE_MS, maxCompactionStepMs(settings)) : 0;
+  if (!hasLinksFrom(log, 0)) return 0;
+  const behindMs = Math.max(2 * within, log.environment.hiddenAgeMs(log.topic.id));
+  return Math.min(behindMs + SETTLE_MS, maxCompactionStepMs(settings));
 }
 
 function hasLinksFrom({ open, rows }: ShardLog, offset: number): boolean {

@@ -1,3 +1,4 @@
+import type { Topic } from '../adapter.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { lostWithNodeError, nodeDown } from '../cluster/errors.ts';
 import { disposableDiskError } from '../cluster/local-topics.ts';
@@ -37,6 +38,10 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   needsRound(topicId: string, shard: number): void;
   /** False for a segment that its archive's newest manifest still references. */
   mayDelete(row: { readonly instance: string; readonly id: string }): boolean;
+  /** The age of the oldest transaction in the topic that a restore may hide. */
+  hiddenAgeMs(topicId: string): number;
+  /** Waits briefly until a restore would know that the topic has been promoted. */
+  waitUntilListed(topic: Topic): Promise<void>;
   /** Called when another node has taken over a shard. */
   lost(topicId: string, shard: number): void;
   /** Aborted when the node closes. */

@@ -21,6 +21,16 @@ const SHRINK_FACTOR = 1 / 32;
 const STEP_OF_DISTANCE = 1 / 4;
 const STEP_OF_SEGMENT = 1 / 256;
 
+export async function readableRanges(sources: readonly Source[], range: Range): Promise<Range[]> {
+  const ranges: { base: number; end: number }[] = [];
+  for await (const { base, end } of readableChunks(sources, range)) {
+    const last = ranges.at(-1);
+    if (last?.end === base) last.end = end;
+    else ranges.push({ base, end });
+  }
+  return ranges;
+}
+
 /** The batches that any source can supply, in order. The offsets between two chunks cannot be read. */
 export async function* readableChunks(sources: readonly Source[], range: Range): AsyncGenerator<ReadableChunk> {
   for (let at = range.base; at < range.end; ) {

@@ -9,7 +9,7 @@ import { epochStarts, type SegmentRow } from './chain.ts';
 import { instanceOf, isUnconfigured, ownDisk } from './environment.ts';
 import type { LogView } from './log-view.ts';
 import { isSpareCopy } from './moved-segments.ts';
-import { type Range, readableChunks, type Source, unlessDamaged } from './readable.ts';
+import { type Range, readableChunks, readableRanges, type Source, unlessDamaged } from './readable.ts';
 import { useSegment } from './reading.ts';
 import { gapAfter } from './recovery.ts';
 import { storeCopy } from './rewrite.ts';
@@ -51,12 +51,7 @@ export async function findRemains(log: LogView, row: SegmentRow): Promise<Remain
     const source = await unlessDamaged(useSegment(log, one, async () => sourceOf(log, one)));
     if (source !== undefined) sources.push(source);
   }
-  const ranges: { base: number; end: number }[] = [];
-  for await (const { base, end } of readableChunks(sources, row)) {
-    const last = ranges.at(-1);
-    if (last?.end === base) last.end = end;
-    else ranges.push({ base, end });
-  }
+  const ranges = await readableRanges(sources, row);
   return { sources, ranges, isWhole: ranges[0]?.base === row.base && ranges[0].end === row.end };
 }
 

@@ -3,6 +3,7 @@ import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { ManifestUpdater } from '../../src/archive/manifest-updater.ts';
 import { headCodec, headKey, segmentCodec, segmentId, segmentKey } from '../../src/shard/chain.ts';
+import { topicKey } from '../../src/topics/table.ts';
 import { DEFAULTS } from '../storage/harness.ts';
 
 const random = new SeededRandom(1);
@@ -108,6 +109,25 @@ describe('ManifestUpdater', () => {
     await former.round();
     expect(former.mayDelete(added)).toBe(true);
     expect(former.status()).toMatchObject({ number: 3, segments: 1 });
+  });
+
+  it('keeps what another node has listed while it was frozen', async () => {
+    const meta = await metaWith([1]);
+    const store = new Store();
+    const frozen = createUpdater(meta, store);
+    await frozen.round();
+    const { entries } = await (await metaWith([2])).list({ prefix: 'chain/', limit: 2 });
+    await meta.commit({ id: random.uuid(), puts: entries });
+    await createUpdater(meta, store).round();
+    frozen.markTopicsChanged();
+    await frozen.round();
+    expect((await readManifest(store.reader)).topics[0].shards[0].segments).toHaveLength(2);
+  });
+
+  it('writes nothing until its watch has delivered all topics', async () => {
+    const meta = await metaWith([1]);
+    await meta.commit({ id: random.uuid(), puts: [{ key: topicKey('new'), value: new Uint8Array(0) }] });
+    await expect(createUpdater(meta, new Store()).round()).rejects.toThrow('does not know all topics');
   });
 
   it('splits a large manifest into pages, reads them as one, and deletes them with the manifest', async () => {

@@ -93,7 +93,9 @@ export class Compaction {
           if (!this.#candidates.has(id)) this.compacted++;
         } catch (error) {
           if (isStorageError(error, 'CLOSED')) return;
-          logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
+          // the status reports a full store
+          if (!isStorageError(error, 'DISK_FULL'))
+            logger.warn({ segment: id, err: error }, 'a segment could not be compacted yet');
           // move it to the end, so that segments which always fail do not starve the others
           if (this.#candidates.delete(id)) this.#candidates.set(id, candidate);
         }
@@ -138,6 +140,7 @@ export class Compaction {
     // the row was changed concurrently; the next round sees its new state
     if (pointers === undefined) return;
     const log = this.#segments.log(id, row.base, pointers);
+    if (log.bytes >= SMALL_IMAGE_BYTES) log.readAheadRuns = READ_AHEAD_RUNS;
     const content = this.#segments.content(row, log);
     const { uid, base, end, epoch, ingest, life } = row;
     if (row.hasLabel) {
@@ -150,7 +153,7 @@ export class Compaction {
       range: { base, end, epoch },
       uid,
       state: await content.state(),
-      batches: log.batches(log.bytes < SMALL_IMAGE_BYTES ? 0 : READ_AHEAD_RUNS),
+      batches: log.batches(),
       bytes: log.bytes,
       priority: 'upkeep',
       revision,

@@ -115,7 +115,7 @@ export class ObjectEngine implements StorageEngine {
       uid,
       base,
       revision,
-      ...(label !== undefined && { start: { uid, epoch, label, state: Buffer.from(state).toString('base64') } }),
+      ...(label !== undefined && { start: { label, state: Buffer.from(state).toString('base64') } }),
       window: this.#parts.window,
       log,
       view: this.#segments.view(id, this.#segments.content(row, log)),

@@ -2,7 +2,8 @@
  * A write-ahead object: runs of many segments, as they were appended. Rows in Meta locate each run, so only a restore
  * reads the index. An appended file holds several of these in a row, and positions are relative to the start of each.
  *
- *     0    magic 'RWAL' (4), version u16, zero u16, bytes of the index u32, CRC32C of the index u32
+ *     0    magic 'RWAL' (4), version u16, low half of the next field's CRC32C u16
+ *     8    bytes of the index u32, CRC32C of the index u32
  *    16    index: one line of JSON for each run
  *     r    runs, in the same order
  *
@@ -16,8 +17,6 @@ export const LOG_HEADER_BYTES = 16;
 
 /** What a restore needs to know of a segment. */
 export interface SegmentStart {
-  readonly uid: string;
-  readonly epoch: number;
   /** Core's label, and its state in base64. */
   readonly label: string;
   readonly state: string;
@@ -62,6 +61,7 @@ export function encodeLogObject(runs: readonly Run[]): {
   body.fill(0, 0, LOG_HEADER_BYTES).write(MAGIC, 0, 'latin1');
   body.writeUInt16BE(VERSION, 4);
   body.writeUInt32BE(index.length, 8);
+  body.writeUInt16BE(lengthCheck(body), 6);
   body.writeUInt32BE(crc32c(index) >>> 0, 12);
   body.set(index, LOG_HEADER_BYTES);
   const placed = entries.map(({ batches, crc, line }) => {
@@ -86,6 +86,7 @@ export function decodeLogIndex(head: Uint8Array): DecodedLog {
   if (view.length < LOG_HEADER_BYTES) return { kind: 'short', needed: LOG_HEADER_BYTES };
   const version = view.toString('latin1', 0, 4) === MAGIC && view.readUInt16BE(4);
   if (version !== VERSION) return { kind: version === 1 ? 'old' : 'damaged' };
+  if (view.readUInt16BE(6) !== lengthCheck(view)) return { kind: 'damaged' };
   let end = LOG_HEADER_BYTES + view.readUInt32BE(8);
   if (view.length < end) return { kind: 'short', needed: end };
   const index = view.subarray(LOG_HEADER_BYTES, end);
@@ -100,4 +101,9 @@ export function decodeLogIndex(head: Uint8Array): DecodedLog {
       return { id, bytes, base, next, maxTs, committed, crc, start, at: end - bytes, indexBytes: line.length + 1 };
     });
   return { kind: 'runs', runs, bytes: end };
+}
+
+/** Tells a damaged length from an append that was cut off. */
+function lengthCheck(header: Buffer): number {
+  return crc32c(header.subarray(8, 12)) & 0xffff;
 }

@@ -1,4 +1,5 @@
 /** Finds the segments in write-ahead objects without Meta. */
+import { createHash } from 'node:crypto';
 import { type AppendedSegment, isStorageError } from '@robustmq/core';
 import type { PointerRow } from '../meta/rows.ts';
 import { type DecodedLog, decodeLogIndex, type RunFacts, type SegmentStart } from './log-object.ts';
@@ -16,7 +17,7 @@ export interface LogScan {
 }
 
 /** The location of a segment that has no image. */
-export type RunsPlace = Pick<SegmentStart, 'uid' | 'state'> & { readonly runs: readonly PointerRow[] };
+export type RunsPlace = Pick<SegmentStart, 'state'> & { readonly uid: string; readonly runs: readonly PointerRow[] };
 
 interface LogSource {
   readonly objects: AsyncIterable<ListedLog>;
@@ -30,6 +31,7 @@ interface FoundRun extends Pick<RunFacts, 'id' | 'committed' | 'start'> {
   readonly putAt: number;
 }
 
+const UID_LENGTH = 32;
 const OBJECTS_AT_ONCE = 16;
 /** One request gets the index of about 200 runs, or many small appends to a file. */
 const READ_BYTES = { object: 16 * 1024, file: 256 * 1024 };
@@ -79,17 +81,20 @@ async function scanObject(
 /** A segment has one writer, so runs with the same base are attempts with the same records. */
 function segmentOf(id: string, all: readonly FoundRun[]): AppendedSegment {
   const byBase = new Map(all.map((run) => [run.pointer.base, run]));
-  const first = all.find(({ start }) => start !== undefined);
   const committed = all.reduce((most, run) => Math.max(most, run.committed), 0);
-  if (first?.start === undefined) return { id, committed };
-  const { uid, state, epoch, label } = first.start;
-  const pointers: PointerRow[] = [];
-  let last = first;
-  for (let run: FoundRun | undefined = first; run !== undefined; run = byBase.get(run.pointer.next)) {
-    pointers.push(run.pointer);
-    last = run;
+  const sorted = [...byBase.values()].sort((a, b) => a.pointer.base - b.pointer.base);
+  const ranges: { base: number; end: number }[] = [];
+  for (const { pointer } of sorted) {
+    const last = ranges.at(-1);
+    if (last?.end === pointer.base) last.end = pointer.next;
+    // appends are acknowledged in order, so those behind an upload that never arrived were not
+    else if (last === undefined || last.end < committed) ranges.push({ base: pointer.base, end: pointer.next });
   }
-  const placeUpTo = (end: number): RunsPlace => ({ uid, state, runs: pointers.filter(({ next }) => next <= end) });
-  const { base } = first.pointer;
-  return { id, committed, stored: { epoch, label, base, end: last.pointer.next, appendedAt: last.putAt, placeUpTo } };
+  const placeOf: AppendedSegment['placeOf'] = ({ base, end }): RunsPlace => ({
+    uid: createHash('sha256').update(`${id} ${base}`).digest('hex').slice(0, UID_LENGTH),
+    state: byBase.get(base)?.start?.state ?? '',
+    runs: sorted.flatMap(({ pointer }) => (base <= pointer.base && pointer.next <= end ? pointer : [])),
+  });
+  const label = sorted[0]?.start?.label;
+  return { id, committed, ranges, appendedAt: sorted.at(-1)?.putAt ?? 0, placeOf, ...(label && { label }) };
 }

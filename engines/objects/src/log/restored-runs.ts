@@ -21,6 +21,7 @@ import type { RetryingStore } from '../store/retrying.ts';
 import type { RunsPlace } from './log-scan.ts';
 
 const ROWS_PER_COMMIT = 100;
+const READ_AHEAD = { runs: 16, bytes: 2 * 1024 * 1024 };
 
 export function isRunsPlace(place: ArchivePlace): place is RunsPlace {
   return Array.isArray(place.runs);
@@ -32,6 +33,8 @@ export function openRuns({ uid, state, runs }: RunsPlace, pieces: PieceCache, na
     const object = { key: appendedKey(names.keyOf(name), from), objectBytes };
     return joinViews(await pieces.range(object, at, bytes, { for: [], priority: 'hot' }));
   });
+  const largest = runs.reduce((most, { objectBytes }) => Math.max(most, objectBytes), 1);
+  log.readAheadRuns = Math.min(READ_AHEAD.runs, Math.floor(READ_AHEAD.bytes / largest));
   const content: Content = { kind: 'runs', log, state: async () => Buffer.from(state, 'base64') };
   return new ViewReader({ base, end: log.end }, new SegmentView(content, async () => content));
 }

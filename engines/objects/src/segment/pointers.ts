@@ -22,6 +22,8 @@ interface IndexEntry {
 
 /** The batches of a segment that are stored as runs in write-ahead objects, in order. */
 export class PointerLog {
+  /** How many later runs each read fetches too, since each is in another object. */
+  readAheadRuns = 0;
   readonly #id: string;
   readonly #base: number;
   readonly #read: ReadObject;
@@ -53,7 +55,10 @@ export class PointerLog {
   }
 
   async read(from: number, maxBytes: number): Promise<SegmentRead> {
-    const pointer = this.#pointers[this.#indexOf(from)];
+    const index = this.#indexOf(from);
+    // a failure is reported when the run itself is read
+    for (const run of this.#pointers.slice(index + 1, index + 1 + this.readAheadRuns)) void this.#verifiedIndex(run);
+    const pointer = this.#pointers[index];
     if (pointer === undefined) return { bytes: new Uint8Array(0), next: this.end };
     const entries = await this.#verifiedIndex(pointer);
     return await this.#readRun(pointer, lastAtOrBelow(entries, from), from, maxBytes);
@@ -75,15 +80,9 @@ export class PointerLog {
     return undefined;
   }
 
-  /**
-   * Yields all batches in order, in chunks that are never overwritten.
-   * @param readAheadRuns how many later runs to fetch meanwhile, since each is in another object
-   */
-  async *batches(readAheadRuns = 0): AsyncGenerator<Uint8Array> {
+  /** Yields all batches in order, in chunks that are never overwritten. */
+  async *batches(): AsyncGenerator<Uint8Array> {
     for (let at = this.#base; at < this.end; ) {
-      const index = this.#indexOf(at);
-      // a failure is reported when the run itself is read
-      for (const run of this.#pointers.slice(index + 1, index + 1 + readAheadRuns)) void this.#verifiedIndex(run);
       const { bytes, next } = await this.read(at, CHUNK_BYTES);
       yield bytes;
       at = next;

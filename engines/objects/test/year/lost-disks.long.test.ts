@@ -3,6 +3,7 @@ import { encodeBatch, sleep } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/transactions/links.ts';
+import { at as copied, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
@@ -66,12 +67,12 @@ describe.each(['objects', 'files'])('a store of %s', (kind) => {
 
   test('does not bring back a deleted topic that shares an object, in any later restore', async () => {
     const world = await openWorld(kind);
-    await world.create('kept');
+    for (const name of ['kept', 'earlier']) await world.create(name);
     await world.pass(2 * MINUTE);
     await world.create('gone');
     await world.clock.run(Promise.all(['kept', 'gone'].map((name) => world.shard(name).append([batch([name])]))));
-    await world.clock.run(world.storage().deleteTopic('gone'));
-    await world.pass(100);
+    world.cluster.stores.get('lake').weather = { ...NO_FAULTS, delayMs: 80 };
+    for (const name of ['earlier', 'gone']) await world.clock.run(world.storage().deleteTopic(name));
     const first = await world.restore();
     await first.pass(20_000);
     expect([first.names(), (await first.restore()).names()]).toEqual([['kept'], ['kept']]);
@@ -98,24 +99,49 @@ describe.each(['objects', 'files'])('a store of %s', (kind) => {
 });
 
 test.each([
-  ['first', 'deleted', 0],
-  ['second', 'deleted', 1],
-  ['second', 'damaged', 1],
-  ['last', 'damaged', 2],
-])('a restore reports the loss if the %s object of an open segment is %s', async (_, what, at) => {
+  ['deleted', [0]],
+  ['deleted', [1]],
+  ['damaged', [0]],
+  ['damaged', [1, 3]],
+  ['damaged', [4]],
+])('a restore loses and reports only the %s objects %j of an open segment', async (what, lost) => {
   const world = await openWorld('objects');
   await world.create('t');
   await world.pass(2 * MINUTE);
-  for (const value of ['a', 'b', 'c']) await world.write('t', value);
-  const key = world.logs()[at];
-  const { bytes } = world.objects.get(key);
-  if (what === 'deleted') world.objects.delete(key);
-  else bytes[bytes.length - 1] ^= 1;
+  const told = [];
+  for (const value of 'abcde') told.push(`${(await world.write('t', value)).base}:${value}`);
+  for (const key of world.logs().filter((_, at) => lost.includes(at))) {
+    const { bytes } = world.objects.get(key);
+    if (what === 'deleted') world.objects.delete(key);
+    else bytes[bytes.length - 1] ^= 1;
+  }
+  const kept = told.filter((_, at) => !lost.includes(at));
   const restored = await world.restore();
-  expect(restored.missing).toMatchObject([{ topic: 't', base: at, unsealedIn: 'lake' }]);
-  expect(await restored.read('t')).toEqual(['0:a', '1:b'].slice(0, at));
+  expect(restored.missing).toMatchObject(lost.map((base) => ({ topic: 't', base })));
+  expect(await restored.read('t')).toEqual(kept);
   await restored.pass(5 * MINUTE);
-  expect((await restored.restore()).missing).toEqual([]);
+  const again = await restored.restore();
+  expect([await again.read('t'), again.missing]).toEqual([kept, []]);
+});
+
+test('a damaged length in a file is not taken for an interrupted append', async () => {
+  const { create, write, pass, objects, logs, cluster, clock } = await openWorld('files');
+  await create('t');
+  await pass(2 * MINUTE);
+  await write('t', 'a');
+  objects.get(logs()[0]).bytes[9] ^= 1;
+  const [{ reader, manifest }] = await clock.run(cluster.tiers());
+  expect(await clock.run(reader.appendedAfter(manifest.number))).toBeGreaterThan(0);
+});
+
+test('a mirror with holes can be restored as soon as it is promoted', async () => {
+  const { storage, clock, pass, restore } = await openWorld('objects');
+  const { shard, promote } = await clock.run(mirrorOn(storage()));
+  await clock.run(storage().alterTopic('t', { engine: 'lake' }));
+  await pass(2 * MINUTE);
+  await clock.run(shard.copy([copied(0, 'a'), copied(5, 'b')], { from: 0 }));
+  await clock.run(promote());
+  expect(await (await restore()).read('t')).toEqual(['0:a', '5:b']);
 });
 
 test('a topic whose objects are gone, as from a full bucket, hides no transaction of another', async () => {
@@ -149,10 +175,10 @@ test.each([1, 2])(
 );
 
 test('compaction in a bucket keeps a value while a restore would hide its successor', async () => {
-  const { create, shard, clock, storage, pass, restore } = await openWorld('objects');
+  const { create, shard, clock, storage, restore } = await openWorld('objects');
   const topics = [
     await create('state', { cleanup: 'compact' }),
-    await create('slow', { engine: 'hot', archive: { to: 'lake' } }),
+    await create('slow', { engine: 'hot', archive: { to: 'lake', after: 24 * HOUR } }),
   ];
   const send = (name, key, value, options?) =>
     clock.run(
@@ -164,9 +190,11 @@ test('compaction in a bucket keeps a value while a restore would hide its succes
   await commit({ clock, storage, shard }, topics);
   await clock.run(shard('state').log.rollNow());
   await send('state', 'other', 'value');
-  await pass(4 * MINUTE);
+  for (let step = 0; step < 12; step++) await clock.skipTo(clock.monotonic() + 10 * MINUTE);
   const restored = await restore();
   expect((await restored.clock.run(consume(restored.shard('state')))).newest.get('k')).toBe('old');
+  for (let hour = 0; hour < 60; hour++) await clock.skipTo(clock.monotonic() + HOUR);
+  expect(await clock.run(readAll(shard('state')))).not.toContain('0:old');
 });
 
 const SEEDS = Array.from({ length: cases(24) }, (_, at) => seed + at);

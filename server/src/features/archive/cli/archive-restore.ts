@@ -26,6 +26,7 @@ import {
   type Stores,
   withStores,
 } from './archive-store.ts';
+import { DryRunAttempts } from './dry-run-attempts.ts';
 import { Orphans } from './orphans.ts';
 import { changedText, type LateAppends, missingText, transactionsText, unsealedAdvice } from './restore-text.ts';
 
@@ -54,11 +55,13 @@ export const archiveRestore: Command = {
         'archive restore takes the archive over from the cluster that wrote it',
         'If that cluster will never run again, confirm with --old-cluster-is-gone.',
       );
+    const attempts = isDryRun ? new DryRunAttempts() : undefined;
     const run = async (stores: Stores, withoutManifest: readonly string[]): Promise<number> => {
       if (!isDryRun) await Promise.all(stores.map(refuseRunningOwner));
-      return await restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest));
+      return await restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest), attempts);
     };
-    return withStores(call, archiveRestore, run, 'cluster');
+    const attempt = (): Promise<number> => withStores(call, archiveRestore, run, 'cluster');
+    return attempts?.run(attempt) ?? attempt();
   },
 };
 
@@ -70,7 +73,12 @@ async function refuseRunningOwner({ instance, reader }: Stores[number]): Promise
     });
 }
 
-async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAppends[]): Promise<number> {
+async function restoreAndPrint(
+  call: Call,
+  stores: Stores,
+  late: readonly LateAppends[],
+  attempts: DryRunAttempts | undefined,
+): Promise<number> {
   const { flags, io } = call;
   const [{ config, manifest }] = stores;
   const skipped = flags.all('skip-tier');
@@ -94,6 +102,7 @@ async function restoreAndPrint(call: Call, stores: Stores, late: readonly LateAp
       missing: (ranges) => {
         missing = ranges;
         if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;
+        if (late.length === 0) attempts?.confirm(ranges.filter((range) => !isSkipped(range)));
         io.out(
           flags.has('json')
             ? `${JSON.stringify({ missing, ...lateJson })}\n`

@@ -215,12 +215,17 @@ function storesInSettings({ config, manifest }: Store, topic: string | undefined
 async function openIfNew(call: Call, from: Store, instance: string, cluster?: string): Promise<Store | undefined> {
   const { number, asOf, writtenAt, otherArchives = [] } = from.manifest;
   if ((number > 0 && asOf === undefined) || otherArchives.includes(instance)) return undefined;
-  // it may be empty or another cluster's, and the restore names each store that it leaves out
-  const store = await openTier(call, from, instance, cluster).catch(() => undefined);
+  const open = (folder: string | undefined): Promise<Store | undefined> =>
+    openTier(call, from, instance, folder).catch((error: unknown) => {
+      // it is empty, another cluster's, or shared; after any other error, nobody knows what it holds
+      if (error instanceof RobustError && ['ARCHIVE_EMPTY', 'INVALID_ARGUMENT'].includes(error.code)) return undefined;
+      throw error;
+    });
+  const store = (await open(cluster)) ?? (await open(from.manifest.cluster));
   if (store === undefined) return undefined;
   const { manifest, reader } = store;
   const isNewer = manifest.topics.length > 0 && (number === 0 || manifest.writtenAt > writtenAt);
-  if (isNewer || (await reader.appendedSegments?.())?.some(({ stored }) => stored)) return store;
+  if (isNewer || (await reader.appendedSegments?.())?.some(({ label }) => label)) return store;
   await reader.close();
   return undefined;
 }

@@ -1,0 +1,95 @@
+/** Reads the unlisted segments of one shard from an engine's write-ahead objects. */
+import { readHeader } from '../batch/header.ts';
+import type { AppendedSegment, ArchiveReader, SegmentReader } from '../engine.ts';
+import { segmentId } from '../shard/chain.ts';
+import { type Range, readableRanges, unlessDamaged } from '../shard/readable.ts';
+import { replaySegment } from '../shard/recovery.ts';
+import { MAX_ABORTED } from '../transactions/aborted.ts';
+import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
+import { SEQ_GAP } from './restored-chain.ts';
+import type { SegmentLabel } from './segment-label.ts';
+
+export interface Found extends Omit<AppendedSegment, 'label'> {
+  readonly reader: ArchiveReader;
+  /** The start of the ids of its shard's segments. */
+  readonly shardKey: string;
+  readonly seq: number;
+  readonly label: SegmentLabel | undefined;
+}
+
+export interface Placed {
+  readonly found: Found;
+  /** One for each readable range. */
+  readonly segments: readonly ArchivedSegment[];
+  /** Records from this offset on may have been acknowledged, but cannot be read. */
+  readonly lostFrom: number | undefined;
+}
+
+type Part = Omit<ArchivedSegment, 'id' | 'seq'>;
+
+/** A fenced writer may have uploaded beyond the base of the next segment, whose records are the acknowledged ones. */
+export async function placeInShard(topicId: string, listed: ArchivedShard, all: readonly Found[]): Promise<Placed[]> {
+  const logStart = all.reduce((most, { label }) => Math.max(most, label?.logStart ?? 0), listed.logStart);
+  const listedEnd = Math.max(logStart, listed.segments.at(-1)?.end ?? 0);
+  const placed: Placed[] = [];
+  let nextSeq = all.reduce((most, { seq }) => Math.max(most, seq + 1), listed.nextSeq);
+  let limit = Number.POSITIVE_INFINITY;
+  for (const found of all.toSorted((a, b) => b.seq - a.seq)) {
+    const { label, committed, ranges } = found;
+    // Without a label, it is usually what is left of a listed segment. Each restore skips sequence numbers.
+    if (label === undefined && (committed <= listedEnd || found.seq < listed.nextSeq - SEQ_GAP / 2)) continue;
+    const base = ranges[0]?.base ?? 0;
+    const next = listed.segments.find(({ end }) => end > base);
+    const end = Math.min(ranges.at(-1)?.end ?? 0, limit, next?.gapFrom ?? next?.base ?? limit);
+    limit = Math.min(limit, label?.follows ?? base);
+    if (end <= base) continue;
+    const parts: Part[] = [];
+    for (const range of ranges.map((one) => ({ base: one.base, end: Math.min(one.end, end) })))
+      if (range.end > Math.max(range.base, logStart)) parts.push(...(await readParts(found, range)));
+    const segments = parts.map((part, index) => {
+      const seq = index === 0 ? found.seq : nextSeq++;
+      const gap = label !== undefined && part.base === base && label.follows < base && { gapFrom: label.follows };
+      return { ...part, ...gap, seq, id: segmentId(topicId, listed.shard, seq) };
+    });
+    const readTo = Math.max(parts.at(-1)?.end ?? (label ? base : listedEnd), logStart);
+    placed.unshift({ found, segments, lostFrom: readTo < Math.max(end, committed) ? readTo : undefined });
+  }
+  return placed;
+}
+
+async function readParts(found: Found, range: Range): Promise<Part[]> {
+  const whole = await unlessDamaged(readPart(found, range));
+  if (whole !== undefined) return [whole];
+  const search = (reader: SegmentReader) => readableRanges([{ ...range, read: reader.read.bind(reader) }], range);
+  const parts: Part[] = [];
+  for (const readable of await withReader(found, range, search)) {
+    const part = await unlessDamaged(readPart(found, readable));
+    if (part !== undefined) parts.push(part);
+  }
+  return parts;
+}
+
+/** Computes a manifest's entry from the batches. */
+function readPart(found: Found, { base, end }: Range): Promise<Part> {
+  return withReader(found, { base, end }, async (reader) => {
+    const { leaderEpoch } = readHeader((await reader.read(base, { maxBytes: 1 })).bytes, 0);
+    const { stats, state } = await replaySegment(reader, found.id, { from: base, end }, found.appendedAt);
+    const { linked, ...fields } = stats.fields();
+    const uncommitted = state.transactions.list().slice(0, MAX_ABORTED);
+    return {
+      base,
+      end,
+      epoch: leaderEpoch,
+      place: found.placeOf({ base, end }),
+      ...fields,
+      ...(uncommitted.length > 0 && { uncommitted }),
+      // a mirror's markers name the shards of another cluster
+      ...(linked && !found.label?.isMirror && { linked }),
+    };
+  });
+}
+
+async function withReader<T>(found: Found, range: Range, use: (reader: SegmentReader) => Promise<T>): Promise<T> {
+  const reader = await found.reader.openReader(found.placeOf(range));
+  return await use(reader).finally(() => reader.close());
+}
