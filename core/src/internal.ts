@@ -5,6 +5,7 @@ export { dryRunRestore } from './archive/dry-run.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
+export { SchemaCopies } from './archive/schema-copies.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { JobFailed, JobThread, type Task, threadError } from './async/job-thread.ts';

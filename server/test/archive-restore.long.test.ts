@@ -162,7 +162,7 @@ test('a restore has open segments, new topics and schemas, and only a dry run wo
       return (await (await fetch(`${urlOf(on)}/subjects/${type}/versions`, { ...request, headers })).json()).id;
     };
     const id = await register(node, 'int');
-    await expect.poll(() => store.objects().join(), POLL_OPTIONS).toContain('/schemas');
+    expect(store.objects().join()).toContain('/schemas');
     await append(node, 'orders', ['open']);
     await node.storage.createTopic('young', { overrides: { engine: 'hot' } });
     const refused = await archive(RESTORE);
@@ -171,8 +171,8 @@ test('a restore has open segments, new topics and schemas, and only a dry run wo
     store.refuses = '/';
     const planned = await archive('restore --data new --dry-run');
     expect(planned).toMatchObject({ code: 0, out: expect.stringMatching(/^young +0 +hot +1 .*nothing was changed/ms) });
-    store.refuses = undefined;
     const unarchived = await register(node, 'long');
+    store.refuses = undefined;
     await loseNode(store, node);
 
     expect(await archive(RESTORE)).toMatchObject({ code: 0, out: expect.not.stringContaining('missing') });

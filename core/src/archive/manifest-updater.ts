@@ -330,7 +330,7 @@ export class ManifestUpdater {
       await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
     this.#newest = ledger.row.durable.at(-1);
-    if (isUrgent) this.urgent.wrote(1 + (this.#newest?.pages ?? 0));
+    if (isUrgent) this.urgent.writes.spend(1 + (this.#newest?.pages ?? 0));
     this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
     this.#listed = ids;

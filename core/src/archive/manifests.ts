@@ -45,7 +45,7 @@ const MAX_DRAIN_ATTEMPTS = 3;
 
 export class Manifests {
   readonly linked: LinkedTopics;
-  readonly #schemas: SchemaCopies;
+  readonly schemas: SchemaCopies;
   readonly #options: ManifestsOptions;
   readonly #updaters = new Map<string, ManifestUpdater>();
   readonly #unlisted: UnlistedRecords;
@@ -59,7 +59,7 @@ export class Manifests {
   constructor(options: ManifestsOptions) {
     this.#options = options;
     this.linked = new LinkedTopics(options);
-    this.#schemas = new SchemaCopies(options);
+    this.schemas = new SchemaCopies(options);
     this.#unlisted = new UnlistedRecords(options.meta, options.clock);
     this.enginesChanged();
   }
@@ -71,7 +71,7 @@ export class Manifests {
       if (engines.has(name)) continue;
       updater.stop();
       this.#updaters.delete(name);
-      this.#schemas.forget(name);
+      this.schemas.forget(name);
     }
     for (const instance of engines.values()) if (!this.#updaters.has(instance.name)) this.#addUpdater(instance);
     // each manifest names the other instances
@@ -142,10 +142,10 @@ export class Manifests {
     this.#watchLater = undefined;
     this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic, signal));
     this.#trackAll(signal);
-    if (hasSchemas) this.#schemas.changed();
+    if (hasSchemas) this.schemas.changed();
     this.#watching = Promise.all([
       this.#followLinks(signal),
-      this.#follow(SCHEMA_HEAD, revision, signal, () => this.#schemas.changed()),
+      this.#follow(SCHEMA_HEAD, revision, signal, () => this.schemas.changed()),
       this.#follow('chain/', revision, signal, (event) => this.#segmentChanged(event)),
       this.#follow('shard/', revision, signal, (event) => this.#headChanged(event)),
       this.#follow(MANIFEST_ROWS, revision, signal, (event) => this.#manifestsChanged(event)),
@@ -157,7 +157,7 @@ export class Manifests {
     this.#stopListening?.();
     for (const updater of this.#updaters.values()) updater.stop();
     await this.#watching;
-    this.#schemas.stop();
+    this.schemas.stop();
     await this.linked.close();
     await this.#loading;
   }
@@ -187,7 +187,7 @@ export class Manifests {
   async round(instance: string, options: { readonly now?: boolean } = {}, attempt = 1): Promise<void> {
     try {
       if (this.#watchLater !== undefined) await this.#watch(this.#watchLater);
-      const schemas = this.#schemas.isBehind(instance) && this.#schemas.write(instance);
+      const schemas = this.schemas.isBehind(instance) && this.schemas.write(instance);
       for (const result of await Promise.allSettled([this.#updaters.get(instance)?.round(options), schemas]))
         if (result.status === 'rejected') throw result.reason;
     } catch (error) {
@@ -264,7 +264,7 @@ export class Manifests {
     if (type === 'deleted') this.#unlisted.forget(topic.id);
     else this.#track(topic, signal);
     if (type === 'altered') this.#trackLinked(signal);
-    this.#schemas.wakeSoon();
+    this.schemas.wakeSoon();
     for (const [name, updater] of this.#updaters) {
       if (type === 'deleted') updater.forget(topic.id);
       else updater.markTopicsChanged();
@@ -302,7 +302,7 @@ export class Manifests {
       const { revision } = await this.#options.meta.list({ prefix: 'chain/', limit: 1 });
       for (const updater of this.#updaters.values()) updater.touchAll();
       this.#trackAll(signal);
-      if (await this.#options.meta.get(SCHEMA_HEAD)) this.#schemas.changed();
+      if (await this.#options.meta.get(SCHEMA_HEAD)) this.schemas.changed();
       return revision;
     } catch {
       return at; // the watch will fail in the same way again

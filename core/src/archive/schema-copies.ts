@@ -3,6 +3,7 @@ import type { Meta } from '../meta/port.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Timer } from '../world.ts';
+import { Allowance } from './allowance.ts';
 import { encodeSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
 
 interface SchemaCopiesOptions {
@@ -10,6 +11,7 @@ interface SchemaCopiesOptions {
   readonly table: { all(): Iterable<Topic> };
   readonly meta: Meta;
   readonly clock: Clock;
+  readonly intervalMs: number;
   wake(instance: string): void;
 }
 
@@ -24,11 +26,13 @@ export class SchemaCopies {
   #version = 0;
   /** By instance, the version that this process has stored. */
   readonly #stored = new Map<string, number>();
+  readonly #allowance: Allowance;
   #bytes = 0;
   #timer: Timer | undefined;
 
   constructor(options: SchemaCopiesOptions) {
     this.#options = options;
+    this.#allowance = new Allowance(options.clock, options.intervalMs);
   }
 
   changed(): void {
@@ -65,6 +69,15 @@ export class SchemaCopies {
     // a node that was frozen may have overwritten a newer copy, and writes no later one
     if ((await meta.get(SCHEMA_HEAD))?.revision !== before?.revision) await put();
     this.#stored.set(instance, version);
+  }
+
+  /** For the stores that take appends, where the first record with a new schema arrives sooner than the next round. */
+  async writeNow(): Promise<void> {
+    const { engines, table } = this.#options;
+    const used = new Set([...table.all()].map(({ settings }) => settings.engine));
+    const instances = [...used].filter((name) => engines.get(name)?.engine.shelf?.putSchemas);
+    // the round repeats and reports a failed write
+    await this.#allowance.waitFor(() => Promise.allSettled(instances.map((name) => this.write(name))));
   }
 
   forget(instance: string): void {

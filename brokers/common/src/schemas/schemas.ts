@@ -10,6 +10,7 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
+import { SchemaCopies, servicesOf } from '@robustmq/core/internal';
 import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';
 import { hasSchema } from './topic-subjects.ts';
@@ -21,11 +22,12 @@ export class Schemas implements SchemaCheck {
   readonly #refused: Counter;
   readonly #timeouts: Counter;
   #registry: Promise<SchemaRegistry> | undefined;
+  #copies: SchemaCopies | undefined;
   #used: UsedSchemas | undefined;
   readonly #closing = new AbortController();
 
   constructor(options: StoreOptions & { readonly metrics: Metrics }) {
-    this.#options = options;
+    this.#options = { ...options, added: () => this.#copies?.writeNow() };
     this.#refused = options.metrics.counter(
       'robust_schema_refused_total',
       'Records that did not match the schema of their topic',
@@ -51,6 +53,7 @@ export class Schemas implements SchemaCheck {
 
   /** From now on, each topic records which schemas have accepted its values without a schema id. */
   recordUsesIn(storage: StorageAdapter): void {
+    this.#copies = servicesOf(storage).get(SchemaCopies);
     this.#used = new UsedSchemas({ ...this.#options, storage, signal: this.#closing.signal });
   }
 

@@ -22,6 +22,8 @@ export interface StoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** @internal Awaited before a new schema's id is returned. */
+  readonly added?: () => Promise<void> | undefined;
 }
 
 /** The registry's head row. Its settings are the defaults for subjects without their own. */
@@ -171,6 +173,7 @@ export class SchemaStore {
       for (const [key, row] of rows) this.#rows?.take(key, row, result.revision);
       this.#headRow.applied(result.revision);
     }
+    if (add !== undefined) await this.#options.added?.();
     return true;
   }
 

@@ -3,8 +3,10 @@
  * unless the status said otherwise beforehand.
  */
 import { encodeBatch, sleep } from '@robustmq/core';
+import { SchemaCopies } from '@robustmq/core/internal';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
 import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
@@ -43,6 +45,18 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
     topics: topics.filter(() => random.next() < 0.5),
   }));
   let count = 0;
+  const registryOf = (on) =>
+    on.clock.run(
+      SchemaStore.open({ ...on, added: () => on.running.at(-1).storage.services.get(SchemaCopies).writeNow() }),
+    );
+  const register = async (on, registry) => {
+    const id = registry.head.lastId + 1;
+    const add = { id, guid: `${id}`, type: 'AVRO', schema: `${++count}`, references: [] };
+    await on.clock.run(registry.commit({ head: { lastId: id }, add }, registry.revision));
+    return { id, count };
+  };
+  const registry = await registryOf(cluster);
+  const schemas = [];
 
   /** The second shard of each topic is almost idle. */
   async function write({ id, sequences, topics: targets }, outcome) {
@@ -70,6 +84,7 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
     const isMixed = producers.some((one) => new Set(one.topics.map(({ promisedMs }) => promisedMs)).size > 1);
     if (!isMixed) expect(warnings).toEqual([]);
     const restored = await cluster.restored(random);
+    const restoredRegistry = await registryOf(restored);
     for (const { name, promisedMs, seenAt } of topics) {
       const found = [];
       for (const { shard } of [0, 1].map((index) => restored.shard(name, index))) {
@@ -80,16 +95,23 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
         found.filter((key) => !seenAt.has(key)),
         `unexpected in ${name}`,
       ).toEqual([]);
+      // each record has the newest schema at the time of its write
+      for (const key of found) {
+        const used = schemas.findLast((one) => one.count < Number(key.split(' ')[1]));
+        if (used) expect(restoredRegistry.schemas.get(used.id)?.schema, `schema of ${key}`).toBe(`${used.count}`);
+      }
       const olderThan = (ms) => [...seenAt].filter(([key, at]) => !found.includes(key) && clock.monotonic() - at >= ms);
       if (!warnings.some(({ detail }) => detail.includes(name))) expect(olderThan(promisedMs), name).toEqual([]);
       const reportedMs = unlisted.find(({ topic }) => topic === name)?.ageMs ?? Infinity;
       expect(olderThan(reportedMs + 1), `status of ${name}`).toEqual([]);
     }
+    expect((await register(restored, restoredRegistry)).id).toBeGreaterThan(schemas.at(-1)?.id ?? 0);
     restored.running[0].process.kill();
   }
 
   await clock.run(sleep(cluster, MINUTE));
   for (let step = 1; step <= 30; step++) {
+    if (random.next() < 0.3) schemas.push(await register(cluster, registry));
     await clock.run(write({ topics: [pick(topics)] }));
     await clock.run(write(pick(producers), pick(['commit', 'commit', 'abort'])));
     await clock.run(sleep(cluster, pick([1, 5000, 20_000, MINUTE])));

@@ -217,17 +217,28 @@ async function openIfNew(call: Call, from: Store, instance: string, cluster?: st
   if ((number > 0 && asOf === undefined) || otherArchives.includes(instance)) return undefined;
   const open = (folder: string | undefined): Promise<Store | undefined> =>
     openTier(call, from, instance, folder).catch((error: unknown) => {
-      // it is empty, another cluster's, or shared; after any other error, nobody knows what it holds
+      // it is empty or another cluster's; after any other error, nobody knows what it holds
       if (error instanceof RobustError && ['ARCHIVE_EMPTY', 'INVALID_ARGUMENT'].includes(error.code)) return undefined;
       throw error;
     });
-  const store = (await open(cluster)) ?? (await open(from.manifest.cluster));
+  let store: Store | undefined;
+  for (const folder of cluster ? [cluster] : await foldersIn(call, from, instance)) store ??= await open(folder);
   if (store === undefined) return undefined;
   const { manifest, reader } = store;
   const isNewer = manifest.topics.length > 0 && (number === 0 || manifest.writtenAt > writtenAt);
   if (isNewer || (await reader.appendedSegments?.())?.some(({ label }) => label)) return store;
   await reader.close();
   return undefined;
+}
+
+/** Gives one unnamed folder if the store cannot list them, so that opening it reports the cause. */
+async function foldersIn(call: Call, from: Store, instance: string): Promise<readonly (string | undefined)[]> {
+  try {
+    const reader = await openReader(call, archiveIn(from.config, instance), from.reader.cluster);
+    return await (reader.clusters?.() ?? Promise.resolve([undefined])).finally(() => reader.close());
+  } catch {
+    return [undefined];
+  }
 }
 
 /** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */

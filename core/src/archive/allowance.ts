@@ -1,0 +1,31 @@
+import { settlesWithin } from '../async/timeout.ts';
+import type { Clock } from '../world.ts';
+
+const PER_INTERVAL = 10;
+const MAX_WAIT_MS = 2000;
+
+/** Limits the uploads and delays that bulk changes cause. The allowance of one interval may be used at once. */
+export class Allowance {
+  /** When there is some left, in monotonic ms. */
+  availableAt: number = Number.NEGATIVE_INFINITY;
+  readonly #clock: Clock;
+  readonly #intervalMs: number;
+
+  constructor(clock: Clock, intervalMs: number) {
+    this.#clock = clock;
+    this.#intervalMs = intervalMs;
+  }
+
+  spend(count: number): void {
+    const from = Math.max(this.availableAt, this.#clock.monotonic() - this.#intervalMs);
+    this.availableAt = from + (count * this.#intervalMs) / PER_INTERVAL;
+  }
+
+  /** If there is some left, starts `work` and waits briefly. A store that is down delays one call per interval. */
+  async waitFor(work: () => Promise<unknown>): Promise<void> {
+    if (this.#clock.monotonic() < this.availableAt) return;
+    this.spend(1);
+    if (!(await settlesWithin(this.#clock, MAX_WAIT_MS, work())))
+      this.availableAt = this.#clock.monotonic() + this.#intervalMs;
+  }
+}
