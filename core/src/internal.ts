@@ -133,18 +133,13 @@ export { Service } from './rpc/service.ts';
 export { AppendFences } from './shard/append-fences.ts';
 export { segmentIdPrefix } from './shard/chain.ts';
 export { maxRunLength, mergeWindowsAt } from './shard/grouping.ts';
-export {
-  endWhenOpened,
-  hasFailedEngine,
-  instanceAt,
-  isOpeningHere,
-  logStartIfOpening,
-  offsetsIfOpen,
-  sealedEnd,
-} from './shard/peek.ts';
+export { endWhenOpened, instanceAt, isOpeningHere, logStartIfOpening, offsetsIfOpen, sealedEnd } from './shard/peek.ts';
 export { type AppendLink, SlowAppendTimer, STALLED_APPEND_MS } from './shard/pipelining.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
 export { SharedServices, servicesOf } from './shared-services.ts';
+export { hasOtherStores, readWithDeadline } from './slow-stores/deadline.ts';
+export { backlogOf, type InstanceBacklog } from './slow-stores/instance-backlog.ts';
+export { LateReads, withInstances } from './slow-stores/late-reads.ts';
 export { splitBySize } from './split-by-size.ts';
 export { openInternalStorage } from './storage.ts';
 export type { InternalStorage } from './storage-interface.ts';

@@ -6,6 +6,8 @@ export const STORE_WAITS = {
   read: 400,
   /** A step at the start of a subscription, or before a connection's next publish. */
   step: 500,
+  /** A store that has completed no append for this long counts as late. */
+  late: 600,
   append: 800,
   /** A store that has completed no append for this long counts as failing. */
   failing: 5000,

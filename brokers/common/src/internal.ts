@@ -27,8 +27,6 @@ export { delayedCursorOf } from './delayed/listing.ts';
 export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } from './delayed/when.ts';
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
-export { backlogOf } from './log/instance-backlog.ts';
-export { LateReads } from './log/late-reads.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
 export {
@@ -85,5 +83,4 @@ export { intakeRefusal } from './topics/intake-topic.ts';
 export { mayNameTopic } from './topics/mqtt-names.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
-export { cachedSeveralInstances, hasOtherStores, usesSeveralInstances } from './topics/several-instances.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

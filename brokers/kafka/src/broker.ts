@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer } from '@robustmq/broker-common';
-import { ConnectionSet, cachedSeveralInstances, watchIsolation } from '@robustmq/broker-common/internal';
+import { ConnectionSet, watchIsolation } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
@@ -72,7 +72,6 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     readAhead,
     filtered,
     patterns,
-    usesSeveralInstances: cachedSeveralInstances(ctx.storage, ctx.clock),
     consumerProtocol: new ProtocolUse(ctx),
     settings: config,
     clock: ctx.clock,

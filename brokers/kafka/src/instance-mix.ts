@@ -1,6 +1,5 @@
-import { LateReads } from '@robustmq/broker-common/internal';
 import type { Clock, Shard, ShardRead, Timer } from '@robustmq/core';
-import { STORE_WAITS } from '@robustmq/core/internal';
+import { LateReads, STORE_WAITS } from '@robustmq/core/internal';
 
 interface WatchedAppend {
   readonly instance: string;

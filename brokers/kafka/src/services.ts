@@ -26,7 +26,6 @@ import type { TransactionHost } from './transactions/transaction-host.ts';
 export interface Services {
   readonly apis: ServedVersions;
   readonly storage: StorageAdapter;
-  readonly usesSeveralInstances: () => boolean;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionHost;
   readonly queues: Queues;

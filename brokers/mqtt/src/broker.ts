@@ -20,7 +20,6 @@ import {
   GroupProgressStore,
   reserveTopics,
   TickBudget,
-  usesSeveralInstances,
   watchIsolation,
 } from '@robustmq/broker-common/internal';
 import {
@@ -34,7 +33,7 @@ import {
   type Principal,
   type Resource,
 } from '@robustmq/core';
-import { type RetainedStore, registerPools, wouldAllow } from '@robustmq/core/internal';
+import { hasOtherStores, type RetainedStore, registerPools, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
 import { Bridges } from './bridges/bridges.ts';
 import { bridgeWarnings } from './bridges/check-settings.ts';
@@ -113,7 +112,7 @@ export class MqttBroker implements Broker {
       metrics,
       maxPendingBytes: MAX_PENDING_BYTES,
       retryForMs: settings.publishRetryMs,
-      mayDrop: () => usesSeveralInstances(storage),
+      mayDrop: () => hasOtherStores({ storage, clock }),
     });
     const unroutable = metrics.counter(
       'robust_mqtt_unroutable_total',

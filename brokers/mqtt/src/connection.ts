@@ -9,7 +9,6 @@ import {
   type Peer,
   type ShardOffset,
 } from '@robustmq/broker-common';
-import { usesSeveralInstances } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -18,7 +17,7 @@ import {
   type Shard,
   type StorageError,
 } from '@robustmq/core';
-import { STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { hasOtherStores, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
 import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';
@@ -464,10 +463,10 @@ export class Connection implements SessionPort, TransportOwner {
     codes: readonly number[],
   ): Promise<void> {
     if (this.#shards !== undefined) {
-      const { publishing, clock, storage } = this.#services;
+      const { publishing, clock } = this.#services;
       const stored = Promise.all([publishing.settled(this.#shards), this.#qos2?.allStored()]);
       this.#shards = undefined;
-      if (!(await settlesWithin(clock, STORE_WAITS.step, stored)) && !usesSeveralInstances(storage))
+      if (!(await settlesWithin(clock, STORE_WAITS.step, stored)) && !hasOtherStores(this.#services))
         await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS - STORE_WAITS.step, stored);
       if (this.#ended) return;
     }

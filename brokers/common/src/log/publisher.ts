@@ -1,6 +1,5 @@
 import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
-import { backlogOf } from './instance-backlog.ts';
+import { backlogOf, settlesWithin } from '@robustmq/core/internal';
 import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';
 
@@ -85,7 +84,7 @@ export class Publisher {
    */
   async waitUnlessFailing(shard: Shard, capacity: Promise<void>): Promise<void> {
     const { clock, mayDrop } = this.#options;
-    while (!backlogOf(this.#options, shard).isFailing(shard))
+    while (backlogOf(this.#options, shard).state(shard) !== 'failing')
       if (await settlesWithin(clock, FAILING_CHECK_MS, capacity)) return;
     if (mayDrop?.() !== true) return capacity;
     this.#overflowing.add(shard);

@@ -14,12 +14,13 @@ import {
 } from '@robustmq/core';
 import {
   type AppendLink,
+  backlogOf,
   Condition,
   encodeBatchPaced,
+  type InstanceBacklog,
   SlowAppendTimer,
   STALLED_APPEND_MS,
 } from '@robustmq/core/internal';
-import { backlogOf, type InstanceBacklog } from './instance-backlog.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { smallBatches } from './small-batches.ts';
 

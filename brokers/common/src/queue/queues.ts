@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { lagFrom, Pace, type QueueSource, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { Loop, servicesOf, startAfterRestore } from '@robustmq/core/internal';
-import { LateReads } from '../log/late-reads.ts';
+import { LateReads, Loop, servicesOf, startAfterRestore } from '@robustmq/core/internal';
 import type { SkippingRead } from '../log/read-shard.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';

@@ -2,6 +2,7 @@
  * How a consumer receives messages: the machine says where to read, this node reads there, and the machine assigns
  * those of the messages that are still available.
  */
+
 import {
   type Clock,
   type Counter,
@@ -14,8 +15,7 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import type { LateReads } from '../log/late-reads.ts';
-import { withInstances } from '../log/read-instances.ts';
+import { type LateReads, withInstances } from '@robustmq/core/internal';
 import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
@@ -115,8 +115,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       const from = windows[at]?.wanted ?? null;
       return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
     });
-    const positions = await withInstances(clock, wanted);
-    const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
+    const { positions, isMixed } = await withInstances(clock, wanted);
     const late = isMixed ? receiver.lateReads() : undefined;
     const skipped = new Set<Shard>();
     late?.keepOnly(positions);

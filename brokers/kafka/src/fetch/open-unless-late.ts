@@ -1,5 +1,5 @@
 import { type Shard, StorageError } from '@robustmq/core';
-import { offsetsIfOpen, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { offsetsIfOpen, readWithDeadline } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 
 /**
@@ -7,15 +7,15 @@ import type { RequestContext } from '../api/api.ts';
  * that also uses other instances it rejects early, with a code that all clients retry. A request waits for each late
  * instance at most once.
  */
-export function openUnlessLate({ services: { clock }, instances }: RequestContext): (shard: Shard) => Promise<void> {
+export function openUnlessLate({ services, instances }: RequestContext): (shard: Shard) => Promise<void> {
   const late = new Set<string>();
   return async (shard) => {
     const { engine } = shard.topic.settings;
     instances.use(shard);
     if (offsetsIfOpen(shard) !== undefined) return;
     // the request's other partitions are known only after the wait
-    if (!late.has(engine) && ((await settlesWithin(clock, STORE_WAITS.read, shard.offsets())) || !instances.isMixed))
-      return;
+    const isMixed = (): boolean => instances.isMixed;
+    if (!late.has(engine) && (await readWithDeadline(services, shard, shard.offsets(), isMixed)) !== 'late') return;
     late.add(engine);
     throw new StorageError('NOT_OWNER', `the shard is being opened, and instance ${engine} has not answered yet`);
   };

@@ -1,6 +1,5 @@
-import { backlogOf } from '@robustmq/broker-common/internal';
 import { isLogAppendTime, isStorageError, readHeader, type Shard, type Timer, type Topic } from '@robustmq/core';
-import { STORE_WAITS } from '@robustmq/core/internal';
+import { backlogOf, hasOtherStores, STORE_WAITS } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
 import { appendFailureOf, failure, type KafkaFailure, produceFailure } from '../storage-errors.ts';
@@ -33,7 +32,7 @@ export interface PartitionResponse {
 
 const NO_RECORD_ERRORS: readonly RecordError[] = [];
 /** How often a batch that waits for credit checks whether its store has stalled. */
-const STALL_CHECK_MS = 200;
+const STALL_CHECK_MS = STORE_WAITS.append - STORE_WAITS.late;
 /** The fraction of the request memory in use from which a batch may no longer wait for a stalled store. */
 const SCARCE_MEMORY = 0.75;
 
@@ -120,7 +119,8 @@ export function append(
 /** Whether the batch would make the connection's requests for other instances wait for a store that is behind. */
 function isRefused({ mayFailEarly }: PartitionBatch, target: Shard, { instances, services }: RequestContext): boolean {
   if (!instances.isMixed || !mayFailEarly) return false;
-  return instances.hasOverdueAppend(target.topic.settings.engine) || backlogOf(services, target).isFailing(target);
+  if (instances.hasOverdueAppend(target.topic.settings.engine)) return true;
+  return backlogOf(services, target).state(target) === 'failing';
 }
 
 /**
@@ -129,10 +129,10 @@ function isRefused({ mayFailEarly }: PartitionBatch, target: Shard, { instances,
  */
 function delaysOtherInstances({ mayFailEarly }: PartitionBatch, target: Shard, context: RequestContext): boolean {
   const { instances, services } = context;
-  const backlog = backlogOf(services, target);
-  if (mayFailEarly ? backlog.stalledMs < STORE_WAITS.append - STALL_CHECK_MS : !backlog.isFailing(target)) return false;
+  const state = backlogOf(services, target).state(target);
+  if (state === 'responding' || (state === 'late' && !mayFailEarly)) return false;
   const { used, limit } = services.memory;
-  return (mayFailEarly && instances.isMixed) || (used >= SCARCE_MEMORY * limit && services.usesSeveralInstances());
+  return (mayFailEarly && instances.isMixed) || (used >= SCARCE_MEMORY * limit && hasOtherStores(services));
 }
 
 function refuse({ index, batch }: PartitionBatch, target: Shard, context: RequestContext): PartitionResponse {

@@ -1,5 +1,4 @@
 import { ClientLog, LogLimit } from '@robustmq/broker-common';
-import { usesSeveralInstances } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Clock,
@@ -91,7 +90,6 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       output,
       frames: new FramePool(1024 * 1024),
       validation: surroundings.validation ?? { validate: () => undefined },
-      usesSeveralInstances: () => usesSeveralInstances(this.services.storage),
       readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
       patterns: new TopicPatterns(this.storage, this.clock, logger),

@@ -1,7 +1,6 @@
 import type { Inbox } from '@robustmq/broker-common';
-import { hasOtherStores } from '@robustmq/broker-common/internal';
 import { isStorageError, type Shard, sleep } from '@robustmq/core';
-import { instanceAt, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { instanceAt, readWithDeadline } from '@robustmq/core/internal';
 import { REASON } from '../codec/reason-codes.ts';
 import type { MqttServices } from '../services.ts';
 import type { InFlight, Outbound } from './outbox.ts';
@@ -28,9 +27,10 @@ export interface ResendOptions {
  */
 export async function resend(
   session: Session,
-  { clock, logger, retained, storage }: Pick<MqttServices, 'clock' | 'logger' | 'retained' | 'storage'>,
+  services: Pick<MqttServices, 'clock' | 'logger' | 'retained' | 'storage'>,
   { inbox, readOwn, room: waitForCapacity, resumed }: ResendOptions,
 ): Promise<void> {
+  const { clock, logger, retained } = services;
   const { outbox, port } = session;
   const find = async (flight: InFlight): Promise<Outbound | undefined> => {
     const found = await (readOwn?.(flight) ?? readInFlight(flight, inbox, retained));
@@ -42,10 +42,8 @@ export async function resend(
     const { shard, offset } = flight;
     if (shard === undefined) return find(flight);
     const instance = instanceAt(shard, offset);
-    if (!lateInstances.has(instance)) {
-      const found = find(flight);
-      if ((await settlesWithin(clock, STORE_WAITS.read, found)) || !hasOtherStores(storage, shard)) return found;
-    }
+    const found = lateInstances.has(instance) ? 'late' : await readWithDeadline(services, shard, find(flight));
+    if (found !== 'late') return found;
     lateInstances.add(instance);
     lateShards.add(shard);
     return 'unavailable';

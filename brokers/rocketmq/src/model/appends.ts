@@ -1,7 +1,6 @@
 import { Publisher, sizeOf } from '@robustmq/broker-common';
-import { backlogOf } from '@robustmq/broker-common/internal';
 import { type BrokerContext, Pace, type RecordToWrite, type Shard, StorageError } from '@robustmq/core';
-import { encodeBatchPaced } from '@robustmq/core/internal';
+import { backlogOf, encodeBatchPaced } from '@robustmq/core/internal';
 import { RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
 
@@ -67,7 +66,7 @@ export class Appends {
 
   /** Calls that wait count against the node's limit for all topics, so none may queue up behind a dead store. */
   #unlessFailing(shard: Shard, credit: Promise<void>): Promise<void> {
-    if (!backlogOf(this.#node, shard).isFailing(shard)) return credit;
+    if (backlogOf(this.#node, shard).state(shard) !== 'failing') return credit;
     throw new StorageError('BACKPRESSURE', `instance ${shard.topic.settings.engine} has not answered earlier appends`);
   }
 }

@@ -1,8 +1,15 @@
 import { isStorageError, type Shard } from '@robustmq/core';
-import { isOpeningHere, isRemote, STORE_WAITS, sealedEnd, settlesWithin } from '@robustmq/core/internal';
+import {
+  hasOtherStores,
+  isOpeningHere,
+  isRemote,
+  readWithDeadline,
+  STORE_WAITS,
+  sealedEnd,
+  settlesWithin,
+} from '@robustmq/core/internal';
 import { startOfEpoch } from '../../log/epoch-start.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
-import { hasOtherStores, usesSeveralInstances } from '../../topics/several-instances.ts';
 import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type HistoryStart, type StartEpochs, shardKey } from './subscription.ts';
@@ -27,8 +34,7 @@ export class SubscriptionStarts {
    * tail to read older records: it starts at {@link unreadEnd} instead.
    */
   caughtUp(tails: readonly TailReader[], transactionMs: number): Promise<unknown> {
-    const { clock, storage } = this.#options;
-    let isMixed: boolean | undefined;
+    const { clock } = this.#options;
     const unlessLate = (tail: TailReader): Promise<void> =>
       tail.caughtUp(transactionMs, (end, read) => this.#waitForRead(tail, end, read));
     const unlessOpening = async (tail: TailReader): Promise<void> => {
@@ -36,8 +42,7 @@ export class SubscriptionStarts {
       this.#lateTails.delete(tail);
       const caughtUp = unlessLate(tail);
       while (!(await settlesWithin(clock, STORE_WAITS.step, caughtUp)) && !tail.stopped) {
-        isMixed ??= usesSeveralInstances(storage);
-        if (!isMixed) return caughtUp;
+        if (!hasOtherStores(this.#options)) return caughtUp;
         if (await Promise.race([caughtUp, tail.isOpening()])) return void this.#lateTails.add(tail);
       }
     };
@@ -59,14 +64,13 @@ export class SubscriptionStarts {
 
   /** The offset at which history begins in each shard, or `undefined` where a store is late. */
   history(tails: readonly TailReader[], from: HistoryStart): Promise<(number | undefined)[]> {
-    const { clock, storage } = this.#options;
     const unlessLate = async (tail: TailReader): Promise<number | undefined> => {
       if (this.#lateTails.has(tail) || this.unreadEnd(tail) !== undefined) return undefined;
-      const start = startIn(tail.shard, from);
-      const isFinal = await settlesWithin(clock, STORE_WAITS.read, start).catch(
-        (error: unknown) => !(isStorageError(error) && error.retryable),
-      );
-      return isFinal || !hasOtherStores(storage, tail.shard) ? start : undefined;
+      const found = readWithDeadline(this.#options, tail.shard, startIn(tail.shard, from));
+      const start = await found.catch((error: unknown) => {
+        if (!(isStorageError(error) && error.retryable && hasOtherStores(this.#options, tail.shard))) throw error;
+      });
+      return typeof start === 'number' ? start : undefined;
     };
     return Promise.all(tails.map(unlessLate));
   }
@@ -102,12 +106,8 @@ export class SubscriptionStarts {
 
   /** @returns false if the read is late. Later subscriptions do not wait for the same read again. */
   async #waitForRead(tail: TailReader, end: number, read: () => Promise<void>): Promise<boolean> {
-    const { clock, storage } = this.#options;
-    if (this.#lateReads.get(tail)?.position !== tail.position) {
-      const reading = read();
-      if (await settlesWithin(clock, STORE_WAITS.read, reading)) return true;
-      if (!hasOtherStores(storage, tail.shard)) return reading.then(() => true);
-    }
+    const wasLate = this.#lateReads.get(tail)?.position === tail.position;
+    if (!wasLate && (await readWithDeadline(this.#options, tail.shard, read())) !== 'late') return true;
     this.#lateReads.set(tail, { position: tail.position, end: Math.max(end, this.unreadEnd(tail) ?? 0) });
     return false;
   }

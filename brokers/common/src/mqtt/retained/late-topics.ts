@@ -1,6 +1,5 @@
 import type { Clock, StorageAdapter, Topic } from '@robustmq/core';
-import { isOpeningHere, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
-import { usesSeveralInstances } from '../../topics/several-instances.ts';
+import { hasOtherStores, isOpeningHere, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 
 /** Splits a lookup by topic, so that a store that is down delays only its own messages. */
 export interface LookupScope {
@@ -35,7 +34,7 @@ export class LateTopics {
 
   /** Waits until the topics are indexed or late. @returns whether the lookup includes a topic */
   async wait(topics: readonly Topic[], scope: LookupScope | undefined): Promise<(topicId: string) => boolean> {
-    const { storage, clock, indexed } = this.#options;
+    const { clock, indexed } = this.#options;
     const isInScope = (id: string): boolean => scope?.topicIds?.has(id) !== false;
     if (scope === undefined) await Promise.all(topics.map(({ id }) => indexed(id)));
     if (scope?.late === undefined) return isInScope;
@@ -52,7 +51,7 @@ export class LateTopics {
     );
     await settlesWithin(clock, STORE_WAITS.read, checked);
     if (pending.size === 0) return isInScope;
-    if (!usesSeveralInstances(storage)) {
+    if (!hasOtherStores(this.#options)) {
       await checked;
       await Promise.all([...pending].map(({ id }) => indexed(id)));
       return isInScope;

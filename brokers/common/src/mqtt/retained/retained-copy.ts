@@ -1,7 +1,6 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
+import { LateReads, withInstances } from '@robustmq/core/internal';
 import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
-import { LateReads } from '../../log/late-reads.ts';
-import { withInstances } from '../../log/read-instances.ts';
 import { maxRecordBytes, smallBatches } from '../../log/small-batches.ts';
 import { ShardOutage } from '../../retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
@@ -231,11 +230,10 @@ export class RetainedCopy {
     if (this.#removals.length > 0) await this.#remove(draft);
     this.#isBehind = false;
     this.#skipped.clear();
-    const positions = await withInstances(
+    const { positions, isMixed } = await withInstances(
       this.#options.clock,
       [...this.#sources.values()].map((source) => ({ source, shard: source.shard, from: source.position })),
     );
-    const isMixed = positions.some(({ instance }) => instance !== positions[0]?.instance);
     this.#lateReads.keepOnly(positions);
     for (const position of positions) {
       const { source, instance } = position;

@@ -1,34 +1,33 @@
-import { type Clock, isStorageError, type MemoryShare, type Shard } from '@robustmq/core';
-import { Condition, hasFailedEngine, STORE_WAITS, servicesOf } from '@robustmq/core/internal';
+import type { Shard } from '../adapter.ts';
+import { Condition } from '../async/condition.ts';
+import { isStorageError } from '../errors.ts';
+import type { MemoryShare } from '../memory.ts';
+import { hasFailedEngine } from '../shard/peek.ts';
+import { servicesOf } from '../shared-services.ts';
+import { STORE_WAITS } from '../store-waits.ts';
+import type { Clock } from '../world.ts';
 
 /** An instance may hold this many times the memory that no instance holds: 7/8 of the limit if it is the only one. */
 const HELD_TO_FREE_RATIO = 7;
 /** An engine's failure may not concern appends, so they are tried again after this long. */
 const FAILURE_EXPIRES_MS = 300_000;
 
-/** Owned by the memory share, which is the same for all brokers of a node. */
-class Backlogs {
-  readonly limit: number;
-  readonly byInstance: Map<string, InstanceBacklog> = new Map();
-  bytes = 0;
+type Node = { readonly memory: MemoryShare; readonly clock: Clock };
 
-  constructor(limit: number) {
-    this.limit = limit;
-  }
+/** By instance. Owned by the memory share, which is the same for all brokers of a node. */
+class Backlogs extends Map<string, InstanceBacklog> {
+  bytes = 0;
 }
 
 /** The backlog of the instance that takes the shard's appends. */
-export function backlogOf(
-  node: { readonly memory: MemoryShare; readonly clock: Clock },
-  shard: Shard,
-): InstanceBacklog {
+export function backlogOf(node: Node, shard: Shard): InstanceBacklog {
   const services = servicesOf(node.memory);
-  const all = services.get(Backlogs) ?? services.set(Backlogs, new Backlogs(node.memory.limit));
+  const all = services.get(Backlogs) ?? services.set(Backlogs, new Backlogs());
   const { engine } = shard.topic.settings;
-  let backlog = all.byInstance.get(engine);
+  let backlog = all.get(engine);
   if (backlog === undefined) {
-    backlog = new InstanceBacklog(all, node.clock);
-    all.byInstance.set(engine, backlog);
+    backlog = new InstanceBacklog(all, node);
+    all.set(engine, backlog);
   }
   return backlog;
 }
@@ -39,6 +38,7 @@ export function backlogOf(
  */
 export class InstanceBacklog {
   readonly #all: Backlogs;
+  readonly #limit: number;
   readonly #clock: Clock;
   readonly #released = new Condition();
   #bytes = 0;
@@ -47,25 +47,23 @@ export class InstanceBacklog {
   /** When an append last timed out, unless one has succeeded since. */
   #failedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(all: Backlogs, clock: Clock) {
+  constructor(all: Backlogs, { memory, clock }: Node) {
     this.#all = all;
+    this.#limit = memory.limit;
     this.#clock = clock;
   }
 
-  /** How long appends have been waiting without any of them succeeding. */
-  get stalledMs(): number {
-    return this.#appends === 0 ? 0 : this.#clock.monotonic() - this.#progressAt;
-  }
-
-  /** Whether another append to this shard would probably wait in vain. */
-  isFailing(shard: Shard): boolean {
-    if (this.stalledMs >= STORE_WAITS.failing) return true;
-    return this.#clock.monotonic() - this.#failedAt < FAILURE_EXPIRES_MS && hasFailedEngine(shard);
+  /** `failing`: another append to this shard would probably wait in vain. */
+  state(shard: Shard): 'responding' | 'late' | 'failing' {
+    const now = this.#clock.monotonic();
+    if (now - this.#failedAt < FAILURE_EXPIRES_MS && hasFailedEngine(shard)) return 'failing';
+    if (this.#appends === 0 || now - this.#progressAt < STORE_WAITS.late) return 'responding';
+    return now - this.#progressAt < STORE_WAITS.failing ? 'late' : 'failing';
   }
 
   /** Returns `undefined` if the instance may hold more, or else a promise that resolves when to call again. */
   waitForCapacity(): Promise<void> | undefined {
-    const free = this.#all.limit - this.#all.bytes;
+    const free = this.#limit - this.#all.bytes;
     return this.#bytes === 0 || this.#bytes < HELD_TO_FREE_RATIO * free ? undefined : this.#released.wait();
   }
 

@@ -1,8 +1,16 @@
-import type { Clock, Shard, Timer } from '@robustmq/core';
-import { offsetsIfOpen, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
+import { NO_ARCHIVE, type Shard } from '../adapter.ts';
+import { settlesWithin } from '../async/timeout.ts';
+import { isRemote, peekAtOwner } from '../cluster/owner-peek.ts';
+import { instanceAt, offsetsIfOpen } from '../shard/peek.ts';
+import { STORE_WAITS } from '../store-waits.ts';
+import type { Clock, Timer } from '../world.ts';
 
 /** How long a result is kept for a consumer that does not come back. */
 const KEEP_MS = 30_000;
+/** How long an owner's answer is reused, so that polling an idle shard makes few calls. */
+const LOOKUP_KEEP_MS = 5000;
+
+const lookups = new WeakMap<Shard, { from: number; until: number; instance: Promise<string> }>();
 
 interface Position {
   readonly shard: Shard | undefined;
@@ -92,6 +100,28 @@ export class LateReads<Result> {
     this.#byInstance.delete(instance);
     this.#onChange();
   }
+}
+
+/** Adds the instance that a read from each position would wait for. Only a shard's owner knows what it has archived. */
+export async function withInstances<T extends Position & { readonly shard: Shard }>(
+  clock: Clock,
+  wanted: readonly T[],
+): Promise<{ readonly positions: (T & { instance: string })[]; readonly isMixed: boolean }> {
+  const positions = wanted.map((position) => ({ ...position, instance: instanceAt(position.shard, position.from) }));
+  if (positions.length < 2) return { positions, isMixed: false };
+  const remote = positions.filter(({ shard }) => shard.topic.settings.archive.to !== NO_ARCHIVE && isRemote(shard));
+  await Promise.all(remote.map(async (one) => (one.instance = await askOwner(clock, one.shard, one.from))));
+  return { positions, isMixed: positions.some(({ instance }) => instance !== positions[0]?.instance) };
+}
+
+function askOwner(clock: Clock, shard: Shard, from: number): Promise<string> {
+  const known = lookups.get(shard);
+  if (known?.from === from && clock.monotonic() < known.until) return known.instance;
+  const peeked = peekAtOwner(shard, from);
+  const answer = settlesWithin(clock, STORE_WAITS.poll, peeked).then((isInTime) => (isInTime ? peeked : undefined));
+  const instance = answer.then((peek) => peek?.instance ?? shard.topic.settings.engine);
+  lookups.set(shard, { from, until: clock.monotonic() + LOOKUP_KEEP_MS, instance });
+  return instance;
 }
 
 function isTrimmed({ shard, from }: Position): boolean {
