@@ -135,6 +135,7 @@ export { segmentIdPrefix } from './shard/chain.ts';
 export { maxRunLength, mergeWindowsAt } from './shard/grouping.ts';
 export { endWhenOpened, instanceAt, isOpeningHere, logStartIfOpening, offsetsIfOpen, sealedEnd } from './shard/peek.ts';
 export { type AppendLink, SlowAppendTimer, STALLED_APPEND_MS } from './shard/pipelining.ts';
+export { erasureDelayMs } from './shard/segment-age.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
 export { SharedServices, servicesOf } from './shared-services.ts';
 export { hasOtherStores, readWithDeadline } from './slow-stores/deadline.ts';
@@ -143,7 +144,7 @@ export { LateReads, withInstances } from './slow-stores/late-reads.ts';
 export { splitBySize } from './split-by-size.ts';
 export { openInternalStorage } from './storage.ts';
 export type { InternalStorage } from './storage-interface.ts';
-export { STORE_WAITS } from './store-waits.ts';
+export { ACCEPTED_APPEND_TIMEOUT_MS, STORE_WAITS } from './store-waits.ts';
 export { loopUtilization } from './system.ts';
 export { TABLES_DEFAULTS } from './tables/config.ts';
 export {

@@ -18,7 +18,9 @@ export function isTooOld(ageMs: number, topic: Topic, { engine }: EngineInstance
 }
 
 /** How long deleted records may stay in a segment. The rest of `eraseWithinMs` is for the objects that it shares. */
-export function erasureDelayMs({ eraseWithinMs = DEFAULT_ERASE_WITHIN_MS }: StorageTuning): number {
+export function erasureDelayMs({
+  eraseWithinMs = DEFAULT_ERASE_WITHIN_MS,
+}: Pick<StorageTuning, 'eraseWithinMs'>): number {
   return eraseWithinMs / 2;
 }
 

@@ -64,6 +64,8 @@ export interface Backing {
    * too.
    */
   sync(isCounted: boolean): Promise<void> | undefined;
+  /** Like `sync(false)`, for a new consumer, whose channel must not wait for one of several stores. */
+  syncUnlessLate?(): Promise<unknown>;
   /**
    * `returned` (requeued), `finished` and `deadLetter` each report what became of an item that was taken from its ready
    * list.

@@ -190,7 +190,7 @@ export class QueueDispatcher {
    * auto-delete queue is not deleted.
    */
   async consume(consumer: Consumer): Promise<{ pump(): void; cancel(isReplaced?: boolean): Promise<void> }> {
-    await this.backing.sync(false);
+    await (this.backing.syncUnlessLate?.() ?? this.backing.sync(false));
     if (this.#isStopped) throw queueMovedError(this.#spec);
     const entry = this.#consumers.add(consumer);
     return {

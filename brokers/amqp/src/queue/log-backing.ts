@@ -5,7 +5,7 @@
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
 import type { QueueCounters } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
-import { Backoff, endWhenOpened } from '@robustmq/core/internal';
+import { Backoff, endWhenOpened, hasOtherStores, readWithDeadline } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';
@@ -158,6 +158,11 @@ export class LogBacking implements Backing {
 
   sync(isCounted: boolean): Promise<void> {
     return this.#runTask(isCounted, () => {});
+  }
+
+  syncUnlessLate(): Promise<unknown> {
+    const maySkip = (): boolean => this.#epoch !== undefined && hasOtherStores(this.#shared, this.#firstShard);
+    return readWithDeadline(this.#shared, this.#firstShard, this.sync(false), maySkip);
   }
 
   returned(item: Item): void {

@@ -6,7 +6,7 @@
 import type { DispatchedQueue, QueueAdvance } from '@robustmq/broker-common';
 import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
 import { sleep, type Timer } from '@robustmq/core';
-import { Holds, servicesOf, settlesWithin } from '@robustmq/core/internal';
+import { ACCEPTED_APPEND_TIMEOUT_MS, Holds, servicesOf, settlesWithin } from '@robustmq/core/internal';
 import type { QueueServices } from './backing.ts';
 import { DeadLetterSender } from './dead-letter-sender.ts';
 import { queueMovedError } from './dispatcher.ts';
@@ -38,7 +38,7 @@ export class ProgressWriter {
   readonly #progress: DispatchedQueue;
   /** Changes whose write has an unknown outcome. They are resent before any others. */
   readonly #unconfirmed = new Map<LogReadyList, QueueAdvance>();
-  #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
+  #waiting: { readonly until: number; resolve(): void; reject(error: unknown): void }[] = [];
   #running: Promise<void> | undefined;
   /** Never rejects. */
   #lastProgressWrite: Promise<void> | undefined;
@@ -64,11 +64,12 @@ export class ProgressWriter {
     if (!this.#isStopped) this.#running ??= this.#run();
   }
 
-  /** Resolves when the changes so far are durable. */
+  /** Resolves when the changes so far are durable. Rejects if writes keep failing, but they are still retried. */
   stored(): Promise<void> {
     if (this.#isStopped) return Promise.reject(queueMovedError(this.#spec));
     this.soon();
-    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+    const until = this.#shared.clock.monotonic() + ACCEPTED_APPEND_TIMEOUT_MS;
+    return new Promise((resolve, reject) => this.#waiting.push({ until, resolve, reject }));
   }
 
   /** Waits for the changes and dead letters so far, except those that have already failed once. */
@@ -134,7 +135,9 @@ export class ProgressWriter {
     const outcomes = await Promise.allSettled(this.#readyLists.map((readyList) => this.#advance(readyList)));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failure !== undefined) {
-      this.#waiting.push(...waiting);
+      for (const waiter of waiting)
+        if (this.#shared.clock.monotonic() < waiter.until) this.#waiting.push(waiter);
+        else waiter.reject(failure.reason);
       throw failure.reason;
     }
     for (const { resolve } of waiting) resolve();
