@@ -92,6 +92,24 @@ test('cost compares a topic with other settings, and changes nothing', () =>
       expect(await command(['cost', ...words], { node })).toMatchObject({ code: 2 });
   }));
 
+test("a topic's forecast has the rewrites of trimmed segments, as often as the node erases them", () => {
+  const cold = ({ definition, ...engine }: ConfiguredEngine): ConfiguredEngine => {
+    // a bill of 1 for each segment written in a week
+    const forecast = (config, load) => ({
+      ...definition.forecast(config, load),
+      leastMs: 1,
+      storagePerMonth: (load.bytesPerSecond * 7 * 86_400) / load.segmentBytes / load.topics,
+    });
+    return { ...engine, definition: { ...definition, forecast } };
+  };
+  const sets = ['storage.eraseWithinMs=7d'];
+  return withNode({ sets, change: (config) => ({ ...config, engines: config.engines.map(cold) }) }, async (node) => {
+    await node.storage.createTopic('t');
+    const { out } = await command(['cost', 't', '--load', '1MiB/s'], { node });
+    expect(out).toContain('adds up to $2.00 a month for rewrites on local');
+  });
+});
+
 test('topic create and topic alter warn of a tier that costs more than it saves', () =>
   withNode({ sets: PRICES }, async (node) => {
     const run = (...words: string[]) => command(['topic', ...words], { node });

@@ -42,6 +42,23 @@ test("the forecast depends on the load, the prices, the budget and the topic's s
   expect((await forecasts('--load', '2MiB/s', ...rule, '--topic', 'bills'))('written')).toEqual(plain('written'));
 });
 
+test('forecasts the rewrites of trimmed segments in a class with a minimum duration', async () => {
+  const rule = 'topics=[{match: t, retention: {ms: 365d}, segment: {bytes: 256MiB}, archive: {to: cold}}]';
+  const run = async (...words: string[]) =>
+    (await command(['cost', ...COLD, '--load', '1MiB/s', '--set', rule, '--topic', 't', ...words])).out;
+  const glacier = ['--set', 'engines.cold.storageClass=GLACIER_IR'];
+  const costOf = async (...words: string[]) => JSON.parse(await run(...glacier, '--json', ...words)).trims.maxPerMonth;
+  // twice a day, a quarter of a GiB is retrieved and billed for 90 days; requests add a little
+  const listed = (730 / 12) * 0.25 * (0.03 + (0.004 * 90 * 24) / 730);
+  const daily = await costOf();
+  expect(daily).toBeGreaterThan(listed);
+  expect(daily).toBeLessThan(1.1 * listed);
+  expect(await costOf('--topics', '10')).toBeCloseTo(10 * daily);
+  expect(await costOf('--set', 'storage.eraseWithinMs=7d')).toBeCloseTo(daily / 7);
+  expect(await run(...glacier)).toContain(`adds up to $${daily.toFixed(2)} a month for rewrites on cold`);
+  expect(await run()).not.toContain('rewrites');
+});
+
 describe('a topic with an archive', () => {
   const BYTES_PER_HOUR = 2 * 2 ** 20 * 3600;
   const rule = (archive: string) => ['--set', `topics=[{match: "orders.*", retention: {ms: 7d}, archive: ${archive}}]`];

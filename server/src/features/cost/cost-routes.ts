@@ -1,5 +1,6 @@
 import type { JsonSchema, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
+import { erasureDelayMs } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import { checkBody } from '../../admin/bodies.ts';
@@ -12,6 +13,7 @@ import type { NodeFeature } from '../../node/node-parts.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { ownTraffic } from './counted-traffic.ts';
 import { addStoredMetrics } from './metrics.ts';
+import type { Load } from './policy.ts';
 import { forecastTopic, type TopicForecastJson } from './topic-forecast.ts';
 import { ownStored, ownUsage, type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
 import { zonePriceOf } from './traffic.ts';
@@ -38,12 +40,16 @@ type CostRequest = { Params: { name: string }; Querystring: { forecast?: string;
 
 export const feature: NodeFeature = (app, context, { config }) => {
   usageRoutes(app, context, zonePriceOf(config));
-  costRoutes(app, context, zonePriceOf(config));
+  costRoutes(app, context, { perGbBetweenZones: zonePriceOf(config), erasureDelayMs: erasureDelayMs(config.storage) });
   context.reports.serve(context, { topics: ownUsage, stored: ownStored, traffic: ownTraffic });
   addStoredMetrics(context.metrics, { ...context, storage: () => context.readiness.storage });
 };
 
-function costRoutes(app: FastifyInstance, context: AdminContext, perGbBetweenZones: number): void {
+function costRoutes(
+  app: FastifyInstance,
+  context: AdminContext,
+  configured: Pick<Load, 'perGbBetweenZones' | 'erasureDelayMs'>,
+): void {
   app.get<CostRequest>(
     `${TOPICS}/:name/cost`,
     documented({
@@ -67,7 +73,7 @@ function costRoutes(app: FastifyInstance, context: AdminContext, perGbBetweenZon
       const bytesPerSecond = rate ?? (isForecast && !silent.silent ? await measuredRate(context, topic) : 0);
       const forecast =
         bytesPerSecond > 0
-          ? await forecastTopic(context, topic, proposed, { bytesPerSecond, perGbBetweenZones })
+          ? await forecastTopic(context, topic, proposed, { bytesPerSecond, ...configured })
           : undefined;
       return { ...topics[0], ...silent, forecast };
     },

@@ -10,7 +10,11 @@ const YEAR_MS = 365 * 86_400_000;
 /** A tier is reported as too costly only if it adds at least this fraction to the policy's cost. */
 const COST_TOLERANCE = 0.001;
 
-export type Load = Omit<ForecastLoad, 'segmentMs' | 'archived' | 'nextTierSegmentMs' | 'rounds'> & ZonedLoad;
+export type Load = Omit<ForecastLoad, 'segmentMs' | 'archived' | 'nextTierSegmentMs' | 'rounds'> &
+  ZonedLoad & {
+    /** How long trimmed records stay in a segment before it is rewritten. */
+    readonly erasureDelayMs?: number;
+  };
 
 export interface InstanceForecast {
   readonly instance: string;
@@ -41,6 +45,8 @@ export interface PolicyForecast {
   readonly tiers: readonly TierForecast[];
   /** The total of all tiers and of what topic extensions add; an engine without a price adds nothing. */
   readonly perMonth: number;
+  /** The most that trims can add, on a storage class with a minimum duration. Not part of the total. */
+  readonly trims?: { readonly instance: string; readonly maxPerMonth: number } | undefined;
   readonly warnings: readonly string[];
 }
 
@@ -85,7 +91,8 @@ export async function forecastPolicy(
   const caveats = tiers.flatMap(({ instance, forecast }) =>
     forecast?.caveat ? `${instance}: ${forecast.caveat}` : [],
   );
-  return { tiers, perMonth: monthlyCostOf(tiers), warnings: [...costly, ...unreached, ...caveats] };
+  const trims = await forecastTrims(forecaster, tiers, load);
+  return { tiers, perMonth: monthlyCostOf(tiers), trims, warnings: [...costly, ...unreached, ...caveats] };
 }
 
 /** One warning for each archive tier without which the policy would be cheaper. */
@@ -177,6 +184,32 @@ async function forecastTiers(
     tiers.push({ ...(await forecaster(to, tierLoad)), fromMs, toMs });
   }
   return tiers;
+}
+
+/** At worst, one segment of each shard is read and stored again after each erasure delay, on the costliest tier. */
+async function forecastTrims(
+  forecaster: Forecaster,
+  tiers: readonly TierForecast[],
+  { erasureDelayMs: everyMs, ...load }: Load,
+): Promise<PolicyForecast['trims']> {
+  let worst: PolicyForecast['trims'];
+  for (const { instance, forecast } of tiers) {
+    if (everyMs === undefined || !forecast?.leastMs) continue;
+    const segmentBytes = Math.min(load.segmentBytes, forecast.storedBytes / load.topics);
+    const rewrites = await forecaster(instance, {
+      ...load,
+      bytesPerSecond: (segmentBytes * load.topics * 1000) / everyMs,
+      segmentBytes,
+      segmentMs: everyMs,
+      nextTierSegmentMs: everyMs,
+      retentionMs: everyMs,
+      archived: true,
+      manifestIntervalMs: Number.POSITIVE_INFINITY,
+    });
+    const maxPerMonth = monthlyCostOf([rewrites]);
+    if (maxPerMonth > (worst?.maxPerMonth ?? 0)) worst = { instance, maxPerMonth };
+  }
+  return worst;
 }
 
 function roundsOf(settings: TopicSettings, load: Load, roundMs: number, leavesAtMs: number): ForecastLoad['rounds'] {

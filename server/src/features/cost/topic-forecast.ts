@@ -35,7 +35,7 @@ export async function forecastTopic(
   context: AdminContext,
   topic: Topic,
   proposedSettings: TopicSettings | undefined,
-  rate: Pick<Load, 'bytesPerSecond' | 'perGbBetweenZones'>,
+  rate: Pick<Load, 'bytesPerSecond' | 'perGbBetweenZones' | 'erasureDelayMs'>,
 ): Promise<TopicForecastJson> {
   const { bytesPerSecond } = rate;
   const forecaster = forecasterOf(context.engines(), context.clock);

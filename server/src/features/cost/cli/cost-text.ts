@@ -69,8 +69,14 @@ export function forecastText(forecast: TopicForecastJson): string {
     proposed === undefined
       ? ''
       : `The proposed settings cost $${formatMoney(proposed.perMonth)}${replicationNote(proposed)}, which ${savingPerMonth < 0 ? 'adds' : 'saves'} ${difference}${unpricedNoteOf(proposed)}.\n`,
+    trimsText(proposed ?? current),
     clientTrafficText(assumedClientsPerMonth),
   ].join('');
+}
+
+export function trimsText({ trims }: PolicyForecast): string {
+  if (trims === undefined) return '';
+  return `DeleteRecords, or a mirror that follows its source's log start, adds up to $${formatMoney(trims.maxPerMonth)} a month for rewrites on ${trims.instance}. A longer storage.eraseWithinMs lowers that.\n`;
 }
 
 function roleOf({ instance, afterMs }: TierUsageJson, { engine }: TopicUsageJson): string {

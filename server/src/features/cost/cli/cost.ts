@@ -1,6 +1,6 @@
 import { systemClock } from '@robustmq/core';
 import { type Config, formatUnit, parseUnit } from '@robustmq/core/config';
-import { resolveSettings } from '@robustmq/core/internal';
+import { erasureDelayMs, resolveSettings } from '@robustmq/core/internal';
 import {
   ADMIN_FLAG,
   type Call,
@@ -34,6 +34,7 @@ import { priceCaveats } from '../prices.ts';
 import { zonePriceOf } from '../traffic.ts';
 import { printCostOfTopic, printCostOfTopics, printWarnings } from './actual-cost.ts';
 import { compare, comparisonText, USUAL_CLUSTER } from './comparison.ts';
+import { trimsText } from './cost-text.ts';
 
 const MAX_COUNT = 1_000_000;
 /** The schema's default; a loaded configuration always has a value. */
@@ -146,18 +147,22 @@ async function printForecast(call: Call): Promise<number> {
       ? []
       : [forecastInstance(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
   ]);
-  const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, load);
+  const withTrims = { ...load, erasureDelayMs: erasureDelayMs(config.storage) };
+  const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, withTrims);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, [...new Set([...policy.warnings, ...priceCaveats(config.engines)])]);
   const memoryBytes = new MemoryPlan(config).sectionBytes(TABLES);
   const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics, memoryBytes });
   const comparison = await compare(call, config, { settings, load, readers });
-  const result = { load, kept: tiered, forecasts: lines, table: tables, comparison };
+  const result = { load, kept: tiered, trims: policy.trims, forecasts: lines, table: tables, comparison };
   return printResult(
     call,
     result,
     () =>
-      textOf(load, tiered, lines) + (tables ? tablesText(tables) : '') + (comparison ? comparisonText(comparison) : ''),
+      textOf(load, tiered, lines) +
+      trimsText(policy) +
+      (tables ? tablesText(tables) : '') +
+      (comparison ? comparisonText(comparison) : ''),
   );
 }
 
