@@ -47,6 +47,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'server/test/{cluster-backup,late-volumes,testing,tiered-topic,zone-traffic}',
   'server/test/amqp/{access,bridge,limits,management-users,permissions,policies,rules,v10}',
   'server/test/amqp/arguments/table',
+  'server/test/hung-stores/protocols',
   'server/test/mirror/{commands,schemas}',
   'server/test/mqtt-bridges/{cluster,held,other-brokers,two-nodes}',
   'server/test/plugins/names',

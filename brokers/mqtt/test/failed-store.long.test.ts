@@ -213,7 +213,9 @@ describe.each(['is open', 'cannot open'])('history while the store of a shard th
     return subscriber;
   }
 
-  test.each(['stays', 'returns'])('comes from the other store first, to a client that %s', async (client) => {
+  // server/test/hung-stores has the client that stays while the shard is open
+  const clients = state === 'is open' ? ['returns'] : ['stays', 'returns'];
+  test.each(clients)('comes from the other store first, to a client that %s', async (client) => {
     let subscriber = await subscribeFrom('5m');
     expect((await run(subscriber.until('good/a history'))).splice(0)).toEqual(['good/a history']);
     if (client === 'returns') await subscriber.leave();

@@ -1,4 +1,5 @@
 import {
+  type EngineCapabilities,
   type EngineDefinition,
   type EngineInstance,
   type Shard,
@@ -16,6 +17,11 @@ export const SLOW_MS = 3000;
 const RETRY_TIMEOUT_MS = 30_000;
 const FAULTY_METHODS = new Set<string | symbol>(['append', 'read', 'recover', 'openReader']);
 
+interface Options {
+  readonly claims?: Partial<EngineCapabilities>;
+  readonly defaultEngine?: 'good' | 'bad';
+}
+
 /** A node on the virtual clock with the instances `good` and `bad`. Appends, reads and recovery on `bad` can fail. */
 export class TwoStores {
   readonly clock = new VirtualClock();
@@ -23,19 +29,26 @@ export class TwoStores {
   /** The reads that have reached `bad`. */
   reads = 0;
   storage!: Storage;
+  readonly #options: Options;
   readonly #meta = new MemoryMeta();
   readonly #engines = new Map<string, EngineInstance>();
   #stuck: (() => void)[] = [];
 
+  /** `claims` are those of `bad`. Internal topics are on the `defaultEngine`. */
+  constructor(options: Options = {}) {
+    this.#options = options;
+  }
+
   /** A second call restarts the node as after a crash. */
   async start(): Promise<this> {
     if (this.#engines.size > 0) await this.close();
-    const sound = durableMemoryEngine();
-    for (const [name, definition] of Object.entries({ good: sound, bad: this.withFaults(sound) }))
+    const { claims, defaultEngine = 'good' } = this.#options;
+    const bad = this.withFaults(durableMemoryEngine(claims));
+    for (const [name, definition] of Object.entries({ good: durableMemoryEngine(), bad }))
       if (!this.#engines.has(name))
         this.#engines.set(name, await openInstanceOf(definition, name, this.#meta, undefined, this.clock));
     const parts = { meta: this.#meta, engines: this.#engines, clock: this.clock };
-    ({ storage: this.storage } = await openNode({ ...parts, defaults: { engine: 'good' } }));
+    ({ storage: this.storage } = await openNode({ ...parts, defaults: { engine: defaultEngine } }));
     return this;
   }
 
