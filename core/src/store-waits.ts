@@ -6,6 +6,8 @@ export const STORE_WAITS = {
   read: 400,
   /** A step at the start of a subscription, or before a connection's next publish. */
   step: 500,
+  /** A store that has completed no append for this long counts as late. */
+  late: 600,
   append: 800,
   /** A store that has completed no append for this long counts as failing. */
   failing: 5000,
@@ -13,3 +15,5 @@ export const STORE_WAITS = {
 
 /** For all clients: an append that a disk or a replica has accepted ends after this long, with outcome `unknown`. */
 export const ACCEPTED_APPEND_TIMEOUT_MS = 30_000;
+/** The same for an object store, which has its own retries and may wait for a request budget. */
+export const ACCEPTED_UPLOAD_TIMEOUT_MS = 300_000;
