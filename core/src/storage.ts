@@ -616,8 +616,10 @@ class NodeStorage implements InternalStorage {
       if (this.#isStarted && this.#environment.cluster?.isController === true) this.#background.runFor('upkeep', id);
     } else {
       this.#background.scans.add(id);
-      // unopened shards cannot wait for the next periodic scan
-      if (this.#isStarted && event.topic.settings.archive.within !== undefined) this.#background.runFor('scan', id);
+      // unopened shards cannot wait for the next periodic scan, and this node may not know that their store is full
+      const mayFreeStore = event.type === 'altered' && this.isArchived(event.topic);
+      if (this.#isStarted && (mayFreeStore || event.topic.settings.archive.within !== undefined))
+        this.#background.runFor('scan', id);
       this.#cluster.member?.scheduleAssignment(id);
     }
   }

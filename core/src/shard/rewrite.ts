@@ -246,7 +246,8 @@ export async function sweepCopies(log: LogView): Promise<void> {
 }
 
 async function dropCopy(log: LogView, intent: CopyIntent, key: string): Promise<void> {
-  const delegated = delegateDeletion(log.environment, intent);
+  // no manifest lists it, so only another node's disk needs that node
+  const delegated = intent.node === undefined ? undefined : delegateDeletion(log.environment, intent);
   if (delegated !== undefined) return log.store.commit({ otherDeletes: [key], otherPuts: [delegated] });
   const instance = log.environment.engines.get(intent.instance);
   if (instance === undefined) return;

@@ -50,6 +50,9 @@ test.each([
     expect(await (await world.restore()).read('wanted')).toEqual(told.wanted);
   }
   expect(['deleted record', 'expired record'].flatMap(world.holding).map(([key]) => key)).toEqual([]);
+  const { length } = await world.cluster.rows('drop');
+  await world.skip(4 * MINUTE);
+  expect(await world.cluster.rows('drop')).toHaveLength(length);
   raiseQuota();
   const later = await world.write('expired', ['later']);
   await world.run(world.storage().alterTopic('expired', { retention: { ms: -1 } }));
