@@ -5,6 +5,7 @@ import { type Meta, RobustError } from '@robustmq/core';
 import {
   initCluster,
   isSendingHeartbeats,
+  markHistory,
   refuseHalfRestored,
   refuseUnknownFeatures,
   skipLostCommits,
@@ -20,6 +21,7 @@ import { refuseSecondCluster } from './empty-disk.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openMeta } from './open-meta.ts';
+import { placeOf } from './place.ts';
 import { setMemberAside } from './set-aside.ts';
 import type { LocalParts } from './start-local.ts';
 
@@ -89,6 +91,8 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   // other nodes may share this etcd, or join this member
   if (config.meta.use === 'etcd' || member?.isFounder === true)
     await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
+  if (member !== undefined && config.roles?.includes('meta') !== false)
+    await steps.run('meta', async () => markHistory(meta, random, await placeOf(parts)));
   member?.letIn({
     maxNodes: config.cluster.maxNodes,
     removeReplaced: async (id, successor) => {

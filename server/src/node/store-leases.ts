@@ -1,8 +1,4 @@
 /** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
-import { hash } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
-import { hostname, uptime } from 'node:os';
-import { join } from 'node:path';
 import {
   type ArchiveManifest,
   type ArchiveReader,
@@ -16,6 +12,7 @@ import { markHistory, type ResumedStore, resumeFromBackup, StoreLeases } from '@
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
+import { placeOf } from './place.ts';
 
 type TakeOverContext = CommonContext & { readonly policy: TopicPolicy };
 
@@ -23,7 +20,6 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
   const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
   const place = await placeOf(parts);
-  if (parts.member !== undefined && config.roles?.includes('meta') !== false) await markHistory(meta, random, place);
   const leases = new StoreLeases({ meta, node, place, host: hostname(), takeOverBefore, clock, random, logger });
   parts.services.add(leases);
   parts.shutdown.addStorageClient('the leases of stores', () => leases.close());
@@ -44,15 +40,6 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
     'the stores and nodes that node.takeOverStoresBefore waits for',
     () => links?.beforeStorage(common.meta, finish) ?? finish(),
   );
-}
-
-/** A block-level copy keeps the inode, but is on another device or under another boot. */
-async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
-  const { dev, ino, birthtimeNs } = await stat(join(config.data, 'FORMAT'), { bigint: true });
-  const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(
-    () => `${hostname()} ${Math.round((machineClock.wall() / 1000 - uptime()) / 60)}`,
-  );
-  return hash('sha256', [boot, dev, ino, birthtimeNs].join()).slice(0, 24);
 }
 
 async function resume(
