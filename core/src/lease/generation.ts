@@ -45,6 +45,8 @@ export interface LeaseRow {
   readonly resumed?: number | undefined;
   /** When the store was last taken from an owner that may have had newer metadata, as wall time in ms. */
   readonly seizedAt?: number;
+  /** The same, but only for a takeover that an operator asked for. */
+  readonly takenAt?: number;
 }
 
 export const NEW_LEASE: LeaseRow = { number: 0, seen: { number: 0, token: '' }, tokens: [], holders: [] };

@@ -132,9 +132,15 @@ export class StoreLease {
     this.#hasChanges = true;
   }
 
-  /** Whether the previous owner's data may still be wanted by an operator who notices a mistake. */
-  wasSeizedWithin(ms: number): boolean {
-    return Math.abs(this.#options.clock.wall() - (this.#row.seizedAt ?? Number.NEGATIVE_INFINITY)) < ms;
+  /**
+   * What to keep for a previous owner that lost the store within this time, because an operator may give it back. After
+   * a takeover that is all of its data. After an unanswered claim, which is usually a power cut, it is only the data
+   * that this Meta does not know.
+   */
+  sparedWithin(ms: number): 'all' | 'unknown' | undefined {
+    const isRecent = (at = Number.NEGATIVE_INFINITY): boolean => Math.abs(this.#options.clock.wall() - at) < ms;
+    if (isRecent(this.#row.takenAt)) return 'all';
+    return isRecent(this.#row.seizedAt) ? 'unknown' : undefined;
   }
 
   rowChanged(): void {
@@ -195,6 +201,7 @@ export class StoreLease {
         ...before,
         holders,
         ...((isTaken || isAbandoned) && { seizedAt: clock.wall() }),
+        ...(isTaken && { takenAt: clock.wall() }),
         ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
       };
     }).catch((error: unknown) => {

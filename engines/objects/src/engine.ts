@@ -225,7 +225,7 @@ export class ObjectEngine implements StorageEngine {
     this.#writtenAtLastCheck = written;
     await ownership.writable();
     if (signal.aborted) return;
-    sweeper.sparesOthers = ownership.wasSeizedWithin(eraseWithinMs / 4) && !this.#parts.health.isFull;
+    sweeper.sparesOthers = this.#parts.health.isFull ? undefined : ownership.sparedWithin(eraseWithinMs / 4);
     const doneBefore = sweeper.deleted + compaction.compacted;
     // deleting comes first: it is cheap, and a steady load always has segments to compact
     let left = requestBudget - (await sweeper.run(requestBudget, signal));

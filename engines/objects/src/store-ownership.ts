@@ -160,8 +160,8 @@ export class StoreOwnership {
     return mayDestroy ? this.writable().then(() => lease.confirm()) : this.writable();
   }
 
-  wasSeizedWithin(ms: number): boolean {
-    return this.#lease?.wasSeizedWithin(ms) === true;
+  sparedWithin(ms: number): 'all' | 'unknown' | undefined {
+    return this.#lease?.sparedWithin(ms);
   }
 
   /** Uses the result of the last check. @throws INSTANCE_CHANGED */

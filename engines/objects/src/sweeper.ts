@@ -59,8 +59,8 @@ export class Sweeper {
   deleted = 0;
   /** Since when no round has deleted all garbage, in monotonic ms. Infinite if the last one did. */
   dueSince: number = Number.POSITIVE_INFINITY;
-  /** Keeps the objects of other sessions, which a newer copy of Meta may still need. */
-  sparesOthers = false;
+  /** Which data of other sessions is kept, because a newer copy of Meta may still need it. */
+  sparesOthers: 'all' | 'unknown' | undefined;
   readonly #environment: Environment;
   readonly #compaction: Compaction;
   readonly #sessions: SessionWatch;
@@ -75,7 +75,7 @@ export class Sweeper {
   #nodesCheckedAt = Number.NEGATIVE_INFINITY;
   #scannedAt = Number.NEGATIVE_INFINITY;
   #scanTookMs = 0;
-  #hasSpared = false;
+  #hasSpared: Sweeper['sparesOthers'];
   #liveSessionCount = 1;
 
   constructor(environment: Environment, compaction: Compaction, sessions: SessionWatch, orphanGraceMs: number) {
@@ -213,7 +213,7 @@ export class Sweeper {
   /**
    * Scans all rows to find which objects of ended sessions are still referenced, and which work was left unfinished.
    */
-  async #scan(sparesOthers = false): Promise<void> {
+  async #scan(sparesOthers?: Sweeper['sparesOthers']): Promise<void> {
     const { meta, objects, session } = this.#environment;
     const stored: StoredObject[] = [];
     const own = new Set<string>();
@@ -230,7 +230,8 @@ export class Sweeper {
     const inUse: StoredObject[] = [];
     for (const found of stored) {
       const { object, row, revision } = found;
-      if (sparesOthers && row.life !== session.name) continue;
+      const mayHaveUnknownAppends = this.#environment.files !== undefined && row.kind === 'log' && !row.isFinal;
+      if (sparesOthers && row.life !== session.name && (sparesOthers === 'all' || mayHaveUnknownAppends)) continue;
       const mayGetReferences = row.isFinal !== true && revision >= (alive.get(row.life) ?? Number.POSITIVE_INFINITY);
       if ((row.life !== session.name && mayGetReferences) || own.has(object)) continue;
       if (row.strayed === true && !objects.isKnown(object)) this.#environment.mayArriveLate(object);
