@@ -168,6 +168,7 @@ export {
 } from './tables/sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './tables/store.ts';
 export { type ResumedStore, resumeFromBackup } from './takeover/resume-from-backup.ts';
+export { type ClusterAccess, inspectSegment, type SegmentQuery } from './takeover/stored-segments.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';

@@ -23,14 +23,21 @@ import { findFork, firstOverlap, isSameSegment } from './fork.ts';
 import { hideNewerTransactions } from './newer-transactions.ts';
 import { resumeTopic } from './resume-topic.ts';
 import { resumedChain } from './resumed-chain.ts';
-import { copySegment, findReplacements, replayed, type SegmentAccess, withEnd } from './stored-segments.ts';
+import {
+  type ClusterAccess,
+  copySegment,
+  findReplacements,
+  inspectRemote,
+  replayed,
+  withEnd,
+} from './stored-segments.ts';
 
 export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'> {
   /** If the reader has another cluster's folder, its segments are copied to the instance. */
   readonly incarnation: string;
 }
 
-interface ResumeOptions extends SegmentAccess {
+interface ResumeOptions extends ClusterAccess {
   readonly meta: Meta;
   readonly random: Random;
   readonly policy: TopicPolicy;
@@ -151,7 +158,8 @@ async function settled(
   const row = await withEnd(options, given, head);
   if (row.end < 0 || options.hasManifest(row.instance) || firstOverlap(listed, row)) return row;
   if (row.end === row.base) return { ...row, state: 'DELETING', deleteAfter: 0 };
-  return await replayed(options, { ...row, appendMaxTs: options.clock.wall() });
+  const ended = { ...row, appendMaxTs: options.clock.wall() };
+  return await (inspectRemote(options, { row: ended, head }) ?? replayed(options, ended));
 }
 
 /** A shared key-value store has no manifest, but knows its segments without Meta. */

@@ -13,6 +13,17 @@ import { epochsOf, firstOverlap } from './fork.ts';
 
 export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;
 
+/** Asks for the end of an open segment or, if the row has one, for its sealed row. */
+export interface SegmentQuery {
+  readonly row: SegmentRow;
+  readonly head: HeadRow;
+}
+
+export interface ClusterAccess extends SegmentAccess {
+  /** Calls {@link inspectSegment} on another node. */
+  inspectOn?: ((node: number, query: SegmentQuery) => Promise<SegmentRow>) | undefined;
+}
+
 interface Source {
   readonly state: SegmentState;
   readonly isWhole: boolean;
@@ -24,21 +35,33 @@ interface Source {
 const RETRY_MS = 500;
 const LIST_PAGE_SIZE = 1000;
 
-/** Seals an open segment in its engine. The row stays open, and gets no end if this node cannot find it out. */
+/** Answers the node that runs the takeover, about a segment on this node's disk. */
+export function inspectSegment(access: SegmentAccess, { row, head }: SegmentQuery): Promise<SegmentRow> {
+  return row.end < 0 ? withEnd({ ...access, retriesUntil: 0 }, row, head) : replayed(access, row);
+}
+
+/** Undefined unless the segment is on another node. */
+export function inspectRemote(access: ClusterAccess, query: SegmentQuery): Promise<SegmentRow> | undefined {
+  const { node = access.nodeId } = query.row;
+  return node === access.nodeId ? undefined : access.inspectOn?.(node, query);
+}
+
+/** Seals an open segment in its engine. The row stays open, and gets no end if that cannot be found out. */
 export async function withEnd(
-  access: SegmentAccess & { readonly retriesUntil: number },
+  access: ClusterAccess & { readonly retriesUntil: number },
   row: SegmentRow,
   head: HeadRow,
 ): Promise<SegmentRow> {
   const engine = access.engines.get(row.instance)?.engine;
-  // another node's disk has another incarnation
-  if (engine?.incarnation !== row.incarnation) return isVolatile(access, row) ? { ...row, end: row.base } : row;
   try {
+    // another node's disk has another incarnation
+    if (engine?.incarnation !== row.incarnation)
+      return isVolatile(access, row) ? { ...row, end: row.base } : await (inspectRemote(access, { row, head }) ?? row);
     const { end } = await engine.recover(row.id, { epoch: head.epoch + SKIPPED_EPOCHS });
     return { ...row, end, base: row.base >= 0 ? row.base : await read(access, row, (one) => one.offsets().base) };
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
-    if (!isStorageError(error) || engine.shelf !== undefined) throw error;
+    if (!isStorageError(error) || engine?.shelf !== undefined) throw error;
     if (error.retryable && access.clock.monotonic() < access.retriesUntil)
       return await sleep(access, RETRY_MS).then(() => withEnd(access, row, head));
     access.logger.warn({ segment: row.id, err: error }, 'the end of this segment is not known');

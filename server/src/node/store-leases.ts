@@ -1,4 +1,5 @@
 /** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
+import { valueService } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
   type ArchiveReader,
@@ -8,7 +9,15 @@ import {
   readManifest,
   type TopicPolicy,
 } from '@robustmq/core';
-import { markHistory, type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import {
+  type ClusterAccess,
+  inspectSegment,
+  markHistory,
+  type ResumedStore,
+  resumeFromBackup,
+  type SegmentQuery,
+  StoreLeases,
+} from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -33,9 +42,16 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
   if (leases.refusal !== undefined) throw leases.refusal;
   if (parts.config.node.takeOverStoresBefore === undefined) return;
   const { nodeId, clusterId, links } = parts;
-  const finish = (): Promise<void> =>
-    leases.finishTakeOver((takeovers) => resume({ ...common, nodeId, clusterId, takeovers }, engines));
-  // the end of an open journal segment is known only to its replicas
+  // the end of an open segment is known only to the nodes that store it
+  const service = valueService<SegmentQuery, SegmentQuery['row']>(links?.nodes, 'takeover.segments');
+  const access = { ...common, nodeId, engines: engines.instances };
+  const inspectOn = links && service.call.bind(service);
+  const finish = (): Promise<void> => {
+    const stopServing = service.serve((query) => inspectSegment(access, query));
+    return leases
+      .finishTakeOver((takeovers) => resume({ ...access, inspectOn, clusterId, takeovers }, engines))
+      .finally(stopServing);
+  };
   await parts.steps.run(
     'the stores and nodes that node.takeOverStoresBefore waits for',
     () => links?.beforeStorage(common.meta, finish) ?? finish(),
@@ -43,7 +59,7 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
 }
 
 async function resume(
-  common: TakeOverContext & { nodeId: number; clusterId: string | undefined; takeovers: number },
+  common: TakeOverContext & ClusterAccess & { clusterId: string | undefined; takeovers: number },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();
@@ -66,7 +82,7 @@ async function resume(
     if (found !== undefined) stores.push({ instance, incarnation, ...found });
   }
   await markHistory(common.meta, common.random);
-  const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
+  const topics = await resumeFromBackup({ ...common, stores });
   if (topics.length > 0)
     common.logger.warn(
       { topics },
