@@ -3,7 +3,9 @@ import { valueService } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
   type ArchiveReader,
+  isStorageError,
   type Meta,
+  manifestNumbers,
   openArchive,
   RobustError,
   readManifest,
@@ -75,7 +77,7 @@ async function resume(
     // if the instance is newer than the backup, the original has used another folder
     for (const cluster of (found ? undefined : await reader.clusters?.()) ?? []) {
       const other = await open(cluster);
-      const theirs = await manifestOf(other);
+      const theirs = await manifestOf(other).catch((error: unknown) => skipUnlessOwn(other, error, common));
       if (theirs?.instance !== instance || theirs.cluster !== common.clusterId) continue;
       if (theirs.writtenAt > (found?.manifest.writtenAt ?? 0)) found = { reader: other, manifest: theirs };
     }
@@ -97,4 +99,24 @@ async function manifestOf(reader: ArchiveReader): Promise<ArchiveManifest | unde
     if (error instanceof RobustError && error.code === 'ARCHIVE_EMPTY') return undefined;
     throw error;
   }
+}
+
+/** Rethrows the error of a folder's newest manifest if an older one names this cluster, or if a retry may help. */
+async function skipUnlessOwn(
+  reader: ArchiveReader,
+  error: unknown,
+  { clusterId, logger }: TakeOverContext & { clusterId: string | undefined },
+): Promise<undefined> {
+  throwIfTransient(error);
+  for (const number of (await manifestNumbers(reader).catch(throwIfTransient)) ?? []) {
+    const older = await readManifest(reader, number).catch(throwIfTransient);
+    if (older === undefined) continue;
+    if (older.cluster === clusterId) throw error;
+    return;
+  }
+  logger.warn({ folder: reader.cluster, err: error }, 'this folder is skipped: no readable manifest names its cluster');
+}
+
+function throwIfTransient(error: unknown): undefined {
+  if (!(error instanceof RobustError) || (isStorageError(error) && error.retryable)) throw error;
 }
