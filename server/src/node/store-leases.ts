@@ -1,4 +1,5 @@
 /** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
+import { hostname } from 'node:os';
 import { valueService } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
