@@ -1,6 +1,7 @@
 /** Copies and backups of a node whose records are in stores outside its data directory. */
 import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { encodeBatch, silentLogger } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { startHttpFs } from '../../engines/hdfs/test/support/http-fs.ts';
 import { readTable } from '../../test/released/a633bc55/iceberg.mjs';
@@ -31,7 +32,15 @@ async function open(store, engine = 's3', more = []) {
   const site = await Site.open(FAST);
   const sets = [`engines.lake=${JSON.stringify(await ENGINES[engine](store, site))}`, ...more];
   const start = (data, ...own) => site.start(data, [...sets, ...own]);
+  const warnings = [];
+  site.logger = {
+    ...silentLogger,
+    child: () => site.logger,
+    warn: (fields, text) => warnings.push({ ...fields, text }),
+  };
   return {
+    /** The log's warnings with this text. */
+    warned: (part) => warnings.filter(({ text }) => text.includes(part)),
     cwd: site.cwd,
     start,
     copy: () => cpSync(join(site.cwd, 'original'), join(site.cwd, 'copy'), { recursive: true }),
@@ -42,6 +51,15 @@ async function open(store, engine = 's3', more = []) {
       return await start('copy', /--set (\S+)/.exec(hint)[1]);
     },
   };
+}
+
+/** Commits one record to each topic. The key is the text before `=`. */
+async function commit(node, producerId, topics, value) {
+  const record = { timestamp: 1, key: Buffer.from(value.split('=')[0]), value: Buffer.from(value) };
+  const options = { producer: { id: producerId, epoch: 0, sequence: 0 }, transactional: true };
+  for (const topic of topics) await shardOf(node, topic).append([encodeBatch([record], options)]);
+  for (const topic of topics)
+    await shardOf(node, topic).endTransaction({ producerId, producerEpoch: 0, outcome: 'commit', transaction: 1 });
 }
 
 test.each(Object.keys(ENGINES))('on %s a backup is refused until it takes over, and then the original is', (engine) =>
@@ -240,5 +258,99 @@ test('a backup follows its records to a newer tier, and gets newer ones although
     await expect(start('copy', takeOver)).rejects.toThrow('the instance cold');
     node = await start('copy', takeOver, cold);
     expect([await valuesOf(node, 'moved'), await valuesOf(node, 'expired')]).toEqual([['before'], ['before', 'after']]);
+    await node.stop();
+  }));
+
+test('a takeover hides newer transactions in a key-value store, or says where it could not tell', async () => {
+  const { start, copy, goBack, warned } = await open(undefined, 'a key-value plug-in');
+  let node = await start('original');
+  const shared = ['sealed', 'open', 'open-merged'];
+  for (const topic of shared) await run(node, `topic create ${topic} --shards 1 --engine lake`);
+  await run(node, 'topic create local --shards 1');
+  await commit(node, 1, [...shared, 'local'], 'before');
+  const ids = async (topic) => (await shardOf(node, topic).segments()).map(({ id }) => id);
+  await shardOf(node, 'sealed').log.rollNow();
+  await run(node, 'topic create plain --shards 1 --engine lake');
+  await append(node, 'plain', ['before']);
+  copy();
+  await commit(node, 2, [...shared, 'local'], 'after');
+  for (const topic of ['sealed', 'open-merged']) {
+    const [first] = await ids(topic);
+    for (let count = 0; count < 8; count++) {
+      await append(node, topic, ['plain']);
+      await shardOf(node, topic).log.rollNow();
+    }
+    await expect.poll(() => ids(topic), POLL).not.toContain(first);
+  }
+  await node.stop();
+
+  node = await goBack();
+  const committed = async (topic) => (await recordsOf(node, topic)).filter((record) => !record.endsWith('plain'));
+  for (const topic of ['local', 'sealed']) expect(await committed(topic), topic).toEqual(['0 before']);
+  for (const topic of ['open', 'open-merged']) expect(await committed(topic), topic).toEqual(['0 before', '2 after']);
+  expect(warned('could not tell')).toMatchObject([
+    { topic: 'open', shard: 0, from: 0, to: 3 },
+    { topic: 'open-merged', shard: 0, from: 0, to: 3 },
+  ]);
+  await node.stop();
+});
+
+test('a takeover hides newer transactions in compacted segments, or says where it could not tell', () =>
+  withStore(async (store) => {
+    const { start, copy, goBack, archive, warned } = await open(store);
+    let node = await start('original');
+    const compacted = ['empty', 'overwritten'];
+    const overrides = { shards: 1, engine: 'lake', cleanup: 'compact', maxCompactionLagMs: 1000 };
+    for (const topic of compacted) await node.storage.createTopic(topic, { overrides });
+    await node.storage.createTopic('local');
+    await commit(node, 1, ['overwritten', 'local'], 'key=before');
+    await node.stop();
+    copy();
+    node = await start('original');
+    await commit(node, 2, [...compacted, 'local'], 'key=after');
+    await commit(node, 3, [...compacted, 'local'], 'key=last');
+    for (const topic of compacted) await shardOf(node, topic).log.rollNow();
+    for (const topic of compacted)
+      await expect.poll(async () => (await archive(`cat ${topic}`)).out, POLL).toBe('key=last\n');
+    await node.stop();
+
+    node = await goBack();
+    expect([await valuesOf(node, 'local'), await valuesOf(node, 'empty')]).toEqual([['key=before'], []]);
+    expect(await recordsOf(node, 'overwritten')).toEqual(['4 key=last']);
+    expect(warned('could not tell')).toMatchObject([{ topic: 'overwritten', shard: 0, to: 5 }]);
+    expect(warned('could not tell')[0].from).toBeLessThanOrEqual(4);
+    await node.stop();
+  }));
+
+test("a takeover is stopped by a damaged manifest in its own newer tier, but not in another cluster's folder", () =>
+  withStore(async (store) => {
+    const { start, copy, warned } = await open(store);
+    const cold = `engines.cold=${JSON.stringify({ ...ENGINES.s3(store), prefix: 'cold/' })}`;
+    const manifests = () => store.objects().filter((key) => /cold\/.*manifest\//.test(key));
+    const archiveOne = async (data) => {
+      const node = await start(data, cold);
+      await node.storage.createTopic('t', { overrides: { archive: { to: 'cold', after: 1, keepLocal: 0 } } });
+      await append(node, 't', [data]);
+      await expect.poll(() => shardOf(node, 't').segments(), POLL).toMatchObject([{ instance: 'cold' }]);
+      await node.stop();
+    };
+    const { objects } = store.bucket;
+    await archiveOne('stranger');
+    const [foreign, damaged] = [manifests(), objects.get(dataIn(store)[0])];
+    for (const key of foreign) objects.set(key, damaged);
+    await (await start('original')).stop();
+    copy();
+    await archiveOne('original');
+    const newest = manifests()
+      .find((key) => !foreign.includes(key))
+      .replace(/\d{3}$/, '999');
+    objects.set(newest, damaged);
+
+    const takeOver = `node.takeOverStoresBefore=${new Date(Date.now() + 1).toISOString()}`;
+    await expect(start('copy', takeOver, cold)).rejects.toMatchObject({ code: 'CORRUPT' });
+    objects.delete(newest);
+    const node = await start('copy', takeOver, cold);
+    expect(await valuesOf(node, 't')).toEqual(['original']);
+    expect(foreign[0]).toContain(warned('folder is skipped')[0].folder);
     await node.stop();
   }));

@@ -13,7 +13,7 @@ const READ_BYTES: number = 1024 * 1024;
  * skipped.
  */
 export async function* archivedBatches(
-  reader: ArchiveReader,
+  reader: Pick<ArchiveReader, 'openReader'>,
   segments: readonly ArchivedSegment[],
   from: number,
 ): AsyncGenerator<Uint8Array> {
@@ -47,7 +47,11 @@ export async function checkSegment(reader: ArchiveReader, segment: ArchivedSegme
   );
 }
 
-async function* batchesOf(reader: ArchiveReader, segment: ArchivedSegment, from: number): AsyncGenerator<Uint8Array> {
+async function* batchesOf(
+  reader: Pick<ArchiveReader, 'openReader'>,
+  segment: ArchivedSegment,
+  from: number,
+): AsyncGenerator<Uint8Array> {
   const opened: SegmentReader = await reader.openReader(segment.place);
   try {
     const { base, end } = opened.offsets();

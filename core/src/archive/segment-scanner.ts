@@ -6,13 +6,15 @@ import { ShardState } from '../producer-state/shard-state.ts';
 import type { ArchivedSegment } from './manifest.ts';
 import { archivedBatches } from './read-segments.ts';
 
+type Reader = Pick<ArchiveReader, 'openReader'>;
+
 /** Reads segments for a restore, which a damaged segment must not stop. */
 export class SegmentScanner {
   /** The ids of the segments that could not be read. */
   readonly unchecked: Set<string> = new Set();
-  readonly #readerOf: (segment: ArchivedSegment) => ArchiveReader;
+  readonly #readerOf: (segment: ArchivedSegment) => Reader;
 
-  constructor(readerOf: (segment: ArchivedSegment) => ArchiveReader) {
+  constructor(readerOf: (segment: ArchivedSegment) => Reader) {
     this.#readerOf = readerOf;
   }
 
@@ -40,10 +42,7 @@ export class SegmentScanner {
     });
   }
 
-  async #unlessUnreadable(
-    segment: ArchivedSegment,
-    read: (reader: ArchiveReader) => Promise<boolean>,
-  ): Promise<boolean> {
+  async #unlessUnreadable(segment: ArchivedSegment, read: (reader: Reader) => Promise<boolean>): Promise<boolean> {
     try {
       return await read(this.#readerOf(segment));
     } catch (error) {

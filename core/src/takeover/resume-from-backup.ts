@@ -9,18 +9,20 @@ import { archivedBatches } from '../archive/read-segments.ts';
 import { putChain, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { SegmentScanner } from '../archive/segment-scanner.ts';
+import type { Span } from '../archive/shard-scan.ts';
 import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
 import { StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { type HeadRow, isUnsealed, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import { type HeadRow, isUnsealed, liveSegments, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import { instanceOf } from '../shard/environment.ts';
 import { readChain } from '../shard/read-chains.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
-import { TOPICS, topicCodec } from '../topics/table.ts';
+import { TOPICS, topicCodec, topicOf } from '../topics/table.ts';
 import type { Random } from '../world.ts';
 import { findFork, firstOverlap, isSameSegment } from './fork.ts';
-import { hideNewerTransactions } from './newer-transactions.ts';
+import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
 import { resumeTopic } from './resume-topic.ts';
 import { resumedChain } from './resumed-chain.ts';
 import {
@@ -28,6 +30,7 @@ import {
   copySegment,
   findReplacements,
   inspectRemote,
+  isInKeyValueStore,
   replayed,
   withEnd,
 } from './stored-segments.ts';
@@ -49,7 +52,9 @@ interface ResumeOptions extends ClusterAccess {
 interface TopicOptions extends ResumeOptions {
   readonly topicId: string;
   readonly engine: string;
+  readonly name: string;
   readonly isMirror: boolean;
+  readonly isCompacted: boolean;
   /** In monotonic ms. */
   readonly retriesUntil: number;
   tierOf(segment: ArchivedSegment): ResumedStore;
@@ -74,15 +79,18 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
   for (const topic of remaining.values()) await resumeTopic(options, topic);
   const resumed: SkippedShard[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
-    const { id: topicId, shards, mirror } = topicCodec.decode(value, key);
+    const row = topicCodec.decode(value, key);
+    const { id: topicId, name, shards, mirror } = row;
     const topic = remaining.get(topicId);
     remaining.delete(topicId);
     const isMirror = mirror !== undefined;
-    const ofTopic = { ...shared, topicId, engine: topic?.settings.engine ?? '', isMirror };
+    const isCompacted = [topicOf(row, options.policy), topic].some((one) => one && one.settings.cleanup !== 'delete');
+    const ofTopic = { ...shared, topicId, name, isCompacted, engine: topic?.settings.engine ?? '', isMirror };
     const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
     for (let shard = 0; shard < shards; shard++) {
+      const backup = await readChain(meta, topicId, shard);
       await resumeFromManifests(ofTopic, archived.get(shard));
-      await resumeFromEngines(ofTopic, shard);
+      await resumeFromEngines(ofTopic, shard, backup.rows);
       // a mirror fetches the same records again
       resumed.push({ topicId, shard, keepsOffsets: isMirror });
     }
@@ -111,8 +119,10 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
   const fork = findFork(rows, archived.segments, hasManifest);
   let segments: readonly ArchivedSegment[] = archived.segments.filter(({ base }) => base < (fork?.end ?? Infinity));
-  if (fork === undefined && !options.isMirror)
-    segments = await hideNewerTransactions(rows, segments, new SegmentScanner((one) => tierOf(one).reader));
+  if (fork === undefined) {
+    const backup = { shard: archived.shard, rows, ended: endOfBackup(options, head, stored, rows) };
+    segments = await checked(options, backup, segments, new SegmentScanner((one) => tierOf(one).reader));
+  }
 
   let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
   const byId = new Map(rows.map((row) => [row.id, row]));
@@ -163,12 +173,63 @@ async function settled(
 }
 
 /** A shared key-value store has no manifest, but knows its segments without Meta. */
-async function resumeFromEngines(options: TopicOptions, shard: number): Promise<void> {
+async function resumeFromEngines(options: TopicOptions, shard: number, stored: readonly SegmentRow[]): Promise<void> {
   const { meta, topicId } = options;
   const { head, rows } = await readChain(meta, topicId, shard);
-  const listed = await findReplacements(options, rows);
+  const isOpen = (row: SegmentRow): boolean => isUnsealed(row) && isInKeyValueStore(options, row);
+  const found = await findReplacements(options, rows);
+  const ended = await Promise.all(stored.map((row) => (isOpen(row) ? withEnd(options, row, head) : row)));
+  const continued = ended.filter((row) => isOpen(row) && row.end > row.base && !firstOverlap(found, row));
+  const readable = liveSegments([...found, ...continued]).map(({ compacted: _, ...row }) => ({
+    ...row,
+    place: { instance: row.instance },
+  }));
+  const scanner = new SegmentScanner(({ id, place }) => ({
+    openReader: () => instanceOf(options, String(place.instance)).engine.openReader(id),
+  }));
+  const backup = { shard, rows: ended, ended: endOfBackup(options, head, stored, ended) };
+  const outcomes = new Map((await checked(options, backup, readable, scanner)).map((one) => [one.id, one]));
+  const listed = found.map((row) => {
+    const { aborted = [], uncommitted = [] } = outcomes.get(row.id) ?? row;
+    return { ...row, aborted, uncommitted };
+  });
   if (listed.length === 0) return;
   const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
   const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
   await putChain(options, topicId, shard, resumedChain(head, rows, { ...options, archived, listed }));
+}
+
+/** @param ended the rows of `stored`, with the ends that their engines report now */
+function endOfBackup(
+  options: TopicOptions,
+  head: HeadRow,
+  stored: readonly SegmentRow[],
+  ended: readonly SegmentRow[],
+): Span {
+  let [base, end] = [0, 0];
+  for (const [at, row] of stored.entries()) {
+    const now = ended[at] ?? row;
+    // the original may have appended to such a segment, and then merged or moved it
+    const isUnknown = isUnsealed(row) && (now.end < 0 || isInKeyValueStore(options, row));
+    base = Math.max(base, isUnknown ? row.base : now.end);
+    end = Math.max(end, isUnknown && row.base >= 0 && now.end <= row.base ? head.reserved : now.end);
+  }
+  return { base, end };
+}
+
+/** Hides the newer transactions in the segments, and logs those that may be partial. */
+async function checked(
+  { name: topic, isMirror, isCompacted, logger }: TopicOptions,
+  { shard, ...backup }: Omit<Backup, 'isCompacted'> & { readonly shard: number },
+  listed: readonly ArchivedSegment[],
+  scanner: SegmentScanner,
+): Promise<readonly ArchivedSegment[]> {
+  if (isMirror) return listed;
+  const { segments, unverified } = await hideNewerTransactions({ ...backup, isCompacted }, listed, scanner);
+  if (unverified !== undefined)
+    logger.warn(
+      { topic, shard, from: unverified.base, to: unverified.end - 1 },
+      'could not tell whether the transactions at these offsets are whole: they stay visible, but their records in other shards may be missing',
+    );
+  return segments;
 }

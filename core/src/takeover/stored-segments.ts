@@ -140,6 +140,14 @@ export async function findReplacements(access: SegmentAccess, stored: readonly S
   return listed;
 }
 
+/** Whether the segment is in a shared store without manifests. Meta does not know where an open one ends there. */
+export function isInKeyValueStore({ engines }: SegmentAccess, { instance, incarnation }: SegmentRow): boolean {
+  const { engine, capabilities } = engines.get(instance) ?? {};
+  return (
+    engine?.incarnation === incarnation && capabilities?.placement === 'cluster' && !engine.shelf && !engine.replication
+  );
+}
+
 function isVolatile({ engines }: SegmentAccess, { instance }: SegmentRow): boolean {
   return engines.get(instance)?.capabilities.durability === 'none';
 }

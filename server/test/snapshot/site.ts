@@ -13,6 +13,7 @@ export interface SiteNode extends RunningNode {
 /** A folder for nodes that share a configuration, and for their snapshots. It is deleted after the test. */
 export class Site {
   readonly cwd: string;
+  logger = silentLogger;
   readonly #sets: readonly string[];
   readonly #nodes: RunningNode[] = [];
 
@@ -34,7 +35,7 @@ export class Site {
     const metas: Meta[] = [];
     const wrapMeta = (meta: Meta): Meta => metas[metas.push(meta) - 1];
     const config = await configIn(this.cwd, [...this.#sets, ...sets, `data=./${data}`]);
-    const node = await startNode(config, { logger: silentLogger, wrapMeta });
+    const node = await startNode(config, { logger: this.logger, wrapMeta });
     this.#nodes.push(node);
     return { ...node, meta: metas[0] };
   }
