@@ -262,7 +262,7 @@ test('a backup follows its records to a newer tier, and gets newer ones although
   }));
 
 test('a takeover hides newer transactions in a key-value store, or says where it could not tell', async () => {
-  const { start, copy, goBack, warned } = await open(undefined, 'a key-value plug-in');
+  const { start, copy, goBack, warned, cwd } = await open(undefined, 'a key-value plug-in');
   let node = await start('original');
   const shared = ['sealed', 'open', 'open-merged'];
   for (const topic of shared) await run(node, `topic create ${topic} --shards 1 --engine lake`);
@@ -273,6 +273,7 @@ test('a takeover hides newer transactions in a key-value store, or says where it
   await run(node, 'topic create plain --shards 1 --engine lake');
   await append(node, 'plain', ['before']);
   copy();
+  cpSync(join(cwd, 'copy'), join(cwd, 'again'), { recursive: true });
   await commit(node, 2, [...shared, 'local'], 'after');
   for (const topic of ['sealed', 'open-merged']) {
     const [first] = await ids(topic);
@@ -293,6 +294,10 @@ test('a takeover hides newer transactions in a key-value store, or says where it
     { topic: 'open-merged', shard: 0, from: 0, to: 3 },
   ]);
   await node.stop();
+
+  const first = warned('could not tell');
+  await (await start('again', `node.takeOverStoresBefore=${new Date(Date.now() + 1).toISOString()}`)).stop();
+  expect(warned('could not tell')).toEqual([...first, ...first]);
 });
 
 test('a takeover hides newer transactions in compacted segments, or says where it could not tell', () =>

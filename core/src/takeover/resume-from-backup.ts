@@ -10,7 +10,7 @@ import { putChain, putManifestRow, type RestoreOptions } from '../archive/restor
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { SegmentScanner } from '../archive/segment-scanner.ts';
 import type { Span } from '../archive/shard-scan.ts';
-import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
+import { SKIPPED_EPOCHS, type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
 import { StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
@@ -165,11 +165,17 @@ async function settled(
   listed: readonly ArchivedSegment[],
 ): Promise<SegmentRow> {
   if (!isUnsealed(given) || given.base >= (listed.at(-1)?.end ?? 0)) return given;
-  const row = await withEnd(options, given, head);
+  const epoch = fencingEpoch(options, head);
+  const row = await withEnd(options, given, epoch);
   if (row.end < 0 || options.hasManifest(row.instance) || firstOverlap(listed, row)) return row;
   if (row.end === row.base) return { ...row, state: 'DELETING', deleteAfter: 0 };
   const ended = { ...row, appendMaxTs: options.clock.wall() };
-  return await (inspectRemote(options, { row: ended, head }) ?? replayed(options, ended));
+  return await (inspectRemote(options, { row: ended, epoch }) ?? replayed(options, ended));
+}
+
+/** Above the epochs of earlier takeovers from the same backup. */
+function fencingEpoch({ takeovers }: TopicOptions, head: HeadRow): number {
+  return head.epoch + takeovers * SKIPPED_EPOCHS;
 }
 
 /** A shared key-value store has no manifest, but knows its segments without Meta. */
@@ -178,7 +184,9 @@ async function resumeFromEngines(options: TopicOptions, shard: number, stored: r
   const { head, rows } = await readChain(meta, topicId, shard);
   const isOpen = (row: SegmentRow): boolean => isUnsealed(row) && isInKeyValueStore(options, row);
   const found = await findReplacements(options, rows);
-  const ended = await Promise.all(stored.map((row) => (isOpen(row) ? withEnd(options, row, head) : row)));
+  const ended = await Promise.all(
+    stored.map((row) => (isOpen(row) ? withEnd(options, row, fencingEpoch(options, head)) : row)),
+  );
   const continued = ended.filter((row) => isOpen(row) && row.end > row.base && !firstOverlap(found, row));
   const readable = liveSegments([...found, ...continued]).map(({ compacted: _, ...row }) => ({
     ...row,

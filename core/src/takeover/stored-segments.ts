@@ -3,10 +3,9 @@
 import { withoutReplaced } from '../archive/join-tiers.ts';
 import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
-import { SKIPPED_EPOCHS } from '../cluster/lost-commits.ts';
 import type { SegmentReader, SegmentState } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
-import { epochStarts, type HeadRow, liveSegments, type SegmentRow } from '../shard/chain.ts';
+import { epochStarts, liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
 import { epochsOf, firstOverlap } from './fork.ts';
@@ -16,7 +15,7 @@ export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock
 /** Asks for the end of an open segment or, if the row has one, for its sealed row. */
 export interface SegmentQuery {
   readonly row: SegmentRow;
-  readonly head: HeadRow;
+  readonly epoch: number;
 }
 
 export interface ClusterAccess extends SegmentAccess {
@@ -36,8 +35,8 @@ const RETRY_MS = 500;
 const LIST_PAGE_SIZE = 1000;
 
 /** Answers the node that runs the takeover, about a segment on this node's disk. */
-export function inspectSegment(access: SegmentAccess, { row, head }: SegmentQuery): Promise<SegmentRow> {
-  return row.end < 0 ? withEnd({ ...access, retriesUntil: 0 }, row, head) : replayed(access, row);
+export function inspectSegment(access: SegmentAccess, { row, epoch }: SegmentQuery): Promise<SegmentRow> {
+  return row.end < 0 ? withEnd({ ...access, retriesUntil: 0 }, row, epoch) : replayed(access, row);
 }
 
 /** Undefined unless the segment is on another node. */
@@ -50,20 +49,20 @@ export function inspectRemote(access: ClusterAccess, query: SegmentQuery): Promi
 export async function withEnd(
   access: ClusterAccess & { readonly retriesUntil: number },
   row: SegmentRow,
-  head: HeadRow,
+  epoch: number,
 ): Promise<SegmentRow> {
   const engine = access.engines.get(row.instance)?.engine;
   try {
     // another node's disk has another incarnation
     if (engine?.incarnation !== row.incarnation)
-      return isVolatile(access, row) ? { ...row, end: row.base } : await (inspectRemote(access, { row, head }) ?? row);
-    const { end } = await engine.recover(row.id, { epoch: head.epoch + SKIPPED_EPOCHS });
+      return isVolatile(access, row) ? { ...row, end: row.base } : await (inspectRemote(access, { row, epoch }) ?? row);
+    const { end } = await engine.recover(row.id, { epoch });
     return { ...row, end, base: row.base >= 0 ? row.base : await read(access, row, (one) => one.offsets().base) };
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
     if (!isStorageError(error) || engine?.shelf !== undefined) throw error;
     if (error.retryable && access.clock.monotonic() < access.retriesUntil)
-      return await sleep(access, RETRY_MS).then(() => withEnd(access, row, head));
+      return await sleep(access, RETRY_MS).then(() => withEnd(access, row, epoch));
     access.logger.warn({ segment: row.id, err: error }, 'the end of this segment is not known');
     return row;
   }
