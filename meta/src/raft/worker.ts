@@ -1,5 +1,4 @@
 /** Entry point of a member's thread. It has its own thread so that a busy main event loop does not delay heartbeats. */
-import { flushCompileCache } from 'node:module';
 import type { SecureContextOptions } from 'node:tls';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { type Logger, type SerializedError, systemClock, systemRandom } from '@robustmq/core';
@@ -20,9 +19,6 @@ export type ThreadMessage =
   | { readonly kind: 'open' }
   | { readonly kind: 'beat' }
   | { readonly kind: 'failed'; readonly error: SerializedError };
-
-// each thread writes its own compile cache, by default only at a clean exit, so a start after a kill would have none
-flushCompileCache();
 
 const { dir, alone, ...start } = workerData as WorkerStart;
 
