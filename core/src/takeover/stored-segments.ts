@@ -3,15 +3,25 @@
 import { withoutReplaced } from '../archive/join-tiers.ts';
 import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
-import { SKIPPED_EPOCHS } from '../cluster/lost-commits.ts';
 import type { SegmentReader, SegmentState } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
-import { epochStarts, type HeadRow, liveSegments, type SegmentRow } from '../shard/chain.ts';
+import { epochStarts, liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
 import { epochsOf, firstOverlap } from './fork.ts';
 
 export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;
+
+/** Asks for the end of an open segment or, if the row has one, for its sealed row. */
+export interface SegmentQuery {
+  readonly row: SegmentRow;
+  readonly epoch: number;
+}
+
+export interface ClusterAccess extends SegmentAccess {
+  /** Calls {@link inspectSegment} on another node. */
+  inspectOn?: ((node: number, query: SegmentQuery) => Promise<SegmentRow>) | undefined;
+}
 
 interface Source {
   readonly state: SegmentState;
@@ -24,23 +34,35 @@ interface Source {
 const RETRY_MS = 500;
 const LIST_PAGE_SIZE = 1000;
 
-/** Seals an open segment in its engine. The row stays open, and gets no end if this node cannot find it out. */
+/** Answers the node that runs the takeover, about a segment on this node's disk. */
+export function inspectSegment(access: SegmentAccess, { row, epoch }: SegmentQuery): Promise<SegmentRow> {
+  return row.end < 0 ? withEnd({ ...access, retriesUntil: 0 }, row, epoch) : replayed(access, row);
+}
+
+/** Undefined unless the segment is on another node. */
+export function inspectRemote(access: ClusterAccess, query: SegmentQuery): Promise<SegmentRow> | undefined {
+  const { node = access.nodeId } = query.row;
+  return node === access.nodeId ? undefined : access.inspectOn?.(node, query);
+}
+
+/** Seals an open segment in its engine. The row stays open, and gets no end if that cannot be found out. */
 export async function withEnd(
-  access: SegmentAccess & { readonly retriesUntil: number },
+  access: ClusterAccess & { readonly retriesUntil: number },
   row: SegmentRow,
-  head: HeadRow,
+  epoch: number,
 ): Promise<SegmentRow> {
   const engine = access.engines.get(row.instance)?.engine;
-  // another node's disk has another incarnation
-  if (engine?.incarnation !== row.incarnation) return isVolatile(access, row) ? { ...row, end: row.base } : row;
   try {
-    const { end } = await engine.recover(row.id, { epoch: head.epoch + SKIPPED_EPOCHS });
+    // another node's disk has another incarnation
+    if (engine?.incarnation !== row.incarnation)
+      return isVolatile(access, row) ? { ...row, end: row.base } : await (inspectRemote(access, { row, epoch }) ?? row);
+    const { end } = await engine.recover(row.id, { epoch });
     return { ...row, end, base: row.base >= 0 ? row.base : await read(access, row, (one) => one.offsets().base) };
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
-    if (!isStorageError(error) || engine.shelf !== undefined) throw error;
+    if (!isStorageError(error) || engine?.shelf !== undefined) throw error;
     if (error.retryable && access.clock.monotonic() < access.retriesUntil)
-      return await sleep(access, RETRY_MS).then(() => withEnd(access, row, head));
+      return await sleep(access, RETRY_MS).then(() => withEnd(access, row, epoch));
     access.logger.warn({ segment: row.id, err: error }, 'the end of this segment is not known');
     return row;
   }
@@ -115,6 +137,14 @@ export async function findReplacements(access: SegmentAccess, stored: readonly S
     if (row !== undefined && sources.some((one) => gone.has(one)) && sources.every(({ end }) => end <= row.end))
       listed.push(await replayed(access, { ...row, ...epochFields(sources), appendMaxTs: access.clock.wall() }));
   return listed;
+}
+
+/** Whether the segment is in a shared store without manifests. Meta does not know where an open one ends there. */
+export function isInKeyValueStore({ engines }: SegmentAccess, { instance, incarnation }: SegmentRow): boolean {
+  const { engine, capabilities } = engines.get(instance) ?? {};
+  return (
+    engine?.incarnation === incarnation && capabilities?.placement === 'cluster' && !engine.shelf && !engine.replication
+  );
 }
 
 function isVolatile({ engines }: SegmentAccess, { instance }: SegmentRow): boolean {

@@ -1,21 +1,30 @@
 /** The steps of a node's startup that keep a copy or a backup of it from changing the original's stores. */
-import { hash } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
-import { hostname, uptime } from 'node:os';
-import { join } from 'node:path';
+import { hostname } from 'node:os';
+import { valueService } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
   type ArchiveReader,
+  isStorageError,
   type Meta,
+  manifestNumbers,
   openArchive,
   RobustError,
   readManifest,
   type TopicPolicy,
 } from '@robustmq/core';
-import { markHistory, type ResumedStore, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import {
+  type ClusterAccess,
+  inspectSegment,
+  markHistory,
+  type ResumedStore,
+  resumeFromBackup,
+  type SegmentQuery,
+  StoreLeases,
+} from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
+import { placeOf } from './place.ts';
 
 type TakeOverContext = CommonContext & { readonly policy: TopicPolicy };
 
@@ -23,7 +32,6 @@ export async function startStoreLeases(parts: NodeParts, meta: Meta): Promise<St
   const { config, machineClock: clock, random, logger, nodeId: node } = parts;
   const takeOverBefore = Date.parse(config.node.takeOverStoresBefore ?? '') || undefined;
   const place = await placeOf(parts);
-  if (parts.member !== undefined && config.roles?.includes('meta') !== false) await markHistory(meta, random, place);
   const leases = new StoreLeases({ meta, node, place, host: hostname(), takeOverBefore, clock, random, logger });
   parts.services.add(leases);
   parts.shutdown.addStorageClient('the leases of stores', () => leases.close());
@@ -37,26 +45,24 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
   if (leases.refusal !== undefined) throw leases.refusal;
   if (parts.config.node.takeOverStoresBefore === undefined) return;
   const { nodeId, clusterId, links } = parts;
-  const finish = (): Promise<void> =>
-    leases.finishTakeOver((takeovers) => resume({ ...common, nodeId, clusterId, takeovers }, engines));
-  // the end of an open journal segment is known only to its replicas
+  // the end of an open segment is known only to the nodes that store it
+  const service = valueService<SegmentQuery, SegmentQuery['row']>(links?.nodes, 'takeover.segments');
+  const access = { ...common, nodeId, engines: engines.instances };
+  const inspectOn = links && service.call.bind(service);
+  const finish = (): Promise<void> => {
+    const stopServing = service.serve((query) => inspectSegment(access, query));
+    return leases
+      .finishTakeOver((takeovers) => resume({ ...access, inspectOn, clusterId, takeovers }, engines))
+      .finally(stopServing);
+  };
   await parts.steps.run(
     'the stores and nodes that node.takeOverStoresBefore waits for',
     () => links?.beforeStorage(common.meta, finish) ?? finish(),
   );
 }
 
-/** A block-level copy keeps the inode, but is on another device or under another boot. */
-async function placeOf({ config, machineClock }: NodeParts): Promise<string> {
-  const { dev, ino, birthtimeNs } = await stat(join(config.data, 'FORMAT'), { bigint: true });
-  const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(
-    () => `${hostname()} ${Math.round((machineClock.wall() / 1000 - uptime()) / 60)}`,
-  );
-  return hash('sha256', [boot, dev, ino, birthtimeNs].join()).slice(0, 24);
-}
-
 async function resume(
-  common: TakeOverContext & { nodeId: number; clusterId: string | undefined; takeovers: number },
+  common: TakeOverContext & ClusterAccess & { clusterId: string | undefined; takeovers: number },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();
@@ -72,14 +78,14 @@ async function resume(
     // if the instance is newer than the backup, the original has used another folder
     for (const cluster of (found ? undefined : await reader.clusters?.()) ?? []) {
       const other = await open(cluster);
-      const theirs = await manifestOf(other);
+      const theirs = await manifestOf(other).catch((error: unknown) => skipUnlessOwn(other, error, common));
       if (theirs?.instance !== instance || theirs.cluster !== common.clusterId) continue;
       if (theirs.writtenAt > (found?.manifest.writtenAt ?? 0)) found = { reader: other, manifest: theirs };
     }
     if (found !== undefined) stores.push({ instance, incarnation, ...found });
   }
   await markHistory(common.meta, common.random);
-  const topics = await resumeFromBackup({ ...common, engines: engines.instances, stores });
+  const topics = await resumeFromBackup({ ...common, stores });
   if (topics.length > 0)
     common.logger.warn(
       { topics },
@@ -94,4 +100,24 @@ async function manifestOf(reader: ArchiveReader): Promise<ArchiveManifest | unde
     if (error instanceof RobustError && error.code === 'ARCHIVE_EMPTY') return undefined;
     throw error;
   }
+}
+
+/** Rethrows the error of a folder's newest manifest if an older one names this cluster, or if a retry may help. */
+async function skipUnlessOwn(
+  reader: ArchiveReader,
+  error: unknown,
+  { clusterId, logger }: TakeOverContext & { clusterId: string | undefined },
+): Promise<undefined> {
+  throwIfTransient(error);
+  for (const number of (await manifestNumbers(reader).catch(throwIfTransient)) ?? []) {
+    const older = await readManifest(reader, number).catch(throwIfTransient);
+    if (older === undefined) continue;
+    if (older.cluster === clusterId) throw error;
+    return;
+  }
+  logger.warn({ folder: reader.cluster, err: error }, 'this folder is skipped: no readable manifest names its cluster');
+}
+
+function throwIfTransient(error: unknown): undefined {
+  if (!(error instanceof RobustError) || (isStorageError(error) && error.retryable)) throw error;
 }
