@@ -189,6 +189,29 @@ test('a backup finds the segments that a key-value store has merged since', asyn
   await node.stop();
 });
 
+test('a backup keeps a key that a key-value store has compacted in favor of a later segment', async () => {
+  const { start, copy, goBack } = await open(undefined, 'a key-value plug-in');
+  let node = await start('original');
+  const overrides = { shards: 1, engine: 'lake', cleanup: 'compact', minDirtyRatio: 0, segment: { bytes: 1024 } };
+  await node.storage.createTopic('t', { overrides });
+  const set = (key, value) => {
+    const record = { timestamp: 1, key: Buffer.from(key), value: Buffer.from(value.padEnd(1024)) };
+    return shardOf(node, 't').append([encodeBatch([record])]);
+  };
+  await set('key', 'old');
+  await node.stop();
+  copy();
+  node = await start('original');
+  for (const key of ['a', 'b', 'key', 'c', 'd']) await set(key, `new-${key}`);
+  await expect.poll(() => valuesOf(node, 't'), POLL).not.toContain('old');
+  await expect.poll(() => shardOf(node, 't').log.deleting, POLL).toEqual([]);
+  await node.stop();
+
+  node = await goBack();
+  expect(await valuesOf(node, 't')).toContain('new-key');
+  await node.stop();
+});
+
 test('a backup gets the archived topics and shards that are newer, and reuses no schema id', () =>
   withStore(async (store) => {
     const { start, copy, goBack, archive } = await open(store);

@@ -136,7 +136,16 @@ export async function findReplacements(access: SegmentAccess, stored: readonly S
   for (const [row, sources] of Map.groupBy(live, (one) => firstOverlap(current, one)))
     if (row !== undefined && sources.some((one) => gone.has(one)) && sources.every(({ end }) => end <= row.end))
       listed.push(await replayed(access, { ...row, ...epochFields(sources), appendMaxTs: access.clock.wall() }));
+  // compaction may have removed the backup's values in favor of those that follow
+  for (const row of current.filter(({ base }) => base > (live.at(-1)?.base ?? 0))) {
+    const last = listed.at(-1);
+    if (last?.end === row.base) listed.push(await replayed(access, { ...row, ...following(last) }));
+  }
   return listed;
+}
+
+function following({ end: base, epoch, appendMaxTs }: SegmentRow): Partial<SegmentRow> {
+  return { epoch, epochs: [{ base, epoch }], appendMaxTs };
 }
 
 /** Whether the segment is in a shared store without manifests. Meta does not know where an open one ends there. */
