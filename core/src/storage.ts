@@ -273,6 +273,7 @@ class NodeStorage implements InternalStorage {
     await Promise.all(this.#shards.logsOf(topic.id).map((log) => log.updateTopic(topic)));
     // unopened shards may have segments that now belong on another instance
     this.#background.runFor('scan', topic.id);
+    await this.#manifests.waitUntilListed(topic);
     return topic;
   }
 

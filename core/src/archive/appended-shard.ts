@@ -1,10 +1,11 @@
 /** Reads the unlisted segments of one shard from an engine's write-ahead objects. */
-import { readHeader } from '../batch/header.ts';
+import { isControl, readHeader } from '../batch/header.ts';
 import type { AppendedSegment, ArchiveReader, SegmentReader } from '../engine.ts';
 import { segmentId } from '../shard/chain.ts';
 import { type Range, readableRanges, unlessDamaged } from '../shard/readable.ts';
-import { replaySegment } from '../shard/recovery.ts';
+import { batchesOf, replaySegment } from '../shard/recovery.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
+import { endingOf, firstOffsetOf } from '../transactions/control-batch.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 import { SEQ_GAP } from './restored-chain.ts';
 import type { SegmentLabel } from './segment-label.ts';
@@ -46,7 +47,7 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
     const parts: Part[] = [];
     for (const range of ranges.map((one) => ({ base: one.base, end: Math.min(one.end, end) })))
       if (range.end > Math.max(range.base, logStart)) parts.push(...(await readParts(found, range)));
-    const segments = parts.map((part, index) => {
+    const segments = (await withLaterCommits(found, parts)).map((part, index) => {
       const seq = index === 0 ? found.seq : nextSeq++;
       const gap = label !== undefined && part.base === base && label.follows < base && { gapFrom: label.follows };
       return { ...part, ...gap, seq, id: segmentId(topicId, listed.shard, seq) };
@@ -82,10 +83,30 @@ function readPart(found: Found, { base, end }: Range): Promise<Part> {
       epoch: leaderEpoch,
       place: found.placeOf({ base, end }),
       ...fields,
-      ...(uncommitted.length > 0 && { uncommitted }),
+      uncommitted,
       // a mirror's markers name the shards of another cluster
       ...(linked && !found.label?.isMirror && { linked }),
     };
+  });
+}
+
+/** A transaction that is open at a gap is hidden, unless a later marker commits it. */
+async function withLaterCommits(found: Found, parts: readonly Part[]): Promise<Part[]> {
+  const commits: (Range & { readonly producerId: number })[] = [];
+  for (const part of parts.slice(1))
+    await withReader(found, part, async (reader) => {
+      for await (const { header, bytes, at } of batchesOf(reader, { from: part.base, end: part.end })) {
+        const base = isControl(header) && endingOf(bytes, at) === 'commit' ? firstOffsetOf(bytes, at) : undefined;
+        if (base !== undefined && base < part.base)
+          commits.push({ producerId: header.producerId, base, end: header.baseOffset });
+      }
+    });
+  return parts.map(({ uncommitted: open = [], ...part }) => {
+    const uncommitted = open.filter(
+      ({ producerId, first }) =>
+        !commits.some((one) => one.producerId === producerId && one.base <= first && first < one.end),
+    );
+    return { ...part, ...(uncommitted.length > 0 && { uncommitted }) };
   });
 }
 

@@ -3,16 +3,17 @@
  * manifest that may be in the store nor its additions list it, so that a restore finds every segment that they list.
  */
 
-import type { Topic } from '../adapter.ts';
+import type { Topic, TopicEvent } from '../adapter.ts';
 import type { ArchivePlace } from '../engine.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import { asStorageError } from '../shard/failure.ts';
+import { instancesOf } from '../topics/tiers.ts';
 import type { Timer } from '../world.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
 import { locate, type OpenRow, type SealedRows, sealedRows, shardNameOf, shardsOn } from './chains.ts';
 import { withoutReplaced } from './join-tiers.ts';
 import { type ArchivedSegment, type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
-import { digestOf, idsOf, ManifestContents, type ManifestSource } from './manifest-contents.ts';
+import { digestOf, idsOf, ManifestContents, type ManifestSource, shardNamesOf } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import type { DurableManifest, ManifestRow } from './manifest-row.ts';
 import { UrgentChanges } from './urgent-changes.ts';
@@ -149,8 +150,14 @@ export class ManifestUpdater {
     this.#topicsChanged = true;
   }
 
-  /** Call with the Meta revision of an urgent change. */
-  hurry(revision: number): void {
+  topicChanged(event: TopicEvent, revision: number): void {
+    const { id, settings } = event.topic;
+    this.#topicsChanged = true;
+    const wasListed = event.type === 'deleted' && this.#drop((name) => name.startsWith(`${id}/`));
+    if (event.type === 'deleted') this.#contents.others.forget(id);
+    if (!this.urgent.note(event, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
+    // the watch of the chains may lag behind that of the topics
+    if (event.type === 'altered') for (const shard of shardNamesOf(event.topic)) this.touch(shard);
     this.urgent.revision = Math.max(this.urgent.revision, revision);
     this.#wakeWhenDue();
   }
@@ -160,13 +167,6 @@ export class ManifestUpdater {
     if (this.#hasAppended || this.#options.shelf.listed === undefined) return;
     this.#hasAppended = true;
     if (this.#dueAt > this.#options.clock.monotonic()) this.#wakeWhenDue();
-  }
-
-  /** Call when a topic has been deleted. */
-  forget(topicId: string): void {
-    this.#contents.others.forget(topicId);
-    this.#drop((name) => name.startsWith(`${topicId}/`));
-    this.#topicsChanged = true;
   }
 
   /** True if no manifest is being written and none that may be the newest lists the segment. */
@@ -258,9 +258,11 @@ export class ManifestUpdater {
     return this.#topicsChanged || this.#touched === 'all' || this.#touched.size > 0;
   }
 
-  #drop(isGone: (shard: string) => boolean): void {
-    for (const byShard of [this.#shards, this.#open])
-      for (const name of byShard.keys()) if (isGone(name)) byShard.delete(name);
+  /** @returns whether there was such a shard */
+  #drop(isGone: (shard: string) => boolean): boolean {
+    const gone = [...this.#shards.keys(), ...this.#open.keys()].filter(isGone);
+    for (const byShard of [this.#shards, this.#open]) for (const name of gone) byShard.delete(name);
+    return gone.length > 0;
   }
 
   #restorePending(touched: ReadonlySet<string> | 'all', topicsChanged: boolean): void {

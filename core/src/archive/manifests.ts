@@ -8,13 +8,11 @@ import type { Meta, MetaEvent } from '../meta/port.ts';
 import { firstAppendAt, headCodec, segmentCodec } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
-import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { isCopy } from './additions-writer.ts';
 import { SCHEMA_HEAD } from './archived-schemas.ts';
 import { shardNameOf } from './chains.ts';
 import { LinkedTopics } from './linked-topics.ts';
-import { shardNamesOf } from './manifest-contents.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 import { SchemaCopies } from './schema-copies.ts';
@@ -167,9 +165,11 @@ export class Manifests {
     return this.#updaters.get(instance)?.mayDelete(id) ?? true;
   }
 
-  /** Waits briefly until a restore would know that the topic has been deleted or promoted. */
-  async waitUntilListed({ settings }: Topic): Promise<void> {
-    await Promise.all(instancesOf(settings).map((instance) => this.#updaters.get(instance)?.urgent.wait()));
+  /** Waits briefly until a restore would know of the topic's last urgent change. */
+  async waitUntilListed({ id }: Topic): Promise<void> {
+    const { table } = this.#options;
+    const revision = table.byId(id)?.revision ?? table.revision;
+    await Promise.all([...this.#updaters.values()].map(({ urgent }) => urgent.wait(revision)));
   }
 
   /** The age of the oldest transaction in the topic that a restore may hide. */
@@ -222,6 +222,7 @@ export class Manifests {
 
   #trackAll(signal: AbortSignal): void {
     for (const topic of this.#options.table.all()) {
+      for (const updater of this.#updaters.values()) updater.topicChanged({ type: 'created', topic }, 0);
       this.#unlisted.forget(topic.id);
       this.#track(topic, signal);
     }
@@ -265,15 +266,9 @@ export class Manifests {
     else this.#track(topic, signal);
     if (type === 'altered') this.#trackLinked(signal);
     this.schemas.wakeSoon();
-    for (const [name, updater] of this.#updaters) {
-      if (type === 'deleted') updater.forget(topic.id);
-      else updater.markTopicsChanged();
-      // a mirror stores some records as sealed segments, which a restore finds only through a manifest
-      const isPromoted = type === 'altered' && topic.promoted !== undefined && topic.settings.engine === name;
-      if (isPromoted) for (const shard of shardNamesOf(topic)) updater.touch(shard);
-      if (isPromoted || (type === 'deleted' && instancesOf(topic.settings).includes(name)))
-        updater.hurry(this.#options.table.byId(topic.id)?.revision ?? this.#options.table.revision);
-    }
+    const { table } = this.#options;
+    const revision = table.byId(topic.id)?.revision ?? table.revision;
+    for (const updater of this.#updaters.values()) updater.topicChanged({ type, topic }, revision);
   }
 
   async #follow(prefix: string, from: number, signal: AbortSignal, take: (event: MetaEvent) => void): Promise<void> {

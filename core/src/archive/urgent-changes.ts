@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Topic, TopicEvent } from '../adapter.ts';
 import { Condition } from '../async/condition.ts';
 import type { Clock } from '../world.ts';
 import { Allowance } from './allowance.ts';
@@ -9,6 +11,8 @@ export class UrgentChanges {
   readonly writes: Allowance;
   readonly #waits: Allowance;
   readonly #changed = new Condition();
+  /** By id, the topics that use the store or have used it. */
+  readonly #topics = new Map<string, Topic>();
   #listedUpTo = 0;
 
   constructor(clock: Clock, intervalMs: number) {
@@ -21,19 +25,31 @@ export class UrgentChanges {
     return this.revision > this.#listedUpTo ? this.writes.availableAt : Number.POSITIVE_INFINITY;
   }
 
+  /** Call with every event. @returns whether a restore without it would lose records, or bring a topic back */
+  note({ type, topic }: TopicEvent, usesStore: boolean): boolean {
+    const before = this.#topics.get(topic.id);
+    if (type === 'deleted') return this.#topics.delete(topic.id) || usesStore;
+    if (usesStore || before !== undefined) this.#topics.set(topic.id, topic);
+    return before !== undefined && !isDeepStrictEqual(essentialsOf(before), essentialsOf(topic));
+  }
+
   /** Call when a manifest of any node has the changes up to this revision. */
   listed(revision = 0): void {
     this.#listedUpTo = Math.max(this.#listedUpTo, revision);
     this.#changed.notifyAll();
   }
 
-  /** Waits briefly for a manifest with the changes so far. */
-  async wait(): Promise<void> {
-    const { revision } = this;
-    if (revision <= this.#listedUpTo) return;
+  /** Waits briefly for a manifest with the change of this revision, if that may be urgent. */
+  async wait(revision: number): Promise<void> {
+    if (revision <= this.#listedUpTo || revision > this.revision) return;
     let isOver = false;
     await this.#waits.waitFor(() => this.#changed.until(() => isOver || revision <= this.#listedUpTo));
     isOver = true;
     this.#changed.notifyAll();
   }
+}
+
+/** A mirror stores some records as sealed segments, which a restore finds only through a manifest. */
+function essentialsOf({ settings, promoted }: Topic): unknown[] {
+  return [settings.retention, settings.cleanup, promoted?.at];
 }

@@ -110,8 +110,9 @@ export interface ArchiveReader {
   /**
    * For an engine that takes appends: the stored bytes that were appended after the manifest with this number was
    * written, or at any time for 0, and that `appendedSegments` does not cover. A restore reports them as missing.
+   * A segment without a label counts too, unless `isTopicKnown` accepts it.
    */
-  appendedAfter?(manifest: number): Promise<number>;
+  appendedAfter?(manifest: number, isTopicKnown?: (id: SegmentId) => boolean): Promise<number>;
   /**
    * Writes rows to `meta` (an instance's scoped view of Meta) so that an instance opened with it owns these segments in
    * place. The store must first be marked as taken over: if the original cluster comes back, its instance refuses to

@@ -197,12 +197,15 @@ class ObjectArchive implements ArchiveReader {
     return (await this.#scanLogs()).segments;
   }
 
-  async appendedAfter(manifest: number): Promise<number> {
+  async appendedAfter(manifest: number, isTopicKnown = (_id: string): boolean => true): Promise<number> {
     // both times are the store's, so the clocks of the nodes do not matter
     let since = manifest === 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
     for await (const { putAt } of this.#list(this.#names.keyOf(manifestObject(manifest)))) since = putAt;
-    const { unread } = await this.#scanLogs();
-    return unread.reduce((sum, { bytes, putAt, isDamaged }) => (isDamaged || putAt > since ? sum + bytes : sum), 0);
+    const { unread, unlabeled } = await this.#scanLogs();
+    // a file has the time of its last append, which says nothing about a deleted topic's runs in it
+    const unplaced = unlabeled.filter(({ id, putAt }) => !this.#hasFiles && putAt > since && !isTopicKnown(id));
+    const late = unread.filter(({ putAt, isDamaged }) => isDamaged || putAt > since);
+    return [...late, ...unplaced].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   #scanLogs(): Promise<LogScan> {

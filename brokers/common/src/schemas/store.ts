@@ -173,7 +173,7 @@ export class SchemaStore {
       for (const [key, row] of rows) this.#rows?.take(key, row, result.revision);
       this.#headRow.applied(result.revision);
     }
-    if (add !== undefined) await this.#options.added?.();
+    if ((add ?? subject) !== undefined) await this.#options.added?.();
     return true;
   }
 

@@ -12,6 +12,8 @@ export interface ListedLog {
 
 export interface LogScan {
   readonly segments: readonly AppendedSegment[];
+  /** The acknowledged runs of segments whose first run is missing. */
+  readonly unlabeled: readonly { readonly id: string; readonly bytes: number; readonly putAt: number }[];
   /** The objects of earlier releases, and those with a damaged index. */
   readonly unread: readonly (ListedLog & { readonly isDamaged: boolean })[];
 }
@@ -50,7 +52,12 @@ export async function scanLogs(source: LogSource): Promise<LogScan> {
       }
   };
   await Promise.all(Array.from({ length: OBJECTS_AT_ONCE }, work));
-  return { segments: [...Map.groupBy(runs, ({ id }) => id)].map(([id, own]) => segmentOf(id, own)), unread };
+  const segments = [...Map.groupBy(runs, ({ id }) => id)].map(([id, own]) => segmentOf(id, own));
+  const committed = new Map(segments.filter(({ label }) => !label).map((one) => [one.id, one.committed]));
+  const unlabeled = runs.flatMap(({ id, putAt, pointer: { next, bytes } }) =>
+    next <= (committed.get(id) ?? 0) ? { id, bytes, putAt } : [],
+  );
+  return { segments, unlabeled, unread };
 }
 
 async function scanObject(

@@ -124,6 +124,45 @@ test.each([
   expect([await again.read('t'), again.missing]).toEqual([kept, []]);
 });
 
+test('a restore knows of a longer retention, and of a deletion after a change of engine', async () => {
+  const { create, write, storage, clock, pass, restore } = await openWorld('objects', { nodes: 3 });
+  for (const name of ['kept', 'moved']) {
+    await create(name, { retention: { ms: HOUR } });
+    await write(name, 'a');
+  }
+  await pass(2 * MINUTE);
+  await clock.run(storage().alterTopic('kept', { retention: { ms: -1 } }));
+  expect((await restore()).storage().topic('kept').settings.retention.ms).toBe(-1);
+  await clock.run(storage().alterTopic('moved', { engine: 'hot' }));
+  await clock.run(storage().deleteTopic('moved'));
+  expect((await restore()).names()).toEqual(['kept']);
+});
+
+test('acknowledged appends are reported if the only object that names their topic is gone', async () => {
+  const { create, write, pass, objects, logs, cluster, clock } = await openWorld('objects');
+  await create('old');
+  await pass(2 * MINUTE);
+  await create('new');
+  for (const value of 'abc') await write('new', value);
+  objects.delete(logs()[0]);
+  const [{ reader, manifest }] = await clock.run(cluster.tiers());
+  expect(await clock.run(reader.appendedAfter(manifest.number, () => false))).toBeGreaterThan(0);
+});
+
+test("a transaction stays whole around another producer's damaged append", async () => {
+  const world = await openWorld('objects');
+  const topic = await world.create('t');
+  for (const [sequence, key] of [Buffer.from('first'), Buffer.from('second')].entries()) {
+    const options = { producer: { id: 1, epoch: 0, sequence }, transactional: true };
+    await world.clock.run(world.shard('t').append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
+    if (sequence === 0) await world.write('t', 'lost');
+  }
+  await commit(world, [topic]);
+  world.objects.delete(world.logs()[1]);
+  const restored = await world.restore();
+  expect([...(await restored.clock.run(consume(restored.shard('t')))).newest.keys()]).toEqual(['first', 'second']);
+});
+
 test('a damaged length in a file is not taken for an interrupted append', async () => {
   const { create, write, pass, objects, logs, cluster, clock } = await openWorld('files');
   await create('t');

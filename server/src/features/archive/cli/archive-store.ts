@@ -10,7 +10,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { archiveTiers, instancesOf, manifestToRestore, missingRanges } from '@robustmq/core/internal';
+import { archiveTiers, instancesOf, manifestToRestore, missingRanges, segmentIdPrefix } from '@robustmq/core/internal';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from '../../../cli/command.ts';
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
@@ -115,8 +115,10 @@ export async function lateAppends(
   withoutManifest: readonly string[],
 ): Promise<LateAppends[]> {
   const found: LateAppends[] = [];
+  const known = new Set(stores.flatMap(({ manifest }) => manifest.topics.map(({ id }) => segmentIdPrefix(id))));
+  const isTopicKnown = (segment: string): boolean => known.has(segment.slice(0, segment.indexOf('-') + 1));
   const count = async (instance: string, reader: ArchiveReader, manifest: number): Promise<void> => {
-    const bytes = (await reader.appendedAfter?.(manifest)) ?? 0;
+    const bytes = (await reader.appendedAfter?.(manifest, isTopicKnown)) ?? 0;
     if (bytes > 0) found.push({ instance, bytes });
   };
   for (const { instance, reader, manifest } of stores) await count(instance, reader, manifest.number);

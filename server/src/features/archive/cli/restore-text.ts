@@ -44,7 +44,8 @@ export function unsealedAdvice(ranges: readonly MissingRange[], late: readonly L
 
 function sourceOf({ lostFrom, unsealedIn }: MissingRange): string {
   if (unsealedIn !== undefined) return `an open segment in ${unsealedIn}`;
-  if (lostFrom === undefined) return 'a disk of the old cluster, a skipped store or a snapshot';
+  if (lostFrom === undefined)
+    return 'a disk of the old cluster, a skipped store, a snapshot or a backup of write-ahead objects';
   return `an earlier version or a backup of ${lostFrom.object} in ${lostFrom.instance}`;
 }
 
