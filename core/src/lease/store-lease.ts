@@ -134,8 +134,8 @@ export class StoreLease {
 
   /**
    * What to keep for a previous owner that lost the store within this time, because an operator may give it back. After
-   * a takeover that is all of its data. After an unanswered claim, which is usually a power cut, it is only the data
-   * that this Meta does not know.
+   * a takeover that is all of its data. After an unanswered claim on the same host, which is usually a power cut, it is
+   * only the data that this Meta does not know.
    */
   sparedWithin(ms: number): 'all' | 'unknown' | undefined {
     const isRecent = (at = Number.NEGATIVE_INFINITY): boolean => Math.abs(this.#options.clock.wall() - at) < ms;
@@ -160,6 +160,10 @@ export class StoreLease {
 
   get #row(): LeaseRow {
     return this.#host.rows.get(this.#store.id) ?? NEW_LEASE;
+  }
+
+  get #name(): string {
+    return `node ${this.#options.node} on ${this.#options.host}`;
   }
 
   get #hasWaiters(): boolean {
@@ -193,6 +197,8 @@ export class StoreLease {
     const claim = (await this.#get('claim')) || (await this.#put('claim', random.uuid()));
     found = await this.#ownGeneration(foreign);
     this.#throwIfEnded();
+    // a backup may have the current generation of an idle store
+    const mayBeCopy = found && ((isPast && this.mayTakeOver) || (isAbandoned && found.by !== this.#name));
     await this.#advance(found, 'running', (before) => {
       const isTaken = isUnproven || (found !== undefined && !knows(before, found));
       const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
@@ -201,7 +207,7 @@ export class StoreLease {
         ...before,
         holders,
         ...((isTaken || isAbandoned) && { seizedAt: clock.wall() }),
-        ...(isTaken && { takenAt: clock.wall() }),
+        ...((isTaken || mayBeCopy) && { takenAt: clock.wall() }),
         ...(isTaken && this.#host.willResume() && { takenBy: node, takeovers }),
       };
     }).catch((error: unknown) => {
@@ -272,7 +278,7 @@ export class StoreLease {
     state: Holder['state'],
     edit = (row: LeaseRow): LeaseRow => row,
   ): Promise<void> {
-    const { node, place, host, clock, random } = this.#options;
+    const { node, place, clock, random } = this.#options;
     const [token, at] = [random.uuid(), Math.floor(clock.wall())];
     this.#hasChanges = false;
     try {
@@ -283,7 +289,7 @@ export class StoreLease {
         number: row.number,
         token,
         at,
-        by: `node ${node} on ${host}`,
+        by: this.#name,
         pollMs: this.#pollMs,
         isReleased: isReleased(row),
         takeovers: row.takeovers,

@@ -2,6 +2,7 @@
  * Lets a backup of Meta continue in stores that the original has changed since. Segments that were merged, moved or
  * sealed meanwhile are found through the newest manifests. It runs before any shard is opened, and can be repeated.
  */
+import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
 import type { ArchivedSegment, ArchivedShard } from '../archive/manifest.ts';
@@ -18,6 +19,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { type HeadRow, isUnsealed, liveSegments, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
 import { instanceOf } from '../shard/environment.ts';
 import { readChain } from '../shard/read-chains.ts';
+import { unlessDamaged } from '../shard/readable.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import { TOPICS, topicCodec, topicOf } from '../topics/table.ts';
 import type { Random } from '../world.ts';
@@ -66,7 +68,8 @@ const NODES_TIMEOUT_MS = 10 * 60_000;
 
 /** @returns the names of the archived topics that cannot be added to the backup */
 export async function resumeFromBackup(options: ResumeOptions): Promise<string[]> {
-  const { meta, random, stores, engines, logger } = options;
+  const { meta, random, engines, logger } = options;
+  const stores = await withAppendedSegments(options.stores, options.clock);
   const absent = stores.flatMap(({ manifest }) => manifest.otherArchives ?? []).find((name) => !engines.has(name));
   if (absent !== undefined)
     throw new StorageError('ENGINE_UNKNOWN', `the original may have moved records to the instance ${absent}`, {
@@ -142,7 +145,8 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
       listed.push(await copySegment(options, { ...row, ...name, end: part?.end ?? row.end }, source));
     }
   }
-  const chain = resumedChain(head, rows, { ...options, archived: { ...archived, nextSeq }, listed });
+  const gone = await deletedBelow(options, rows, archived.logStart);
+  const chain = resumedChain(head, rows, { topicId, archived: { ...archived, nextSeq }, listed, gone });
   const ids = new Set(
     [...listed.filter(({ id }) => byId.has(id)), ...chain.rows.filter(({ state }) => state === 'SEALED')].map(
       ({ id }) => id,
@@ -167,10 +171,26 @@ async function settled(
   if (!isUnsealed(given) || given.base >= (listed.at(-1)?.end ?? 0)) return given;
   const epoch = fencingEpoch(options, head);
   const row = await withEnd(options, given, epoch);
-  if (row.end < 0 || options.hasManifest(row.instance) || firstOverlap(listed, row)) return row;
+  if (row.end < 0 || firstOverlap(listed, row)) return row;
   if (row.end === row.base) return { ...row, state: 'DELETING', deleteAfter: 0 };
   const ended = { ...row, appendMaxTs: options.clock.wall() };
+  if (options.hasManifest(row.instance)) return (await unlessDamaged(replayed(options, ended))) ?? row;
   return await (inspectRemote(options, { row: ended, epoch }) ?? replayed(options, ended));
+}
+
+/** A manifest's log start alone proves no deletion: a regretted takeover moves it, but spares the objects. */
+async function deletedBelow(
+  options: TopicOptions,
+  rows: readonly SegmentRow[],
+  logStart: number,
+): Promise<Set<SegmentRow>> {
+  const gone = new Set<SegmentRow>();
+  for (const row of liveSegments(rows)) {
+    if (!options.hasManifest(row.instance) || row.end < 0 || row.end > logStart) continue;
+    // a gap between kept segments is added again
+    if (row.state === 'LOST' || !(await unlessDamaged(replayed(options, row)))) gone.add(row);
+  }
+  return gone;
 }
 
 /** Above the epochs of earlier takeovers from the same backup. */
@@ -204,7 +224,7 @@ async function resumeFromEngines(options: TopicOptions, shard: number, stored: r
   if (listed.length === 0) return;
   const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
   const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
-  await putChain(options, topicId, shard, resumedChain(head, rows, { ...options, archived, listed }));
+  await putChain(options, topicId, shard, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
 }
 
 /** @param ended the rows of `stored`, with the ends that their engines report now */

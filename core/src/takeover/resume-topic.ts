@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { TopicSettings } from '../adapter.ts';
 import type { ArchivedTopic } from '../archive/manifest.ts';
 import { putTopic } from '../archive/restore.ts';
 import type { StorageOptions } from '../storage-options.ts';
@@ -18,14 +19,22 @@ export async function resumeTopic(
   if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
     await putTopic(options, topic, false);
   if (row?.id !== topic.id) return;
-  const [own, newer] = [topicOf(row, policy).settings.retention, topic.settings.retention];
-  const retention = { ms: larger(own.ms, newer.ms), bytes: larger(own.bytes, newer.bytes) };
-  const isRaised = !isDeepStrictEqual(retention, own);
+  const own = topicOf(row, policy).settings;
+  const kept = keptByEither(own, topic.settings);
+  const isRaised = kept.cleanup !== own.cleanup || !isDeepStrictEqual(kept.retention, own.retention);
   if (!isRaised && row.shards >= topic.shardCount) return;
   const shards = Math.max(row.shards, topic.shardCount);
-  const overrides = isRaised ? mergeOverrides(row.overrides, { retention }) : row.overrides;
+  const overrides = isRaised ? mergeOverrides(row.overrides, kept) : row.overrides;
   await meta.commit({ id: random.uuid(), puts: [{ key, value: topicCodec.encode({ ...row, shards, overrides }) }] });
-  logger.warn({ topic: topic.name, shards, retention }, 'the topic keeps settings that were raised after the backup');
+  logger.warn({ topic: topic.name, shards, ...kept }, 'the topic keeps settings that were raised after the backup');
+}
+
+/** Removes only the records that both settings would. */
+function keptByEither(a: TopicSettings, b: TopicSettings): Pick<TopicSettings, 'cleanup' | 'retention'> {
+  const retention = { ms: larger(a.retention.ms, b.retention.ms), bytes: larger(a.retention.bytes, b.retention.bytes) };
+  const modes = [a.cleanup, b.cleanup];
+  if (!modes.includes('delete')) return { cleanup: modes.includes('compact') ? 'compact' : a.cleanup, retention };
+  return { cleanup: 'delete', retention: modes.includes('compact') ? { ms: -1, bytes: -1 } : retention };
 }
 
 /** A negative limit is unlimited. */

@@ -11,31 +11,28 @@ export interface ResumedChainOptions {
   readonly archived: Omit<ArchivedShard, 'segments'>;
   /** In offset order. Each has all records of the rows that it overlaps. */
   readonly listed: readonly SegmentRow[];
-  hasManifest(instance: string): boolean;
+  /** The rows whose records the original has deleted. */
+  readonly gone: ReadonlySet<SegmentRow>;
 }
 
 /** @returns the rows to write, in an order that can be interrupted and computed again */
 export function resumedChain(
   before: HeadRow,
   rows: readonly SegmentRow[],
-  { topicId, archived, listed, hasManifest }: ResumedChainOptions,
+  { topicId, archived, listed, gone }: ResumedChainOptions,
 ): RestoredChain {
   const live = liveSegments(rows);
   const known = new Set(rows.filter((row) => !isUnsealed(row)).map(({ id }) => id));
   const listedIds = new Set(listed.map(({ id }) => id));
   const unlisted = live.filter((row) => !listedIds.has(row.id) || isUnsealed(row));
-  const isExpired = (row: SegmentRow): boolean =>
-    hasManifest(row.instance) &&
-    row.base >= 0 &&
-    (isUnsealed(row) ? row.base < Math.min(archived.logStart, listed[0]?.base ?? 0) : row.end <= archived.logStart);
   const newer = listed.filter(({ id }) => !known.has(id));
   // nothing can follow an open segment that stays, because it is sealed only when the shard opens
-  const open = live.find((row) => isUnsealed(row) && row.base >= 0 && !isExpired(row) && !firstOverlap(newer, row));
+  const open = live.find((row) => isUnsealed(row) && row.base >= 0 && !gone.has(row) && !firstOverlap(newer, row));
   const added = newer.filter(({ base }) => open === undefined || base < open.base);
   const knownEnd = live.reduce((end, row) => Math.max(end, row.base, row.end), 0);
   const isExtended = added.some(({ end }) => end > knownEnd);
   const replaced = new Set(
-    unlisted.filter((row) => (row.base < 0 ? isExtended : isExpired(row) || firstOverlap(added, row))),
+    unlisted.filter((row) => (row.base < 0 ? isExtended : gone.has(row) || firstOverlap(added, row))),
   );
   const deleting = [...replaced]
     .filter(({ id }) => !listedIds.has(id))

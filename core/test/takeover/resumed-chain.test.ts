@@ -33,9 +33,12 @@ test.each([
 ])('a backup keeps its records after %s, also if it is interrupted after any row', (_, backup, manifest, expected) => {
   const listed = parse(manifest);
   const archived = { ...NEW_HEAD, shard: 0, nextSeq: 10, logStart: listed[0].base };
-  const options = { topicId: 't', archived, listed, hasManifest: (name) => name === 'lake' };
+  const options = { topicId: 't', archived, listed };
   const resume = (before, written) => {
-    const { head, rows: changed } = resumedChain(before.head, before.rows, options);
+    const gone = new Set(
+      before.rows.filter(({ instance, base }) => instance === 'lake' && base >= 0 && base < archived.logStart),
+    );
+    const { head, rows: changed } = resumedChain(before.head, before.rows, { ...options, gone });
     const bySeq = new Map([...before.rows, ...changed.slice(0, written)].map((row) => [row.seq, row]));
     return { head, rows: [...bySeq.values()] };
   };
@@ -60,6 +63,6 @@ test.each([
   ["the backup's own records return", parse('1:disk:0-2'), 0],
 ])('after a deletion by the original, %s', (_, rows, logStart) => {
   const archived = { ...NEW_HEAD, shard: 0, logStart: 3 };
-  const options = { topicId: 't', archived, listed: parse('9:lake:0-5'), hasManifest: () => false };
+  const options = { topicId: 't', archived, listed: parse('9:lake:0-5'), gone: new Set() };
   expect(resumedChain(NEW_HEAD, rows, options).head.logStart).toBe(logStart);
 });

@@ -323,9 +323,9 @@ export class Sweeper {
     for (let number = settled; number < reserved; number++) orphans.add(logObject(name, uid, number));
     for await (const entry of meta.rows(OBJECT_PREFIX)) {
       const row = objectCodec.decode(entry.value, entry.key);
-      if (row.life !== name) continue;
       const object = entry.key.slice(OBJECT_PREFIX.length);
-      if (row.state === 'planned' && (hasEnded || row.kind !== 'state')) orphans.add(object);
+      // a takeover adopts the session's objects under another name
+      if (row.life === name && row.state === 'planned' && (hasEnded || row.kind !== 'state')) orphans.add(object);
       else orphans.delete(object);
     }
     return [...orphans];

@@ -15,6 +15,7 @@ import {
 import {
   type ClusterAccess,
   inspectSegment,
+  manifestToRestore,
   markHistory,
   type ResumedStore,
   resumeFromBackup,
@@ -73,12 +74,12 @@ async function resume(
     const open = async (cluster: string): Promise<ArchiveReader> =>
       readers.adopt(await openArchive(definition, instance, { ...common, config, cluster }), (one) => one.close());
     const reader = await open(incarnation);
-    const manifest = await manifestOf(reader);
+    const manifest = await manifestOf(reader, instance);
     let found = manifest && { reader, manifest };
     // if the instance is newer than the backup, the original has used another folder
     for (const cluster of (found ? undefined : await reader.clusters?.()) ?? []) {
       const other = await open(cluster);
-      const theirs = await manifestOf(other).catch((error: unknown) => skipUnlessOwn(other, error, common));
+      const theirs = await manifestOf(other, instance).catch((error: unknown) => skipUnlessOwn(other, error, common));
       if (theirs?.instance !== instance || theirs.cluster !== common.clusterId) continue;
       if (theirs.writtenAt > (found?.manifest.writtenAt ?? 0)) found = { reader: other, manifest: theirs };
     }
@@ -93,9 +94,9 @@ async function resume(
     );
 }
 
-async function manifestOf(reader: ArchiveReader): Promise<ArchiveManifest | undefined> {
+async function manifestOf(reader: ArchiveReader, instance: string): Promise<ArchiveManifest | undefined> {
   try {
-    return await readManifest(reader);
+    return await manifestToRestore(reader, instance);
   } catch (error) {
     if (error instanceof RobustError && error.code === 'ARCHIVE_EMPTY') return undefined;
     throw error;

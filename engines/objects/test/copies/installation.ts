@@ -10,6 +10,7 @@ export class Installation extends YearCluster {
   without?: 'leases' | 'resume';
   readonly #place = this.random.uuid();
   /** By segment id, the changes that rebuild it on a copy of the disk. */
+  host = 'one';
   readonly #history = new Map();
 
   async format(): Promise<void> {
@@ -57,7 +58,7 @@ export class Installation extends YearCluster {
     const extend = (world) =>
       this.without === 'leases'
         ? world
-        : { ...world, storeLeases: new StoreLeases({ ...world, node, place, host: 'one', takeOverBefore }) };
+        : { ...world, storeLeases: new StoreLeases({ ...world, node, place, host: this.host, takeOverBefore }) };
     const prepare = async ({ engines }, world) => {
       const resume = async (takeovers) => {
         if (this.without !== 'resume')
