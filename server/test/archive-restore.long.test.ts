@@ -261,11 +261,19 @@ test.each([
     await loseNode(store, node, editLog);
     const { code, out } = await archive(`${RESTORE} --json`);
     expect([code, JSON.parse(out).appendedLater]).toEqual([1, [{ instance: 'hot', bytes: expect.any(Number) }]]);
+    expect(await archive('restore --dry-run --json')).toMatchObject({
+      out,
+      error: expect.stringContaining('SEGMENT_LOST'),
+    });
+    await expect.poll(() => Date.now(), POLL_OPTIONS).toBeGreaterThan(Date.now() + 1000);
     const accepted = await archive(`${RESTORE} --accept-loss`);
     expect(accepted).toMatchObject({ code: 0, out: expect.stringContaining('appended to hot after its manifest') });
     // the old cluster has lost its store by now
     expect(accepted.out).not.toContain('stop it');
-    expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
+    const restored = await start('new');
+    expect(await recordsOf(restored, 'orders')).toEqual(['0 sealed']);
+    await restored.stop();
+    expect(await archive('restore --dry-run')).toMatchObject({ code: 0 });
   }),
 );
 

@@ -21,8 +21,28 @@ interface Tier {
 const SHARDS_AT_ONCE = 16;
 const NEVER: MetaPosition = { era: 0, revision: 0 };
 
-export async function withAppendedSegments<One extends Tier>(tiers: readonly One[], clock: Clock): Promise<One[]> {
-  const all = (await Promise.all(tiers.map(findIn))).flat();
+/**
+ * A restored node may be lost before its first manifest. Its segments are then added after those of the cluster
+ * before it, because the revisions of the two cannot be compared.
+ * @param settle repeats what the restore between two such clusters has decided
+ */
+export async function withAppendedSegments<One extends Tier>(
+  tiers: readonly One[],
+  clock: Clock,
+  settle = async (before: One[]): Promise<One[]> => before,
+): Promise<One[]> {
+  const eras = new Map(tiers.map(({ reader, manifest }) => [reader, manifest.asOf?.era ?? 0]));
+  const all = (await Promise.all(tiers.map(findIn))).flat().sort((a, b) => a.appendedAt - b.appendedAt);
+  const byCluster = Map.groupBy(all, ({ label, reader }) =>
+    label !== undefined && label.asOf.era > (eras.get(reader) ?? 0) ? label.cluster : undefined,
+  );
+  let extended = await extend(tiers, byCluster.get(undefined) ?? [], clock);
+  for (const [cluster, found] of byCluster)
+    if (cluster !== undefined) extended = await extend(await settle(extended), found, clock);
+  return extended;
+}
+
+async function extend<One extends Tier>(tiers: readonly One[], all: readonly Found[], clock: Clock): Promise<One[]> {
   const topics = currentTopics(tiers, all);
   const byShard = Map.groupBy(all, ({ shardKey }) => shardKey);
   const shards = topics.flatMap(({ id, shardCount, shards: listed }) => {
@@ -75,14 +95,16 @@ function currentTopics(tiers: readonly Tier[], all: readonly Found[]): ArchivedT
   const listed = new Map(joinTiers(tiers).map((one) => [one.topic.name, one]));
   const byName = new Map<string, ArchivedTopic>([...listed].map(([name, { topic }]) => [name, topic]));
   const positions = new Map(tiers.map(({ reader, manifest }) => [reader, manifest.asOf]));
-  const labels = all.flatMap(({ label, reader }) =>
-    label !== undefined && compare(label.asOf, positions.get(reader) ?? NEVER) > 0 ? label : [],
-  );
-  for (const { topic, asOf } of labels.sort((a, b) => a.asOf.revision - b.asOf.revision)) {
+  const labels = all.flatMap(({ label, reader }) => {
+    const { era, revision } = positions.get(reader) ?? NEVER;
+    const isNewEra = label !== undefined && label.asOf.era > era;
+    return label !== undefined && (isNewEra || label.asOf.revision > revision) ? { ...label, isNewEra } : [];
+  });
+  for (const { topic, asOf, isNewEra } of labels.sort((a, b) => a.asOf.revision - b.asOf.revision)) {
     const known = byName.get(topic.name);
     // another store's manifest may have a later topic of that name
-    if (known?.id !== topic.id && asOf.revision <= (listed.get(topic.name)?.newest.manifest.asOf?.revision ?? 0))
-      continue;
+    const listedAt = listed.get(topic.name)?.newest.manifest.asOf?.revision ?? 0;
+    if (known?.id !== topic.id && !isNewEra && asOf.revision <= listedAt) continue;
     const same = known?.id === topic.id ? known : { shards: [], shardCount: 0 };
     byName.set(topic.name, { ...same, ...topic, shardCount: Math.max(same.shardCount, topic.shardCount) });
   }
@@ -119,8 +141,4 @@ function extendShard({ unsealedFrom, ...shard }: ArchivedShard, placed: Placed):
 
 function shardKeyOf(topicId: string, shard: number): string {
   return `${segmentIdPrefix(topicId)}${shard}`;
-}
-
-function compare(a: MetaPosition, b: MetaPosition): number {
-  return a.era - b.era || a.revision - b.revision;
 }

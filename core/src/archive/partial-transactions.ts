@@ -1,10 +1,13 @@
 /** Finds the committed transactions that an archive has only in part, and hides them. See docs/archive-format.md. */
 import { Pace } from '../async/pace.ts';
+import type { ArchiveReader } from '../engine.ts';
+import { unlessDamaged } from '../shard/readable.ts';
 import { type Link, type LinkedCommit, linkedCommitOf, UNKNOWN_END } from '../transactions/control-batch.ts';
 import type { Clock } from '../world.ts';
 import { hideProducers } from './hide-producers.ts';
-import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from './manifest.ts';
-import type { SegmentScanner } from './segment-scanner.ts';
+import { joinTiers, tierLookup } from './join-tiers.ts';
+import type { ArchivedSegment, ArchivedShard, ArchivedTopic, ArchiveManifest } from './manifest.ts';
+import { SegmentScanner } from './segment-scanner.ts';
 import { ShardScan, type Span } from './shard-scan.ts';
 import { UnverifiedLinks } from './unverified-links.ts';
 
@@ -64,6 +67,30 @@ export async function hidePartialTransactions(
     shards.set(scan.shard, { ...checked, ...(scan.unverified && { unverified: scan.unverified }) });
   });
   return { shards, maxProducerId };
+}
+
+/** The manifests as a restored node would write them. */
+export async function withHiddenTransactions<Tier extends { reader: ArchiveReader; manifest: ArchiveManifest }>(
+  tiers: Tier[],
+  clock: Clock,
+): Promise<Tier[]> {
+  const tierOf = tierLookup(tiers);
+  const topics = joinTiers(tiers).map(({ topic }) => topic);
+  // the restore reports lost objects later
+  const hidden = await unlessDamaged(
+    hidePartialTransactions(topics, new SegmentScanner((one) => tierOf(one).reader), clock),
+  );
+  const byId = new Map(
+    [...(hidden?.shards.values() ?? [])].flatMap(({ segments }) => segments.map((one) => [one.id, one])),
+  );
+  const update = (shard: ArchivedShard) => ({
+    ...shard,
+    segments: shard.segments.map((one) => byId.get(one.id) ?? one),
+  });
+  return tiers.map((tier) => {
+    const updated = tier.manifest.topics.map((topic) => ({ ...topic, shards: topic.shards.map(update) }));
+    return { ...tier, manifest: { ...tier.manifest, topics: updated } };
+  });
 }
 
 function scansOf({ shards, settings }: ArchivedTopic): Map<number, ShardScan> {

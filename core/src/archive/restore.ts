@@ -28,7 +28,7 @@ import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { type MissingRange, missingRanges } from './missing-ranges.ts';
 import { manifestNumbers } from './open-archive.ts';
-import { hidePartialTransactions } from './partial-transactions.ts';
+import { hidePartialTransactions, withHiddenTransactions } from './partial-transactions.ts';
 import {
   RESTORE_MARKER_KEY,
   type RestoreMarker,
@@ -144,7 +144,9 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
   if (options.isManifestOnly) return await restoreManifests(options);
-  const [first, ...otherTiers] = await withAppendedSegments(tiersOf(options), options.clock);
+  const [first, ...otherTiers] = await withAppendedSegments(tiersOf(options), options.clock, (tiers) =>
+    withHiddenTransactions(tiers, options.clock),
+  );
   return await restoreManifests({ ...options, ...first, otherTiers });
 }
 

@@ -18,6 +18,7 @@ import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { type HeadRow, isUnsealed, liveSegments, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
 import { instanceOf } from '../shard/environment.ts';
+import { isSpareCopy } from '../shard/moved-segments.ts';
 import { readChain } from '../shard/read-chains.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
@@ -185,8 +186,11 @@ async function deletedBelow(
   logStart: number,
 ): Promise<Set<SegmentRow>> {
   const gone = new Set<SegmentRow>();
+  const copies = rows.filter((row) => isSpareCopy(row) && !options.hasManifest(row.instance));
   for (const row of liveSegments(rows)) {
     if (!options.hasManifest(row.instance) || row.end < 0 || row.end > logStart) continue;
+    // the shard repairs the segment from its local copy
+    if (copies.some(({ base, end }) => row.base <= base && end <= row.end)) continue;
     // a gap between kept segments is added again
     if (row.state === 'LOST' || !(await unlessDamaged(replayed(options, row)))) gone.add(row);
   }

@@ -204,8 +204,16 @@ class ObjectArchive implements ArchiveReader {
     const { unread, unlabeled } = await this.#scanLogs();
     // a file has the time of its last append, which says nothing about a deleted topic's runs in it
     const unplaced = unlabeled.filter(({ id, putAt }) => !this.#hasFiles && putAt > since && !isTopicKnown(id));
-    const late = unread.filter(({ putAt, isDamaged }) => isDamaged || putAt > since);
+    // an earlier restore has reported the older ones
+    const restoredAt = unread.some(({ isDamaged }) => isDamaged) ? await this.#restoredAt() : 0;
+    const late = unread.filter(({ putAt, isDamaged }) => (isDamaged ? putAt >= restoredAt : putAt > since));
     return [...late, ...unplaced].reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  async #restoredAt(): Promise<number> {
+    for await (const { bytes, putAt } of this.#list(this.#names.keyOf(MARKER_OBJECT)))
+      if (bytes > this.cluster.length) return putAt;
+    return 0;
   }
 
   #scanLogs(): Promise<LogScan> {

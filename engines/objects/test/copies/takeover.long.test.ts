@@ -81,6 +81,19 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(await read(original, 't')).toEqual(['kept']);
   });
 
+  test('a backup keeps its local copy of records that the original has erased from the archive', async () => {
+    const original = await open();
+    await create(original, 't', { engine: 'hot', archive: { to: 'warm', after: HOUR, keepLocal: 10 * HOUR } });
+    await write(original, 't', 'kept');
+    await skip(original, 4);
+    const backup = await original.copy();
+    await original.clock.run(original.shard('t', 0).shard.trim(1));
+    await skip(original, 30);
+    await takeOver(backup, original);
+    await skip(backup, 3);
+    expect(await read(backup, 't')).toEqual(['kept']);
+  });
+
   test('records that a regretted takeover has deleted come back', async () => {
     const original = await open();
     await create(original, 't');

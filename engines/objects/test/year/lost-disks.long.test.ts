@@ -163,6 +163,32 @@ test("a transaction stays whole around another producer's damaged append", async
   expect([...(await restored.clock.run(consume(restored.shard('t')))).newest.keys()]).toEqual(['first', 'second']);
 });
 
+test('a restored node can be lost before its first manifest', async () => {
+  const world = await openWorld('objects');
+  const topics = [await world.create('fast'), await world.create('slow', { engine: 'hot', archive: { to: 'lake' } })];
+  const key = Buffer.from('half');
+  const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+  for (const { name } of topics)
+    await world.clock.run(world.shard(name).append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
+  await commit(world, topics);
+  for (let count = 0; count < 200; count++)
+    await world.cluster.meta.commit({ id: `${count}`, puts: [{ key: 'a', value: key }] });
+  await world.create('again');
+  await world.write('again', 'old');
+  await world.pass(2 * MINUTE);
+  const first = await world.restore();
+  await first.clock.run(first.storage().deleteTopic('again'));
+  await first.create('again');
+  await first.clock.run(first.storage().alterTopic('slow', { engine: 'lake', archive: { to: 'none' } }));
+  for (const name of ['again', 'slow']) await first.write(name, 'new');
+  for (const name of first.objects.keys()) if (name.includes('/manifest/')) first.objects.delete(name);
+  for (const [name, object] of world.objects) first.objects.set(name, object);
+  const second = await first.restore();
+  expect.soft(await second.read('again')).toEqual(['0:new']);
+  expect([...(await second.clock.run(consume(second.shard('fast')))).newest.keys()]).toEqual([]);
+  expect(second.missing).toEqual([]);
+});
+
 test('a damaged length in a file is not taken for an interrupted append', async () => {
   const { create, write, pass, objects, logs, cluster, clock } = await openWorld('files');
   await create('t');

@@ -102,7 +102,10 @@ async function restoreAndPrint(
       missing: (ranges) => {
         missing = ranges;
         if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;
-        if (late.length === 0) attempts?.confirm(ranges.filter((range) => !isSkipped(range)));
+        attempts?.confirm(
+          ranges.filter((range) => !isSkipped(range)),
+          late.length > 0,
+        );
         io.out(
           flags.has('json')
             ? `${JSON.stringify({ missing, ...lateJson })}\n`

@@ -23,9 +23,9 @@ export class DryRunAttempts {
   }
 
   /** Ends the attempt, unless an earlier one lacked some of the same records. */
-  confirm(ranges: readonly MissingRange[]): void {
+  confirm(ranges: readonly MissingRange[], isCertain: boolean): void {
     const keys = ranges.map(({ topic, shard, base }) => `${topic} ${shard} ${base}`);
-    this.#isConfirmed = keys.some((key) => this.#seen.has(key));
+    this.#isConfirmed = isCertain || keys.some((key) => this.#seen.has(key));
     for (const key of keys) this.#seen.add(key);
     if (!this.#isConfirmed) throw new StorageError('SEGMENT_LOST', 'records are missing from the archive');
   }
