@@ -19,7 +19,6 @@ import type {
 import { Manifests } from './archive/manifests.ts';
 import { SchemaCopies } from './archive/schema-copies.ts';
 import { type ArchiveStatus, archiveStatusOf } from './archive/status.ts';
-import { overdueWarnings } from './archive/unlisted-records.ts';
 import { Pace } from './async/pace.ts';
 import { sleep } from './async/sleep.ts';
 import { settlesWithin } from './async/timeout.ts';
@@ -450,8 +449,7 @@ class NodeStorage implements InternalStorage {
         ...this.#cluster.warnings(),
         ...(this.#policies.heldRules?.warnings() ?? []),
         ...this.#background.warnings(),
-        ...this.#manifests.linked.warnings(),
-        ...overdueWarnings(this.#manifests.unlisted()),
+        ...this.#manifests.warnings(),
         ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
       ],
       impaired:

@@ -110,6 +110,8 @@ test(
       await expect
         .poll(() => JSON.stringify(other.status().warnings), POLL)
         .toMatch(/TABLE_FAILING.*a copy or a backup/);
+      await other.storage.createTopic('local');
+      await expect(append(other, 'local', ['lost'])).rejects.toThrow('a copy or a backup');
       await other.stop();
       expect(stored()).toEqual(before);
 
@@ -215,14 +217,15 @@ test('a backup keeps a key that a key-value store has compacted in favor of a la
 test('a backup gets the archived topics and shards that are newer, and reuses no schema id', () =>
   withStore(async (store) => {
     const { start, copy, goBack, archive } = await open(store);
-    const register = async (type) => {
+    const register = async (type, subject = type) => {
       const request = { method: 'POST', body: JSON.stringify({ schema: `"${type}"` }) };
       const headers = { 'content-type': 'application/json' };
-      return (await (await fetch(`${urlOf(node)}/subjects/${type}/versions`, { ...request, headers })).json()).id;
+      return (await (await fetch(`${urlOf(node)}/subjects/${subject}/versions`, { ...request, headers })).json()).id;
     };
     const overrides = { shards: 1, archive: { to: 'lake', after: 1 } };
     let node = await start('original');
     await node.storage.createTopic('grown', { overrides: { ...overrides, retention: { ms: 1 } } });
+    await register('int');
     copy();
     await node.storage.createTopic('newer', { overrides });
     await node.storage.alterTopic('grown', { shards: 2, retention: { ms: -1 } });
@@ -230,12 +233,16 @@ test('a backup gets the archived topics and shards that are newer, and reuses no
     await append(node, 'grown', ['kept'], 1);
     for (const topic of ['newer', 'grown'])
       await expect.poll(async () => (await archive(`cat ${topic}`)).out, POLL).toBe('kept\n');
-    const id = await register('int');
+    const id = await register('long', 'int');
     await node.stop();
 
     node = await goBack();
     expect([await recordsOf(node, 'newer'), await recordsOf(node, 'grown', 1)]).toEqual([['0 kept'], ['0 kept']]);
     expect(node.storage.topic('grown').settings.retention.ms).toBe(-1);
+    expect(await (await fetch(`${urlOf(node)}/subjects/int/versions/2`)).json()).toMatchObject({
+      id,
+      schema: '"long"',
+    });
     expect(await register('string')).toBeGreaterThan(id);
     await node.stop();
   }));

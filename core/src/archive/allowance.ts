@@ -8,6 +8,8 @@ const MAX_WAIT_MS = 2000;
 export class Allowance {
   /** When there is some left, in monotonic ms. */
   availableAt: number = Number.NEGATIVE_INFINITY;
+  /** Set while the store does not answer in time, so that an outage delays only one call. */
+  isLate = false;
   readonly #clock: Clock;
   readonly #intervalMs: number;
 
@@ -21,11 +23,10 @@ export class Allowance {
     this.availableAt = from + (count * this.#intervalMs) / PER_INTERVAL;
   }
 
-  /** If there is some left, starts `work` and waits briefly. A store that is down delays one call per interval. */
+  /** If there is some left, starts `work` and waits briefly. */
   async waitFor(work: () => Promise<unknown>): Promise<void> {
-    if (this.#clock.monotonic() < this.availableAt) return;
+    if (this.isLate || this.#clock.monotonic() < this.availableAt) return;
     this.spend(1);
-    if (!(await settlesWithin(this.#clock, MAX_WAIT_MS, work())))
-      this.availableAt = this.#clock.monotonic() + this.#intervalMs;
+    this.isLate = !(await settlesWithin(this.#clock, MAX_WAIT_MS, work()));
   }
 }

@@ -34,12 +34,17 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
   const listedEnd = Math.max(logStart, listed.segments.at(-1)?.end ?? 0);
   const placed: Placed[] = [];
   let nextSeq = all.reduce((most, { seq }) => Math.max(most, seq + 1), listed.nextSeq);
+  let unacknowledged: Found | undefined;
   let limit = Number.POSITIVE_INFINITY;
   for (const found of all.toSorted((a, b) => b.seq - a.seq)) {
     const { label, committed, ranges } = found;
     // Without a label, it is usually what is left of a listed segment. Each restore skips sequence numbers.
     if (label === undefined && (committed <= listedEnd || found.seq < listed.nextSeq - SEQ_GAP / 2)) continue;
     const base = ranges[0]?.base ?? 0;
+    if (label === undefined && committed < base) {
+      unacknowledged ??= found;
+      continue;
+    }
     const next = listed.segments.find(({ end }) => end > base);
     const end = Math.min(ranges.at(-1)?.end ?? 0, limit, next?.gapFrom ?? next?.base ?? limit);
     limit = Math.min(limit, label?.follows ?? base);
@@ -55,6 +60,10 @@ export async function placeInShard(topicId: string, listed: ArchivedShard, all: 
     const readTo = Math.max(parts.at(-1)?.end ?? (label ? base : listedEnd), logStart);
     placed.unshift({ found, segments, lostFrom: readTo < Math.max(end, committed) ? readTo : undefined });
   }
+  // its first upload may never have arrived, but the records before it were acknowledged
+  const end = Math.max(listedEnd, ...placed.map(({ segments }) => segments.at(-1)?.end ?? 0));
+  if (unacknowledged && unacknowledged.committed > end)
+    placed.push({ found: unacknowledged, segments: [], lostFrom: end });
   return placed;
 }
 

@@ -26,6 +26,12 @@ interface Head {
 // only the registry writes other fields, and they are kept
 const headCodec = rowCodec<Head>('Y', 1, (json) => json as unknown as Head);
 
+interface Subject {
+  readonly subject: { readonly versions: readonly { readonly version: number; readonly id: number }[] };
+}
+
+const subjectCodec = rowCodec<Subject>('Y', 1, (json) => json as unknown as Subject);
+
 type Rows = ReadonlyMap<string, Uint8Array>;
 
 export async function encodeSchemas(meta: Meta, wall: number): Promise<Uint8Array> {
@@ -62,10 +68,13 @@ export async function readSchemas(stores: readonly { readonly reader: ArchiveRea
  * @returns the number of schemas in `rows`
  */
 export async function resumeSchemas(meta: Meta, random: Random, rows: Rows = new Map(), skips = 1): Promise<number> {
-  for (const some of splitBySize([...rows], BYTES_PER_CALL, ([, { length }]) => Math.max(length, MIN_ROW_BYTES)))
-    await meta.commitEach(
+  for (const some of splitBySize([...rows], BYTES_PER_CALL, ([, { length }]) => Math.max(length, MIN_ROW_BYTES))) {
+    const results = await meta.commitEach(
       some.map(([key, value]) => ({ id: random.uuid(), guards: [{ key, revision: 0 }], puts: [{ key, value }] })),
     );
+    for (const [key, value] of some.filter(([key], at) => !results[at]?.ok && key.startsWith(`${SCHEMAS}subject/`)))
+      await addVersions(meta, random, key, value);
+  }
   const [own, archived] = [(await meta.get(SCHEMA_HEAD))?.value, rows.get(SCHEMA_HEAD)].map(
     (value) => value && headCodec.decode(value, SCHEMA_HEAD).head,
   );
@@ -73,4 +82,19 @@ export async function resumeSchemas(meta: Meta, random: Random, rows: Rows = new
   const value = headCodec.encode({ head: { ...own, lastId } });
   await meta.commit({ id: random.uuid(), puts: [{ key: SCHEMA_HEAD, value }] });
   return [...rows.keys()].filter((key) => key.startsWith(`${SCHEMAS}id/`)).length;
+}
+
+/** A schema can be read only through a subject that has it. */
+async function addVersions(meta: Meta, random: Random, key: string, archived: Uint8Array): Promise<void> {
+  const { subject } = subjectCodec.decode((await meta.get(key))?.value ?? archived, key);
+  const versions = [...subject.versions];
+  const known = new Set(versions.map(({ id }) => id));
+  for (const one of subjectCodec.decode(archived, key).subject.versions)
+    if (!known.has(one.id))
+      versions.push({ ...one, version: Math.max(one.version, (versions.at(-1)?.version ?? 0) + 1) });
+  if (versions.length === subject.versions.length) return;
+  await meta.commit({
+    id: random.uuid(),
+    puts: [{ key, value: subjectCodec.encode({ subject: { ...subject, versions } }) }],
+  });
 }

@@ -65,16 +65,17 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
 
 /**
  * Adds their locations to a shard's segments, which may wait for the store. Locations in `known` are reused. A segment
- * that has been deleted in the meantime is left out.
+ * that has been deleted in the meantime is left out, and so is one that the engine cannot read.
  */
 export async function locate(
   { rows, gaps }: SealedRows,
   shelf: ArchiveShelf,
   known: ReadonlyMap<string, ArchivePlace>,
+  unreadable = (_row: SegmentRow): void => {},
 ): Promise<ArchivedSegment[]> {
   const segments: ArchivedSegment[] = [];
   for (const row of rows) {
-    const place = known.get(row.id) ?? (await placeOf(shelf, row.id));
+    const place = known.get(row.id) ?? (await placeOf(shelf, row, unreadable));
     if (place === undefined) continue;
     let gapFrom = row.base;
     for (let base = gaps.get(gapFrom); base !== undefined; base = gaps.get(gapFrom)) gapFrom = base;
@@ -83,13 +84,17 @@ export async function locate(
   return segments;
 }
 
-async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | undefined> {
+async function placeOf(
+  shelf: ArchiveShelf,
+  row: SegmentRow,
+  unreadable: (row: SegmentRow) => void,
+): Promise<ArchivePlace | undefined> {
   try {
-    return await shelf.place(id);
+    return await shelf.place(row.id);
   } catch (error) {
-    // deleted since its row was read, or lost: either way it cannot be restored
-    if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return undefined;
-    throw error;
+    if (isStorageError(error, 'SEGMENT_LOST', 'CORRUPT')) unreadable(row);
+    else if (!isStorageError(error, 'SEGMENT_UNKNOWN')) throw error;
+    return undefined;
   }
 }
 

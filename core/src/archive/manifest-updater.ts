@@ -4,15 +4,14 @@
  */
 
 import type { Topic, TopicEvent } from '../adapter.ts';
-import type { ArchivePlace } from '../engine.ts';
 import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import { asStorageError } from '../shard/failure.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Timer } from '../world.ts';
 import { AdditionsWriter, type FullListing } from './additions-writer.ts';
-import { locate, type OpenRow, type SealedRows, sealedRows, shardNameOf, shardsOn } from './chains.ts';
-import { withoutReplaced } from './join-tiers.ts';
-import { type ArchivedSegment, type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
+import { shardsOn } from './chains.ts';
+import { ListedShards } from './listed-shards.ts';
+import { type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
 import { digestOf, idsOf, ManifestContents, type ManifestSource, shardNamesOf } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
 import type { DurableManifest, ManifestRow } from './manifest-row.ts';
@@ -64,13 +63,10 @@ const EARLY_FRACTION = 1 / 10;
 
 export class ManifestUpdater {
   readonly urgent: UrgentChanges;
+  readonly shards: ListedShards;
   readonly #options: ManifestUpdaterOptions;
   readonly #contents: ManifestContents;
   readonly #additions: AdditionsWriter;
-  /** The segments of each shard, as last read from Meta. */
-  readonly #shards = new Map<string, readonly ArchivedSegment[]>();
-  /** The open segment of each shard, as last read from Meta. */
-  readonly #open = new Map<string, OpenRow>();
   /** Shards changed since they were last read; `all` before the first read, or when changes were missed. */
   #touched: Set<string> | 'all' = 'all';
   /** Topics or their settings have changed. */
@@ -83,8 +79,6 @@ export class ManifestUpdater {
   /** Whether write-ahead objects wait for the next manifest. */
   #hasAppended = false;
   #writing = false;
-  /** The shard whose chain is being read. */
-  #reading: string | undefined;
   #newest: DurableManifest | undefined;
   #error: StorageError | undefined;
   /** The earliest time for the next manifest, in monotonic ms. */
@@ -93,6 +87,7 @@ export class ManifestUpdater {
   constructor(options: ManifestUpdaterOptions) {
     this.#options = options;
     this.urgent = new UrgentChanges(options.clock, options.intervalMs);
+    this.shards = new ListedShards(options, (shard) => this.touch(shard));
     this.#contents = new ManifestContents(options);
     this.#additions = new AdditionsWriter(options, this.#contents, () => options.wake?.());
   }
@@ -104,9 +99,7 @@ export class ManifestUpdater {
 
   /** Call when a segment's row has been deleted, as that of an open segment is if it turns out to be empty. */
   rowDeleted(key: string): void {
-    const shard = shardNameOf(key);
-    // a round in progress may have read the row already
-    if (this.#open.get(shard)?.key === key || this.#reading === shard) this.touch(shard);
+    this.shards.rowDeleted(key);
   }
 
   /** Call when a segment of a topic has been sealed on any instance, or is leaving it. */
@@ -122,8 +115,7 @@ export class ManifestUpdater {
 
   /** Call when a shard's log start has moved, possibly into the middle of a segment. */
   trimmed(shard: string, logStart: number): void {
-    const isListed = this.#shards.has(shard) || this.#open.has(shard);
-    if (isListed && this.#contents.starts.get(shard) !== logStart) this.#topicsChanged = true;
+    if (this.shards.has(shard) && this.#contents.starts.get(shard) !== logStart) this.#topicsChanged = true;
   }
 
   /** Call when changes may have been missed. */
@@ -136,6 +128,7 @@ export class ManifestUpdater {
   standBy(): void {
     this.#forgetChanges();
     this.#additions.standBy();
+    this.shards.unreadable.clear();
     this.#listed = undefined;
     this.#newest = undefined;
   }
@@ -153,7 +146,7 @@ export class ManifestUpdater {
   topicChanged(event: TopicEvent, revision: number): void {
     const { id, settings } = event.topic;
     this.#topicsChanged = true;
-    const wasListed = event.type === 'deleted' && this.#drop((name) => name.startsWith(`${id}/`));
+    const wasListed = event.type === 'deleted' && this.shards.drop((name) => name.startsWith(`${id}/`));
     if (event.type === 'deleted') this.#contents.others.forget(id);
     if (!this.urgent.note(event, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
     // the watch of the chains may lag behind that of the topics
@@ -175,7 +168,7 @@ export class ManifestUpdater {
   }
 
   status(): ManifestStatus {
-    const segments = [...this.#shards.values()].flat();
+    const segments = this.shards.segments();
     const additions = this.#additions.newest;
     return {
       instance: this.#options.instance,
@@ -216,7 +209,6 @@ export class ManifestUpdater {
     } finally {
       this.#includeAdditions();
       this.#writing = false;
-      this.#reading = undefined;
     }
   }
 
@@ -258,13 +250,6 @@ export class ManifestUpdater {
     return this.#topicsChanged || this.#touched === 'all' || this.#touched.size > 0;
   }
 
-  /** @returns whether there was such a shard */
-  #drop(isGone: (shard: string) => boolean): boolean {
-    const gone = [...this.#shards.keys(), ...this.#open.keys()].filter(isGone);
-    for (const byShard of [this.#shards, this.#open]) for (const name of gone) byShard.delete(name);
-    return gone.length > 0;
-  }
-
   #restorePending(touched: ReadonlySet<string> | 'all', topicsChanged: boolean): void {
     this.#topicsChanged ||= topicsChanged;
     if (touched === 'all') this.#touched = 'all';
@@ -276,10 +261,7 @@ export class ManifestUpdater {
   }
 
   #includeAdditions(): void {
-    for (const [name, segments] of this.#additions.takeWritten()) {
-      this.#shards.set(name, withoutReplaced([...(this.#shards.get(name) ?? []), ...segments]));
-      this.touch(name);
-    }
+    for (const [name, segments] of this.#additions.takeWritten()) this.shards.add(name, segments);
   }
 
   async #writeFull(): Promise<void> {
@@ -314,13 +296,11 @@ export class ManifestUpdater {
     const movesUpTo = await this.#additions.during(ledger, this.#readChains(touched));
     // readers ignore the additions with lower numbers than this manifest
     this.#includeAdditions();
+    const dueAt = this.#dueAt;
     const asOf = { era: ledger.row.era ?? 0, revision: this.#options.topicsRevision?.() ?? 0 };
     if (asOf.revision < topicsUpTo)
       throw new StorageError('META_GUARD_FAILED', 'this node does not know all topics yet', { retryable: true });
-    const topics = await this.#contents.allTopics((name) => ({
-      segments: this.#shards.get(name) ?? [],
-      open: this.#open.get(name),
-    }));
+    const topics = await this.#contents.allTopics((name) => this.shards.get(name));
     const otherArchives = await this.#contents.otherArchives();
     const digest = digestOf(topics, otherArchives);
     const { next, durable } = ledger.row;
@@ -332,6 +312,8 @@ export class ManifestUpdater {
       await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
     this.#newest = ledger.row.durable.at(-1);
+    // a frequent urgent change must not postpone what it has deferred
+    if (isUrgent && this.#isOutOfDate) this.#dueAt = dueAt;
     if (isUrgent) this.urgent.writes.spend(1 + (this.#newest?.pages ?? 0));
     this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
@@ -373,28 +355,16 @@ export class ManifestUpdater {
    * @returns the revision up to which they include all moves from other instances
    */
   async #readChains(touched: ReadonlySet<string> | 'all'): Promise<number> {
-    const { meta, instance, shelf } = this.#options;
+    const { meta, instance, clock } = this.#options;
     const reported = this.#additions.movesUpTo;
     const { names, movesUpTo } = touched === 'all' ? await shardsOn(meta, instance) : { names: touched, movesUpTo: 0 };
     this.#additions.movesUpTo = Math.max(this.#additions.movesUpTo, movesUpTo);
-    if (touched === 'all') this.#drop((name) => !names.has(name));
-    // Read all chains first. Locating a segment that was only just sealed waits for its rewrite, so under load each
-    // shard would otherwise add a wait of its own, during which nothing is deleted.
-    const chains = new Map<string, SealedRows>();
-    for (const name of names) {
-      this.#reading = name;
-      const chain = await sealedRows(meta, name, instance);
-      this.#reading = undefined;
-      if (chain.open !== undefined) this.#open.set(name, chain.open);
-      else this.#open.delete(name);
-      chains.set(name, chain);
-    }
-    for (const [name, chain] of chains) {
-      const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
-      const segments = await locate(chain, shelf, known);
-      if (segments.length > 0) this.#shards.set(name, segments);
-      else this.#shards.delete(name);
-    }
+    if (touched === 'all') this.shards.drop((name) => !names.has(name));
+    // An urgent change does not wait for the engine's rewrites. After missed changes, a manifest of another node may
+    // list a segment that looks new here.
+    const mayDefer = (shard: string): boolean =>
+      touched !== 'all' && clock.monotonic() >= this.urgent.dueAt && !this.urgent.wasMirror(shard);
+    await this.shards.read(names, mayDefer);
     return Math.max(reported, movesUpTo);
   }
 

@@ -6,7 +6,8 @@ import type { Topic } from '../adapter.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta, MetaEvent } from '../meta/port.ts';
 import { firstAppendAt, headCodec, segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance } from '../storage-options.ts';
+import type { EngineInstance, StorageProblem } from '../storage-options.ts';
+import { listOfTopics } from '../topics/policy-risks.ts';
 import type { TopicTable } from '../topics/table.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { isCopy } from './additions-writer.ts';
@@ -16,7 +17,7 @@ import { LinkedTopics } from './linked-topics.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 import { SchemaCopies } from './schema-copies.ts';
-import { UnlistedRecords } from './unlisted-records.ts';
+import { overdueWarnings, UnlistedRecords } from './unlisted-records.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
 
 export interface ManifestsOptions {
@@ -209,6 +210,17 @@ export class Manifests {
     // the watch may not have delivered the latest changes yet
     this.#updaters.get(instance)?.touchAll();
     await this.round(instance, { now: true });
+  }
+
+  warnings(): StorageProblem[] {
+    const unreadable = [...this.#updaters].flatMap(([where, updater]): StorageProblem[] => {
+      const names = [...updater.shards.unreadable].flatMap(
+        (shard) => this.#options.table.byId(shard.split('/')[0] ?? '')?.topic.name ?? [],
+      );
+      const detail = `a restore would miss records of ${listOfTopics([...new Set(names)])} that cannot be read. Put their objects back, or run topic recover`;
+      return names.length > 0 ? [{ code: 'SEGMENT_LOST', where, detail }] : [];
+    });
+    return [...this.linked.warnings(), ...overdueWarnings(this.unlisted()), ...unreadable];
   }
 
   status(): ManifestStatus[] {

@@ -51,7 +51,7 @@ export function missingRanges(tiers: readonly Tier[], lost: ReadonlySet<string> 
       const open = unsealed.get(`${topic.id}/${shard}`);
       // a newer manifest of another store may list the segment, which has been sealed and moved since
       if (open !== undefined && open.base >= (segments.at(-1)?.end ?? 0))
-        add({ ...open, end: Math.max(reserved, open.base + 1) });
+        add({ ...open, base: segments.at(-1)?.end ?? 0, end: Math.max(reserved, open.base + 1) });
     }
   return missing;
 }

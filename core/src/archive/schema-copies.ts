@@ -77,7 +77,9 @@ export class SchemaCopies {
     const used = new Set([...table.all()].map(({ settings }) => settings.engine));
     const instances = [...used].filter((name) => engines.get(name)?.engine.shelf?.putSchemas);
     // the round repeats and reports a failed write
-    await this.#allowance.waitFor(() => Promise.allSettled(instances.map((name) => this.write(name))));
+    let writes: Promise<unknown> | undefined;
+    await this.#allowance.waitFor(() => (writes = Promise.allSettled(instances.map((name) => this.write(name)))));
+    void writes?.then(() => (this.#allowance.isLate = false));
   }
 
   forget(instance: string): void {

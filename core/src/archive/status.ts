@@ -69,7 +69,9 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
   const due = waiting.flatMap((row) => dueSince(row, topic.settings) ?? []);
-  const { moving, failure } = moves;
+  const { error } = log.repairs;
+  const { moving } = moves;
+  const failure = error ? { to: archive.to, error, until: log.repairs.notBefore } : moves.failure;
   const tiers = archiveTiers(topic.settings);
   return {
     topic: topic.name,
@@ -141,7 +143,7 @@ export function registerArchiveMetrics(
   );
   gauge(
     'robust_archive_failing_shards',
-    'Shards whose last move failed and is being retried',
+    'Shards with an unreadable segment, or whose last move failed and is being retried',
     sum(({ failed }) => (failed === undefined ? 0 : 1)),
   );
   gauge(

@@ -33,9 +33,16 @@ export class UrgentChanges {
     return before !== undefined && !isDeepStrictEqual(essentialsOf(before), essentialsOf(topic));
   }
 
+  /** @param shard `<topic id>/<shard>` */
+  wasMirror(shard: string): boolean {
+    const topic = this.#topics.get(shard.slice(0, shard.indexOf('/')));
+    return (topic?.mirror ?? topic?.promoted) !== undefined;
+  }
+
   /** Call when a manifest of any node has the changes up to this revision. */
   listed(revision = 0): void {
     this.#listedUpTo = Math.max(this.#listedUpTo, revision);
+    if (revision >= this.revision) this.#waits.isLate = false;
     this.#changed.notifyAll();
   }
 

@@ -1,5 +1,5 @@
 import { Condition } from '../async/condition.ts';
-import type { StorageError } from '../errors.ts';
+import { isStorageError, type StorageError } from '../errors.ts';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -75,6 +75,12 @@ export class StoreLeases {
     await this.#changed.until(
       () => rows.revisionOf(last.id) > last.revision && rows.get(last.id)?.takenBy === undefined,
     );
+  }
+
+  /** Reports a refusal that would have stopped the node's start, if the store had answered by then. */
+  onLateRefusal(refused: (error: StorageError) => void): void {
+    for (const lease of this.#leases.keys())
+      lease.acquired().catch((error: unknown) => isStorageError(error, 'INSTANCE_CHANGED') && refused(error));
   }
 
   async close(): Promise<void> {

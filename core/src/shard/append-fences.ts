@@ -12,6 +12,8 @@ const DRAIN_TIMEOUT_MS = 3000;
 
 /** Refuses appends while a table copies a topic's last records. A fence expires, since its node may have died. */
 export class AppendFences {
+  /** Refuses the appends to all topics for good. */
+  permanent: StorageError | undefined;
   readonly #clock: Clock;
   readonly #appending: Iterable<AppendingLog>;
   /** The monotonic time at which each fence expires, by topic id. */
@@ -38,7 +40,7 @@ export class AppendFences {
   /** The error is retryable, since the deletion may still fail. */
   refusal(topicId: string): StorageError | undefined {
     const until = this.#until.get(topicId);
-    if (until === undefined || until <= this.#clock.monotonic()) return undefined;
+    if (until === undefined || until <= this.#clock.monotonic()) return this.permanent;
     return new StorageError(
       'NODE_DOWN',
       'the topic is being deleted or its node is stopping, so it accepts no more records',

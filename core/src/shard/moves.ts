@@ -49,6 +49,8 @@ type MoveOptions = Pick<RewriteOptions, 'to' | 'sharing'> & { progress(): void }
 export class Moves {
   moving: Moving | undefined;
   failure: MoveFailure | undefined;
+  /** A stopping node cannot wait for open transactions. The manifest lists them as uncommitted. */
+  isLastRound = false;
   readonly #log: LogView;
   /** Backoffs for unreadable segments and unwritable instances. */
   readonly #backoffs = new Backoffs();
@@ -130,7 +132,7 @@ export class Moves {
     const { environment, topic } = this.#log;
     const now = environment.clock.monotonic();
     return (
-      this.#log.isDecided(row) &&
+      (this.isLastRound || this.#log.isDecided(row)) &&
       !this.#backoffs.has(row.id, now) &&
       !this.#backoffs.has(instanceKey(target), now) &&
       mayMove(environment.engines, topic.settings, row, target)

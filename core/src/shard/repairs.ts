@@ -30,8 +30,8 @@ export class Repairs {
   #damage: Map<string, Damage> | undefined;
   #verified: WeakSet<SegmentRow> | undefined;
   #backoffs: Backoffs | undefined;
-  /** In monotonic ms. */
-  #notBefore = Number.NEGATIVE_INFINITY;
+  /** The time of the next check, in monotonic ms. */
+  notBefore: number = Number.NEGATIVE_INFINITY;
 
   constructor(log: LogView) {
     this.#log = log;
@@ -44,7 +44,7 @@ export class Repairs {
 
   get isDue(): boolean {
     const { phase, environment, unavailable } = this.#log;
-    if (phase === 'stopped' || environment.clock.monotonic() < this.#notBefore) return false;
+    if (phase === 'stopped' || environment.clock.monotonic() < this.notBefore) return false;
     return unavailable === undefined ? this.#suspects.size > 0 : this.#lacksObject;
   }
 
@@ -91,7 +91,7 @@ export class Repairs {
       }
     }
     if (this.error === undefined) this.#damage = this.#backoffs = undefined;
-    if (hasFailed || this.error !== undefined || this.#lacksObject) this.#notBefore = clock.monotonic() + RECHECK_MS;
+    if (hasFailed || this.error !== undefined || this.#lacksObject) this.notBefore = clock.monotonic() + RECHECK_MS;
   }
 
   get #damaged(): SegmentRow[] {

@@ -16,6 +16,7 @@ import { configOn } from '../topics/segment-configs.ts';
 import { type AbortedTransaction, abortedIn, type BegunTransaction } from '../transactions/aborted.ts';
 import { copyPrefix, epochStarts, type SegmentRow, SegmentStats } from './chain.ts';
 import { ownDisk } from './environment.ts';
+import { isDamage } from './failure.ts';
 import { appendedFrom } from './grouping.ts';
 import type { LogView } from './log-view.ts';
 import { markMoved } from './moved-segments.ts';
@@ -283,6 +284,7 @@ async function readSegment<T>(
     return await useSegment(log, row, read);
   } catch (error) {
     unreadable?.(row);
+    if (row.archived && isDamage(error) && log.rows.includes(row)) log.repairs.damaged(row, row.base, error);
     throw error;
   }
 }

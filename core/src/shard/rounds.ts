@@ -109,6 +109,7 @@ export class Rounds {
     const drained: ShardLog[] = [];
     const drain = async (log: ShardLog): Promise<void> => {
       await log.drain().catch(() => {}); // what it has sealed can still be archived
+      log.moves.isLastRound = true;
       drained.push(log);
     };
     for (const log of logs) void drain(log);

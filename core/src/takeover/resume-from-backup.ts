@@ -16,9 +16,18 @@ import { StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { type HeadRow, isUnsealed, liveSegments, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
+import {
+  type HeadRow,
+  headCodec,
+  headKey,
+  isUnsealed,
+  liveSegments,
+  NEW_HEAD,
+  type SegmentRow,
+  segmentId,
+  segmentKey,
+} from '../shard/chain.ts';
 import { instanceOf } from '../shard/environment.ts';
-import { isSpareCopy } from '../shard/moved-segments.ts';
 import { readChain } from '../shard/read-chains.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
@@ -26,6 +35,7 @@ import { TOPICS, topicCodec, topicOf } from '../topics/table.ts';
 import type { Random } from '../world.ts';
 import { findFork, firstOverlap, isSameSegment } from './fork.ts';
 import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
+import { deletedBelow, divergesFrom, needlessRewrites, unhidden } from './own-records.ts';
 import { resumeTopic } from './resume-topic.ts';
 import { resumedChain } from './resumed-chain.ts';
 import {
@@ -92,6 +102,7 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     const ofTopic = { ...shared, topicId, name, isCompacted, engine: topic?.settings.engine ?? '', isMirror };
     const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
     for (let shard = 0; shard < shards; shard++) {
+      if (!isMirror && archived.has(shard)) await removeLastGap(ofTopic, shard);
       const backup = await readChain(meta, topicId, shard);
       await resumeFromManifests(ofTopic, archived.get(shard));
       await resumeFromEngines(ofTopic, shard, backup.rows);
@@ -115,18 +126,41 @@ function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
   return reader.cluster === incarnation;
 }
 
+/** `cluster recover` has skipped offsets that the store may have. The takeover skips the rest of them again. */
+async function removeLastGap({ meta, random, topicId }: TopicOptions, shard: number): Promise<void> {
+  const { head, rows } = await readChain(meta, topicId, shard);
+  const live = liveSegments(rows);
+  const last = live.findLastIndex(({ state }) => state !== 'LOST');
+  // the gap hides these transactions
+  if (live[last]?.uncommitted?.length) return;
+  const deletes = live.slice(last + 1).map(({ seq }) => segmentKey(topicId, shard, seq));
+  const isSkipped = last < 0 && head.logStart > 0 && head.logStart === head.reserved;
+  const puts = isSkipped ? [{ key: headKey(topicId, shard), value: headCodec.encode({ ...head, logStart: 0 }) }] : [];
+  if (deletes.length + puts.length > 0) await meta.commit({ id: random.uuid(), deletes, puts });
+}
+
 async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard | undefined): Promise<void> {
   if (archived === undefined) return;
   const { meta, topicId, tierOf, hasManifest } = options;
   const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
-  const rows = await Promise.all(stored.map((row) => settled(options, row, head, archived.segments)));
+  const settle = (listed: readonly ArchivedSegment[]) =>
+    Promise.all(stored.map((row) => settled(options, row, head, listed)));
+  let rows = await settle(archived.segments);
+  const isRepeated = options.takeovers > 1 && !options.isMirror;
+  const needless = new Set(
+    isRepeated && options.isCompacted ? await needlessRewrites(options, rows, archived.segments) : [],
+  );
+  const divergedAt = await divergesFrom(options, rows, archived.segments);
+  let segments: readonly ArchivedSegment[] = archived.segments.filter((one) => !needless.has(one));
+  if (needless.size > 0) rows = await settle(segments);
   const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
-  const fork = findFork(rows, archived.segments, hasManifest);
-  let segments: readonly ArchivedSegment[] = archived.segments.filter(({ base }) => base < (fork?.end ?? Infinity));
-  if (fork === undefined) {
-    const backup = { shard: archived.shard, rows, ended: endOfBackup(options, head, stored, rows) };
-    segments = await checked(options, backup, segments, new SegmentScanner((one) => tierOf(one).reader));
-  }
+  const ended = endOfBackup(options, head, stored, rows);
+  if (isRepeated) segments = await unhidden(options, rows, segments, ended.base);
+  const fork = findFork(rows, segments, hasManifest, divergedAt);
+  const scanner = new SegmentScanner((one) => tierOf(one).reader);
+  segments = fork
+    ? segments.filter(({ base }) => base < fork.end)
+    : await checked(options, { shard: archived.shard, rows, ended }, segments, scanner);
 
   let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
   const byId = new Map(rows.map((row) => [row.id, row]));
@@ -153,10 +187,14 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
       ({ id }) => id,
     ),
   );
-  const used = segments.filter(({ id }) => ids.has(id));
+  const garbage = [...needless].filter((one) => isOwnFolder(tierOf(one)));
+  const used = [...segments.filter(({ id }) => ids.has(id)), ...garbage];
+  const deleting = garbage.map(
+    (one): SegmentRow => ({ ...toSealedRow(one, options), state: 'DELETING', deleteAfter: 0 }),
+  );
   for (const [{ reader, instance }, own] of Map.groupBy(used, tierOf))
     await reader.adopt(metaOfInstance(meta, instance), own);
-  await putChain(options, topicId, archived.shard, { ...chain, rows: [...sealed, ...chain.rows] });
+  await putChain(options, topicId, archived.shard, { ...chain, rows: [...sealed, ...chain.rows, ...deleting] });
   const from = fork?.end ?? listed.find(({ id }) => !ids.has(id))?.base;
   if (from !== undefined)
     options.logger.warn({ topicId, shard: archived.shard, from }, 'these archived records do not continue the backup');
@@ -177,24 +215,6 @@ async function settled(
   const ended = { ...row, appendMaxTs: options.clock.wall() };
   if (options.hasManifest(row.instance)) return (await unlessDamaged(replayed(options, ended))) ?? row;
   return await (inspectRemote(options, { row: ended, epoch }) ?? replayed(options, ended));
-}
-
-/** A manifest's log start alone proves no deletion: a regretted takeover moves it, but spares the objects. */
-async function deletedBelow(
-  options: TopicOptions,
-  rows: readonly SegmentRow[],
-  logStart: number,
-): Promise<Set<SegmentRow>> {
-  const gone = new Set<SegmentRow>();
-  const copies = rows.filter((row) => isSpareCopy(row) && !options.hasManifest(row.instance));
-  for (const row of liveSegments(rows)) {
-    if (!options.hasManifest(row.instance) || row.end < 0 || row.end > logStart) continue;
-    // the shard repairs the segment from its local copy
-    if (copies.some(({ base, end }) => row.base <= base && end <= row.end)) continue;
-    // a gap between kept segments is added again
-    if (row.state === 'LOST' || !(await unlessDamaged(replayed(options, row)))) gone.add(row);
-  }
-  return gone;
 }
 
 /** Above the epochs of earlier takeovers from the same backup. */

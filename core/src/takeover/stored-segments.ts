@@ -57,7 +57,7 @@ export async function withEnd(
     if (engine?.incarnation !== row.incarnation)
       return isVolatile(access, row) ? { ...row, end: row.base } : await (inspectRemote(access, { row, epoch }) ?? row);
     const { end } = await engine.recover(row.id, { epoch });
-    return { ...row, end, base: row.base >= 0 ? row.base : await read(access, row, (one) => one.offsets().base) };
+    return { ...row, end, base: row.base >= 0 ? row.base : await readStored(access, row, (one) => one.offsets().base) };
   } catch (error) {
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return { ...row, end: row.base };
     if (!isStorageError(error) || engine?.shelf !== undefined) throw error;
@@ -125,7 +125,7 @@ export async function findReplacements(access: SegmentAccess, stored: readonly S
     for (const { id } of stored) ids.delete(id);
     for (const id of gone.size > 0 ? ids : []) {
       const row = { ...first, id, seq: Number(id.slice(prefix.length)) };
-      const offsets = await read(access, row, (reader) => reader.offsets()).catch((error: unknown) => {
+      const offsets = await readStored(access, row, (reader) => reader.offsets()).catch((error: unknown) => {
         if (!isStorageError(error, 'SEGMENT_NOT_SEALED')) throw error;
       });
       if (offsets) found.push({ ...row, base: offsets.base, end: offsets.end });
@@ -169,11 +169,13 @@ function epochFields(rows: readonly SegmentRow[]): Required<Pick<SegmentRow, 'ep
 export async function replayed(access: SegmentAccess, given: SegmentRow): Promise<SegmentRow> {
   const { aborted, uncommitted, openFrom, endState, reset, compacted, records, deletions, ...row } = given;
   const { id, base: from, end, appendMaxTs } = row;
-  const { stats, state } = await read(access, row, (reader) => replaySegment(reader, id, { from, end }, appendMaxTs));
+  const { stats, state } = await readStored(access, row, (reader) =>
+    replaySegment(reader, id, { from, end }, appendMaxTs),
+  );
   return sealedRow(row, end, stats, state, appendMaxTs);
 }
 
-async function read<T>(
+export async function readStored<T>(
   access: SegmentAccess,
   { instance, id }: SegmentRow,
   use: (reader: SegmentReader) => T | Promise<T>,

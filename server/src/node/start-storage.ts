@@ -24,7 +24,7 @@ import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openEngine } from './open-engine.ts';
 import type { StartedAdmin } from './start-local.ts';
-import { startStoreLeases } from './store-leases.ts';
+import { failIfCopy, startStoreLeases } from './store-leases.ts';
 
 export async function startLinks(parts: NodeParts, { node, common: { meta } }: NodeContext): Promise<void> {
   const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
@@ -140,6 +140,7 @@ export async function startStorage(
     }),
   );
   readiness.storage = storage;
+  failIfCopy(parts, storage);
   const closeStorage = once(() => storage.close());
   shutdown.add('storage', closeStorage);
   // requests still in flight after the drain are aborted

@@ -4,6 +4,7 @@ import { valueService } from '@robustmq/broker-common/internal';
 import {
   type ArchiveManifest,
   type ArchiveReader,
+  describeError,
   isStorageError,
   type Meta,
   manifestNumbers,
@@ -13,7 +14,9 @@ import {
   type TopicPolicy,
 } from '@robustmq/core';
 import {
+  AppendFences,
   type ClusterAccess,
+  type InternalStorage,
   inspectSegment,
   manifestToRestore,
   markHistory,
@@ -21,6 +24,7 @@ import {
   resumeFromBackup,
   type SegmentQuery,
   StoreLeases,
+  servicesOf,
 } from '@robustmq/core/internal';
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
@@ -60,6 +64,15 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
     'the stores and nodes that node.takeOverStoresBefore waits for',
     () => links?.beforeStorage(common.meta, finish) ?? finish(),
   );
+}
+
+/** A copy would hand out offsets that the original has used. */
+export function failIfCopy({ services, readiness }: NodeParts, storage: InternalStorage): void {
+  services.get(StoreLeases).onLateRefusal((error) => {
+    const fences = servicesOf(storage).get(AppendFences);
+    if (fences !== undefined) fences.permanent = error;
+    readiness.fail(describeError(error));
+  });
 }
 
 async function resume(

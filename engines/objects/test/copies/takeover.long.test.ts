@@ -1,9 +1,13 @@
 import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { skipAhead } from '../../../../core/src/cluster/lost-commits.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
+import { NO_FAULTS } from '../support/fault-profile.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Installation } from './installation.ts';
+
+const ARCHIVED = { engine: 'hot', archive: { to: 'warm', after: HOUR } };
 
 const storageOf = (site) => site.running[0].storage;
 const create = (site, name, more = {}) =>
@@ -12,6 +16,16 @@ const create = (site, name, more = {}) =>
 function write(site, name, text) {
   const key = Buffer.from(text);
   return site.clock.run(site.shard(name, 0).shard.append([encodeBatch([{ timestamp: 1, key, value: key }])]));
+}
+
+/** The length of the text numbers the producer's transactions. */
+async function commit(site, name, text) {
+  const { shard } = site.shard(name, 0);
+  const key = Buffer.from(text);
+  const options = { producer: { id: 1, epoch: 0, sequence: text.length - 1 }, transactional: true };
+  await site.clock.run(shard.append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
+  const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: text.length };
+  await site.clock.run(shard.endTransaction(end));
 }
 
 async function read(site, name) {
@@ -92,6 +106,67 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     await takeOver(backup, original);
     await skip(backup, 3);
     expect(await read(backup, 't')).toEqual(['kept']);
+  });
+
+  test('a later backup shows its transactions, although an earlier one has hidden them', async () => {
+    const original = await open();
+    await create(original, 't');
+    const backups = [];
+    for (const text of ['a', 'bb']) {
+      await commit(original, 't', text);
+      backups.push(await original.copy());
+    }
+    await commit(original, 't', 'ccc');
+    await original.pass(MINUTE);
+    await takeOver(backups[0], original);
+    expect(await read(backups[0], 't')).toEqual(['a']);
+    await takeOver(backups[1], backups[0]);
+    expect(await read(backups[1], 't')).toEqual(['a', 'bb']);
+  });
+
+  test('transactions come back that a regretted takeover has hidden and compacted away', async () => {
+    const original = await open();
+    await create(original, 't', { cleanup: 'compact', maxCompactionLagMs: HOUR });
+    await commit(original, 't', 'a');
+    const backup = await original.copy();
+    await commit(original, 't', 'bb');
+    await original.pass(MINUTE);
+    await takeOver(backup, original);
+    await write(backup, 't', 'last');
+    await skip(backup, 5);
+    await takeOver(original, backup);
+    await skip(original, 30);
+    expect(await read(original, 't')).toEqual(['a', 'bb', 'last']);
+  });
+
+  test.each([[[]], [['before']]])('newer records follow %j after the recovery of a single member', async (before) => {
+    const original = await open();
+    const { id } = await create(original, 't', ARCHIVED);
+    for (const text of before) await write(original, 't', text);
+    await skip(original, 4);
+    const backup = await original.copy();
+    await write(original, 't', 'after');
+    await skip(original, 4);
+    await skipAhead(backup.meta, backup.random, [{ topicId: id, shard: 0 }]);
+    await takeOver(backup, original);
+    expect(await read(backup, 't')).toEqual([...before, 'after']);
+  });
+
+  test('a backup keeps what it has acknowledged before it could reach the store', async () => {
+    const original = await open();
+    await create(original, 't', ARCHIVED);
+    await original.pass(MINUTE);
+    const backup = await original.copy();
+    for (const text of ['theirs', 'more']) await write(original, 't', text);
+    await skip(original, 4);
+    original.kill();
+    const store = backup.stores.get('warm');
+    store.weather = { ...NO_FAULTS, lost: 1 };
+    await backup.boot();
+    await write(backup, 't', 'own');
+    store.weather = NO_FAULTS;
+    await takeOver(backup, backup);
+    expect(await read(backup, 't')).toEqual(['own']);
   });
 
   test('records that a regretted takeover has deleted come back', async () => {

@@ -1,6 +1,9 @@
+import { encodeBatch } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { consume } from '../../../../core/test/storage/consume.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
+import { lakeWorld } from './lake-world.ts';
 import { MINUTE } from './skipping-clock.ts';
 import { withinWorld } from './within-world.ts';
 
@@ -16,6 +19,26 @@ test.each([1, 3])('a clean stop of %i nodes archives the last round, in one obje
   expect(clock.monotonic() - since).toBeLessThan(1000);
   expect([await restored(cluster, 6), objects().length]).toEqual([Array(6).fill(['0:a', '1:b']), nodes]);
 });
+
+test.each(['commit', 'abort'])(
+  'a clean stop archives around an open transaction, which can still %s',
+  async (outcome) => {
+    const world = await lakeWorld();
+    await world.create('t', { archive: { to: 'lake', within: MINUTE } });
+    const send = (key, options?) =>
+      world.run(world.shard('t').append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
+    const keysIn = async (one) => [...(await one.run(consume(one.shard('t')))).newest.keys()];
+    await send(Buffer.from('plain'));
+    await send(Buffer.from('open'), { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true });
+    await world.run(world.storage().drain());
+    expect(await keysIn(await world.restore())).toEqual(['plain']);
+    await world.restart();
+    await world.run(world.shard('t').endTransaction({ producerId: 1, producerEpoch: 0, outcome, transaction: 1 }));
+    await world.skip(3 * MINUTE);
+    const expected = outcome === 'commit' ? ['plain', 'open'] : ['plain'];
+    expect([await keysIn(world), await keysIn(await world.restore())]).toEqual([expected, expected]);
+  },
+);
 
 test('a clean stop during a round also archives the records after it', async () => {
   const { cluster, clock, storage, write, pass, untilRound } = await withinWorld();

@@ -189,6 +189,21 @@ test('a restored node can be lost before its first manifest', async () => {
   expect(second.missing).toEqual([]);
 });
 
+test('a deletion waits for its manifest again after an outage, but not for the rewrite of segments', async () => {
+  const { create, write, shard, storage, clock, cluster, pass, restore } = await openWorld('objects');
+  const lake = cluster.stores.get('lake');
+  for (const name of ['busy', 'first', 'second']) await create(name);
+  await pass(2 * MINUTE);
+  lake.weather = { ...NO_FAULTS, lost: 1 };
+  await clock.run(storage().deleteTopic('first'));
+  lake.weather = { ...NO_FAULTS, delayMs: 100 };
+  await pass(20_000);
+  for (let count = 0; count < 40; count++) await write('busy', 'a').then(() => clock.run(shard('busy').log.rollNow()));
+  await clock.run(storage().deleteTopic('second'));
+  const restored = await restore();
+  expect([restored.names(), (await restored.read('busy')).length]).toEqual([['busy'], 40]);
+});
+
 test('a damaged length in a file is not taken for an interrupted append', async () => {
   const { create, write, pass, objects, logs, cluster, clock } = await openWorld('files');
   await create('t');

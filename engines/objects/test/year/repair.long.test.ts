@@ -130,3 +130,53 @@ test.each([
     expect([...(await run(consume(shard('t'), logStart))).newest.keys()]).toEqual(expected);
   }
 });
+
+test.each(['lose', 'flip'])(
+  'an unreadable write-ahead object is reported, and stops no manifest (%s)',
+  async (harm) => {
+    const world = await lakeWorld();
+    await world.create('t', { engine: 'lake' });
+    const told = await world.write('t', ['intact']);
+    await world.write('t', ['harmed']);
+    await world.skip(2 * MINUTE);
+    await world.run(world.shard('t').log.drain());
+    world[harm]('harmed');
+    await world.restart();
+    await world.create('other', ARCHIVED);
+    const others = await world.write('other', ['archived']);
+    await world.skip(5 * MINUTE);
+    let missing = [];
+    const restored = await world.restore({ missing: (ranges) => (missing = ranges) });
+    expect([await restored.read('t'), await restored.read('other')]).toEqual([told, others]);
+    expect(missing).toMatchObject([{ topic: 't', base: 1 }]);
+    expect(world.storage().status().warnings).toMatchObject([{ detail: expect.stringContaining('records of t ') }]);
+    await world.recover('t');
+    await world.skip(5 * MINUTE);
+    expect(world.storage().status().warnings).toEqual([]);
+  },
+);
+
+test('a merge that finds an object missing starts its repair', async () => {
+  const world = await lakeWorld();
+  await world.create('t', { archive: { to: 'lake', within: MINUTE, keepLocal: 10 * HOUR } });
+  const told = await world.write('t', ['harmed']);
+  await world.skip(2 * MINUTE);
+  world.lose('harmed');
+  await world.restart();
+  for (let round = 0; round < 40; round++) {
+    told.push(...(await world.write('t', ['later'])));
+    await world.skip(2 * MINUTE);
+  }
+  expect(await (await world.restore()).read('t')).toEqual(told);
+});
+
+test('the archive status has a loss that a reader has found', async () => {
+  const world = await archivedWorld();
+  await world.skip(3 * HOUR);
+  world.lose('second');
+  await world.restart();
+  await expect(world.read('t')).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
+  expect((await world.run(world.storage().archiveStatus('t'))).shards).toMatchObject([
+    { failed: { code: 'SEGMENT_LOST' } },
+  ]);
+});

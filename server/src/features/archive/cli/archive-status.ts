@@ -8,6 +8,7 @@ import { fetchArchiveStatus, sumOf, WAIT_FLAG, waitForMoves } from './moves.ts';
 import { additionsText } from './restore-text.ts';
 
 const MAX_ROWS = 20;
+const DAMAGE = new Set(['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN']);
 
 export const archiveStatus: Command = {
   name: 'archive status',
@@ -19,7 +20,10 @@ export const archiveStatus: Command = {
     wait: WAIT_FLAG,
     json: JSON_FLAG,
   },
-  notes: ['Without TOPIC, shows the shards that have been used or had archive work since the node started.'],
+  notes: [
+    'Without TOPIC, shows the shards that have been used or had archive work since the node started.',
+    'It does not read the store. For that, run archive restore --dry-run.',
+  ],
   async run(call) {
     if (call.flags.has('wait')) await waitForMoves(call);
     const status = await fetchArchiveStatus(call);
@@ -46,16 +50,22 @@ export function describeStatus(status: ArchiveJson, isAll: boolean): string {
   const missing = silent.map((node) => `Node ${node} did not respond: its shards are missing.\n`).join('');
   const head = ['TOPIC', 'SHARD', 'TO', 'WAITING', 'LATE BY', 'MOVING', 'ARCHIVED', 'COPIES', 'FAILED'];
   const idle = shardsNotOpen === 0 ? '' : `${shardsNotOpen} shards have not been used since startup.\n`;
-  const written = manifests.map(manifestText).join('') + unlistedText(unlisted, isAll);
+  const written = manifests.map(manifestText).join('') + unlistedText(unlisted, shards, isAll);
   return `${rows.length === 0 ? 'No shard in use is archived.\n' : table(head, rows)}${hidden}${missing}${idle}${written}`;
 }
 
-function unlistedText(topics: readonly UnlistedStatus[], isAll: boolean): string {
+function unlistedText(
+  topics: readonly UnlistedStatus[],
+  shards: readonly ShardArchiveStatus[],
+  isAll: boolean,
+): string {
   if (topics.length === 0) return '';
+  const damaged = new Set(shards.flatMap(({ topic, failed }) => (DAMAGE.has(failed?.code ?? '') ? topic : [])));
   const rows = topics
     .toSorted((a, b) => b.ageMs / b.withinMs - a.ageMs / a.withinMs)
     .slice(0, isAll ? undefined : MAX_ROWS)
     .map(({ topic, withinMs, ageMs }) => {
+      if (damaged.has(topic)) return [topic, formatUnit('ms', withinMs), 'unknown: a segment cannot be read'];
       const missed = ageMs === 0 ? 'nothing' : `the last ${formatUnit('ms', Math.ceil(ageMs / 1000) * 1000)}`;
       return [topic, formatUnit('ms', withinMs), ageMs > withinMs ? `${missed} (overdue)` : missed];
     });

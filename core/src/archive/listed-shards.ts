@@ -1,0 +1,92 @@
+import type { ArchivePlace } from '../engine.ts';
+import type { SegmentRow } from '../shard/chain.ts';
+import { isCopy } from './additions-writer.ts';
+import { locate, type OpenRow, type SealedRows, sealedRows, shardNameOf } from './chains.ts';
+import { withoutReplaced } from './join-tiers.ts';
+import type { ArchivedSegment } from './manifest.ts';
+import type { ManifestSource, ShardContents } from './manifest-contents.ts';
+
+/** The segments of each shard on one instance, as last read from Meta. Shards are named `<topic id>/<shard>`. */
+export class ListedShards {
+  /** The shards with a segment that the manifest lacks because it cannot be read. */
+  readonly unreadable: Set<string> = new Set();
+  readonly #source: ManifestSource;
+  readonly #readAgain: (shard: string) => void;
+  readonly #sealed = new Map<string, readonly ArchivedSegment[]>();
+  readonly #open = new Map<string, OpenRow>();
+  /** The shard whose chain is being read. */
+  #reading: string | undefined;
+
+  constructor(source: ManifestSource, readAgain: (shard: string) => void) {
+    this.#source = source;
+    this.#readAgain = readAgain;
+  }
+
+  has(shard: string): boolean {
+    return this.#sealed.has(shard) || this.#open.has(shard);
+  }
+
+  get(shard: string): ShardContents {
+    return { segments: this.#sealed.get(shard) ?? [], open: this.#open.get(shard) };
+  }
+
+  segments(): ArchivedSegment[] {
+    return [...this.#sealed.values()].flat();
+  }
+
+  add(shard: string, segments: readonly ArchivedSegment[]): void {
+    this.#sealed.set(shard, withoutReplaced([...this.get(shard).segments, ...segments]));
+    this.#readAgain(shard);
+  }
+
+  rowDeleted(key: string): void {
+    const shard = shardNameOf(key);
+    // a round in progress may have read the row already
+    if (this.#open.get(shard)?.key === key || this.#reading === shard) this.#readAgain(shard);
+  }
+
+  /** @returns whether there was such a shard */
+  drop(isGone: (shard: string) => boolean): boolean {
+    const gone = [...this.#sealed.keys(), ...this.#open.keys()].filter(isGone);
+    for (const byShard of [this.#sealed, this.#open, this.unreadable]) for (const shard of gone) byShard.delete(shard);
+    return gone.length > 0;
+  }
+
+  /** @param mayDefer whether to leave out a newly sealed segment, which a restore finds in write-ahead objects */
+  async read(shards: Iterable<string>, mayDefer: (shard: string) => boolean): Promise<void> {
+    const { meta, instance } = this.#source;
+    // Read all chains first. Locating a segment that was only just sealed waits for its rewrite, so under load each
+    // shard would otherwise add a wait of its own, during which nothing is deleted.
+    const chains = new Map<string, SealedRows>();
+    try {
+      for (const shard of shards) {
+        this.#reading = shard;
+        const chain = await sealedRows(meta, shard, instance);
+        if (chain.open !== undefined) this.#open.set(shard, chain.open);
+        else this.#open.delete(shard);
+        chains.set(shard, chain);
+      }
+    } finally {
+      this.#reading = undefined;
+    }
+    for (const [shard, chain] of chains) await this.#locate(shard, chain, mayDefer);
+  }
+
+  async #locate(shard: string, chain: SealedRows, mayDefer: (shard: string) => boolean): Promise<void> {
+    const { shelf } = this.#source;
+    const known = new Map<string, ArchivePlace>(this.#sealed.get(shard)?.map(({ id, place }) => [id, place]));
+    const segments: ArchivedSegment[] = [];
+    const unreadable: SegmentRow[] = [];
+    for (const row of chain.rows)
+      if (shelf.listed && !known.has(row.id) && !isCopy(row) && mayDefer(shard)) this.#readAgain(shard);
+      else segments.push(...(await locate({ ...chain, rows: [row] }, shelf, known, (one) => unreadable.push(one))));
+    if (segments.length > 0) this.#sealed.set(shard, segments);
+    else this.#sealed.delete(shard);
+    const last = unreadable.at(-1);
+    if (last === undefined) return void this.unreadable.delete(shard);
+    this.unreadable.add(shard);
+    this.#readAgain(shard);
+    // a restore looks for the segment in the write-ahead objects, and reports it unless it gets this far
+    this.#open.set(shard, chain.open ?? { key: '', base: last.end - 1 });
+  }
+}
