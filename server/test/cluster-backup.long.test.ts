@@ -6,10 +6,10 @@ import { command, inFolder } from './node-fixture.ts';
 
 const FAST = ['storage.maintenanceIntervalMs=200', 'storage.manifestIntervalMs=200'];
 
-test(
-  'three nodes that go back to a backup get the archived records after open journal and local segments',
+test.each([3, 1])(
+  '%i of three nodes that go back to a backup get the archived records after open journal and local segments',
   { timeout: 240_000 },
-  () =>
+  (left) =>
     withStore((store) =>
       inFolder(async (folder) => {
         const lake = `engines.lake=${JSON.stringify({ ...connectionTo(store), bucket: 'archive' })}`;
@@ -38,6 +38,14 @@ test(
 
           await each((_, data) => rm(data, { recursive: true }).then(() => rename(`${data}.backup`, data)));
           const takeOver = `node.takeOverStoresBefore=${new Date().toISOString()}`;
+          if (left === 1) {
+            await command(['cluster', 'recover', '--data', nodes.dataOf(1), '--others-are-lost'], { cwd: folder });
+            await nodes.start(1, [], [takeOver]);
+            await expect
+              .poll(() => run('sub t --from start --no-follow'), { timeout: 60_000, interval: 1000 })
+              .toBe('before\nafter\n');
+            return;
+          }
           await each((id) => nodes.start(id, [], [takeOver]));
           await nodes.allUp();
           await publish('new');

@@ -12,6 +12,8 @@ import { toSealedRow } from '../archive/restored-chain.ts';
 import { SegmentScanner } from '../archive/segment-scanner.ts';
 import type { Span } from '../archive/shard-scan.ts';
 import { SKIPPED_EPOCHS, type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
+import { hasRole } from '../cluster/roles.ts';
+import { NODES, nodeCodec } from '../cluster/rows.ts';
 import { StorageError } from '../errors.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
@@ -60,6 +62,8 @@ interface ResumeOptions extends ClusterAccess {
   readonly stores: readonly ResumedStore[];
   /** Since the backup, including this one. */
   readonly takeovers: number;
+  /** The ids of the Raft members. */
+  readonly members?: readonly number[] | undefined;
 }
 
 interface TopicOptions extends ResumeOptions {
@@ -68,6 +72,7 @@ interface TopicOptions extends ResumeOptions {
   readonly name: string;
   readonly isMirror: boolean;
   readonly isCompacted: boolean;
+  readonly hasLostNodes: boolean;
   /** In monotonic ms. */
   readonly retriesUntil: number;
   tierOf(segment: ArchivedSegment): ResumedStore;
@@ -88,7 +93,9 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     });
   const tierOf = tierLookup(stores);
   const hasManifest = (name: string): boolean => stores.some(({ instance }) => instance === name);
-  const shared = { ...options, tierOf, hasManifest, retriesUntil: options.clock.monotonic() + NODES_TIMEOUT_MS };
+  const hasLostNodes = await lacksJournalNodes(options);
+  const retriesUntil = hasLostNodes ? 0 : options.clock.monotonic() + NODES_TIMEOUT_MS;
+  const shared = { ...options, tierOf, hasManifest, hasLostNodes, retriesUntil };
   const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
   for (const topic of remaining.values()) await resumeTopic(options, topic);
   const resumed: SkippedShard[] = [];
@@ -120,6 +127,16 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
         'this folder was copied, and is now unused',
       );
   return [...remaining.values()].map(({ name }) => name);
+}
+
+/** After `cluster recover`, the lost members are still registered, but will never answer. */
+async function lacksJournalNodes({ meta, members }: ResumeOptions): Promise<boolean> {
+  for await (const { key, value } of members ? rowsOf(meta, NODES) : []) {
+    const node = nodeCodec.decode(value, key);
+    const wasMember = node.state !== 'removed' && hasRole(node, 'meta') && hasRole(node, 'journal');
+    if (wasMember && !members?.includes(Number(key.slice(NODES.length)))) return true;
+  }
+  return false;
 }
 
 function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
@@ -156,7 +173,9 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
   const ended = endOfBackup(options, head, stored, rows);
   if (isRepeated) segments = await unhidden(options, rows, segments, ended.base);
-  const fork = findFork(rows, segments, hasManifest, divergedAt);
+  // the archive is the best that is left of a segment whose replicas are lost
+  const known = rows.filter(({ end }) => end >= 0 || !options.hasLostNodes);
+  const fork = findFork(known, segments, hasManifest, divergedAt);
   const scanner = new SegmentScanner((one) => tierOf(one).reader);
   segments = fork
     ? segments.filter(({ base }) => base < fork.end)

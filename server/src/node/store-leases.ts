@@ -54,10 +54,11 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
   const service = valueService<SegmentQuery, SegmentQuery['row']>(links?.nodes, 'takeover.segments');
   const access = { ...common, nodeId, engines: engines.instances };
   const inspectOn = links && service.call.bind(service);
-  const finish = (): Promise<void> => {
+  const finish = async (): Promise<void> => {
+    const members = (await parts.member?.status())?.members.map(({ id }) => id);
     const stopServing = service.serve((query) => inspectSegment(access, query));
     return leases
-      .finishTakeOver((takeovers) => resume({ ...access, inspectOn, clusterId, takeovers }, engines))
+      .finishTakeOver((takeovers) => resume({ ...access, inspectOn, clusterId, members, takeovers }, engines))
       .finally(stopServing);
   };
   await parts.steps.run(
@@ -76,7 +77,8 @@ export function failIfCopy({ services, readiness }: NodeParts, storage: Internal
 }
 
 async function resume(
-  common: TakeOverContext & ClusterAccess & { clusterId: string | undefined; takeovers: number },
+  common: TakeOverContext &
+    ClusterAccess & { clusterId: string | undefined; takeovers: number; members: number[] | undefined },
   engines: NodeEngines,
 ): Promise<void> {
   await using readers = new AsyncDisposableStack();
