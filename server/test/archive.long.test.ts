@@ -121,7 +121,7 @@ test('verify finds a damaged segment and exits with 1', () =>
     const unlisted = [/^ {2}seg\/stray$/m, /^ {2}seg\/new {2}\(may be newer than the manifest\)$/m];
     for (const line of unlisted) expect(out).toMatch(line);
     // a restore also reports the unlisted objects
-    const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone');
+    const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone', '--accept-loss');
     for (const line of unlisted) expect(restored.out).toMatch(line);
     expect(restored.out).not.toContain('No other objects are in the store');
   }));

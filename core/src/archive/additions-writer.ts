@@ -169,6 +169,8 @@ export class AdditionsWriter {
     const { meta, instance, clock } = this.#source;
     this.#deadline.clear();
     this.#grace.clear();
+    // additions to the manifest from before a restore would mix the records of two clusters
+    if ((ledger.row.durable.at(-1)?.number ?? 0) < (ledger.row.era ?? 0)) return this.retryLater();
     const writtenAt = Math.floor(clock.wall());
     const misses = this.#misses;
     const scan = misses === this.#scanned ? undefined : await shardsOn(meta, instance);

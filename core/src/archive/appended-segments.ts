@@ -37,8 +37,17 @@ export async function withAppendedSegments<One extends Tier>(
     label !== undefined && label.asOf.era > (eras.get(reader) ?? 0) ? label.cluster : undefined,
   );
   let extended = await extend(tiers, byCluster.get(undefined) ?? [], clock);
-  for (const [cluster, found] of byCluster)
-    if (cluster !== undefined) extended = await extend(await settle(extended), found, clock);
+  for (const [cluster, found] of byCluster) {
+    if (cluster === undefined) continue;
+    const settled = await settle(extended);
+    // the other stores may have a manifest of the later cluster
+    const behind = new Set(found.map(({ reader }) => reader));
+    extended = await extend(
+      extended.map((tier, at) => (behind.has(tier.reader) && settled[at]) || tier),
+      found,
+      clock,
+    );
+  }
   return extended;
 }
 

@@ -16,6 +16,7 @@ const MAX_ATTEMPTS = 5;
 
 export interface OpenRow {
   readonly key: string;
+  readonly id: string;
   readonly base: number;
 }
 
@@ -51,7 +52,6 @@ export function isListed(row: SegmentRow, instance: string): boolean {
   return row.instance === instance && (row.state === 'SEALED' || row.movedTo !== undefined);
 }
 
-/** A segment is opened only for an append, so it is presumed to have records. */
 function isOpenOn(row: SegmentRow, instance: string): boolean {
   return row.instance === instance && (row.state === 'OPEN' || row.state === 'RECOVERING');
 }
@@ -124,7 +124,7 @@ export async function sealedRows(meta: Meta, name: string, instance: string): Pr
       const row = segmentCodec.decode(value, key);
       if (row.movedTo === instance) movedFrom = Math.min(movedFrom, row.base);
       if (isListed(row, instance)) rows.push(row);
-      else if (isOpenOn(row, instance)) open ??= { key, base: row.base };
+      else if (isOpenOn(row, instance)) open ??= { key, id: row.id, base: row.base };
       else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row.base);
     }
     rows.sort((a, b) => a.base - b.base);

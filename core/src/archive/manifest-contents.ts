@@ -36,7 +36,7 @@ export interface ManifestSource {
 
 export interface ShardContents {
   readonly segments: readonly ArchivedSegment[];
-  readonly open: OpenRow | undefined;
+  readonly open: Pick<OpenRow, 'base'> | undefined;
 }
 
 const EMPTY_DIGEST = digestOf([], []);

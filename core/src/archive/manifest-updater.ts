@@ -129,6 +129,7 @@ export class ManifestUpdater {
     this.#forgetChanges();
     this.#additions.standBy();
     this.shards.unreadable.clear();
+    this.urgent.isAltered = false;
     this.#listed = undefined;
     this.#newest = undefined;
   }
@@ -151,6 +152,7 @@ export class ManifestUpdater {
     if (!this.urgent.note(event, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
     // the watch of the chains may lag behind that of the topics
     if (event.type === 'altered') for (const shard of shardNamesOf(event.topic)) this.touch(shard);
+    this.urgent.isAltered ||= event.type === 'altered';
     this.urgent.revision = Math.max(this.urgent.revision, revision);
     this.#wakeWhenDue();
   }
@@ -291,7 +293,8 @@ export class ManifestUpdater {
   async #write(ledger: ManifestLedger, touched: ReadonlySet<string> | 'all'): Promise<FullListing> {
     const writtenAt = Math.floor(this.#options.clock.wall());
     const urgentUpTo = Math.max(this.urgent.revision, ledger.row.urgentUpTo ?? 0);
-    const isUrgent = urgentUpTo > (ledger.row.urgentUpTo ?? 0);
+    const isUrgent = this.urgent.isAltered || urgentUpTo > (ledger.row.urgentUpTo ?? 0);
+    this.urgent.isAltered = false;
     const topicsUpTo = touched === 'all' ? await this.#contents.newestTopicRevision() : 0;
     const movesUpTo = await this.#additions.during(ledger, this.#readChains(touched));
     // readers ignore the additions with lower numbers than this manifest

@@ -8,6 +8,8 @@ import { Allowance } from './allowance.ts';
 export class UrgentChanges {
   /** The Meta revision of the newest one. */
   revision = 0;
+  /** Set until a manifest is begun, because a change of the topic rules gives a topic no new revision. */
+  isAltered = false;
   readonly writes: Allowance;
   readonly #waits: Allowance;
   readonly #changed = new Condition();
@@ -22,7 +24,7 @@ export class UrgentChanges {
 
   /** When a manifest should be written, in monotonic ms. */
   get dueAt(): number {
-    return this.revision > this.#listedUpTo ? this.writes.availableAt : Number.POSITIVE_INFINITY;
+    return this.isAltered || this.revision > this.#listedUpTo ? this.writes.availableAt : Number.POSITIVE_INFINITY;
   }
 
   /** Call with every event. @returns whether a restore without it would lose records, or bring a topic back */

@@ -40,6 +40,8 @@ export interface ArchiveShelf {
    * manifest. Until then, a segment with a label must stay where that method finds it.
    */
   listed?(ids: ReadonlySet<SegmentId>): Promise<void>;
+  /** Whether an open segment has no acknowledged append. Without it, a restore reports each one that it cannot find. */
+  isEmpty?(id: SegmentId): Promise<boolean>;
 }
 
 /** What a store has of the appends to a segment. Some may never have been acknowledged. */

@@ -133,6 +133,9 @@ class GuardedEngine implements StorageEngine {
         checkCount(number, 'number', Number.MAX_SAFE_INTEGER);
         await this.#call('delete a manifest', String(number), () => shelf.deleteManifest(number));
       },
+      ...(shelf.isEmpty && {
+        isEmpty: (id) => this.#call('look for appends', id, async () => (await shelf.isEmpty?.(id)) === true),
+      }),
       ...(shelf.putSchemas && {
         putSchemas: (bytes) => this.#call('put the schemas', 'all', async () => shelf.putSchemas?.(bytes)),
       }),

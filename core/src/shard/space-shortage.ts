@@ -31,7 +31,8 @@ export class SpaceShortage {
 
   /** A full store takes no manifest, so deleted and expired records must leave it although the last one lists them. */
   isStoreFull(instance: string): boolean {
-    return this.affects(instance) && this.#options.engines.get(instance)?.capabilities.durability === 'object-store';
+    const found = this.#options.engines.get(instance);
+    return this.affects(instance) && found !== undefined && isStore(found);
   }
 
   /** Call periodically. */
@@ -53,6 +54,10 @@ export class SpaceShortage {
   }
 }
 
-function isOnDisk({ capabilities: { durability } }: EngineInstance): boolean {
-  return durability !== 'none' && durability !== 'object-store';
+function isOnDisk(instance: EngineInstance): boolean {
+  return instance.capabilities.durability !== 'none' && !isStore(instance);
+}
+
+function isStore({ capabilities, engine }: EngineInstance): boolean {
+  return capabilities.durability === 'object-store' || engine.shelf !== undefined;
 }

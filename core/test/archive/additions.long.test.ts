@@ -1,5 +1,6 @@
 import { readManifest } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
+import { manifestKey, manifestRowCodec } from '../../src/archive/manifest-row.ts';
 import { overdueWarnings } from '../../src/archive/unlisted-records.ts';
 import { withAdditions } from '../../src/archive/with-additions.ts';
 import { RoundsWorld, WITHIN } from './rounds-world.ts';
@@ -137,4 +138,15 @@ describe('The age of unlisted records', () => {
     await expectRoundsInTime(world, 1);
     expect(writers.map(ageOn)).toEqual([0, 0, 0]);
   });
+});
+
+it('writes no additions to the manifest from before a restore', async () => {
+  const world = new RoundsWorld();
+  const row = { next: 2, era: 2, cleared: 1, durable: [{ number: 1, pages: 0, writtenAt: 0, digest: '' }] };
+  await world.meta.commit({ id: 'restore', puts: [{ key: manifestKey('lake'), value: manifestRowCodec.encode(row) }] });
+  await world.put('direct', 0, ...directSegments(20));
+  world.step = (name, id) => name === 'place' && id.startsWith('direct') && world.sleep(WITHIN / 10);
+  await world.start();
+  for (let round = 0; round < 8; round++) await world.round();
+  expect(world.puts[0]).toBe('manifest');
 });

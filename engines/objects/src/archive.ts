@@ -202,10 +202,13 @@ class ObjectArchive implements ArchiveReader {
     let since = manifest === 0 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
     for await (const { putAt } of this.#list(this.#names.keyOf(manifestObject(manifest)))) since = putAt;
     const { unread, unlabeled } = await this.#scanLogs();
+    const hasTimes = since !== 0;
     // a file has the time of its last append, which says nothing about a deleted topic's runs in it
-    const unplaced = unlabeled.filter(({ id, putAt }) => !this.#hasFiles && putAt > since && !isTopicKnown(id));
+    const unplaced = unlabeled.filter(
+      ({ id, putAt }) => hasTimes && !this.#hasFiles && putAt > since && !isTopicKnown(id),
+    );
     // an earlier restore has reported the older ones
-    const restoredAt = unread.some(({ isDamaged }) => isDamaged) ? await this.#restoredAt() : 0;
+    const restoredAt = hasTimes && unread.some(({ isDamaged }) => isDamaged) ? await this.#restoredAt() : 0;
     const late = unread.filter(({ putAt, isDamaged }) => (isDamaged ? putAt >= restoredAt : putAt > since));
     return [...late, ...unplaced].reduce((sum, { bytes }) => sum + bytes, 0);
   }

@@ -86,6 +86,7 @@ export class ObjectEngine implements StorageEngine {
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
       putSchemas: (bytes) => this.#putSchemas(bytes),
       listed: (ids) => this.#parts.compaction.listed(ids),
+      isEmpty: (id) => this.#segments.isEmpty(id),
       deleteManifest: (number) => this.#deleteManifest(number),
     };
   }

@@ -15,6 +15,7 @@ import {
   type Place,
   type PointerRow,
   pointerCodec,
+  pointerKey,
   pointerPrefix,
   type SegmentRow,
   segmentCodec,
@@ -151,6 +152,12 @@ export class Segments {
     if (now?.revision !== revision) return undefined;
     const rest = gap === undefined ? `of ${row.end}` : `and from ${gap.base}`;
     throw new StorageError('CORRUPT', `Meta has runs up to ${next} ${rest}`, { where: id });
+  }
+
+  /** A segment of an earlier release never counts as empty, because a restore cannot find its later appends. */
+  async isEmpty(id: string): Promise<boolean> {
+    const row = (await this.find(id))?.row;
+    return row?.hasLabel === true && (await this.#environment.meta.get(pointerKey(row.uid, row.base))) === undefined;
   }
 
   log(id: string, base: number, pointers: readonly PointerRow[]): PointerLog {

@@ -8,7 +8,7 @@ import { consume } from '../../../../core/test/storage/consume.ts';
 import { batch, readAll } from '../../../../core/test/storage/harness.ts';
 import { cases, seed } from '../../../../test/support/seeds.ts';
 import { HEAVY_FAULTS, NO_FAULTS } from '../support/fault-profile.ts';
-import { YearCluster } from './cluster.ts';
+import { POLICY, YearCluster } from './cluster.ts';
 import { HOUR, MINUTE } from './skipping-clock.ts';
 
 async function openWorld(kind, { nodes = 1, from = 1 } = {}) {
@@ -147,6 +147,9 @@ test('acknowledged appends are reported if the only object that names their topi
   objects.delete(logs()[0]);
   const [{ reader, manifest }] = await clock.run(cluster.tiers());
   expect(await clock.run(reader.appendedAfter(manifest.number, () => false))).toBeGreaterThan(0);
+  // without times, they cannot be told from what a deleted topic has left
+  for (const [key, object] of objects) if (key.includes('/manifest/')) objects.set(key, { ...object, putAt: 0 });
+  expect(await clock.run(reader.appendedAfter(manifest.number, () => false))).toBe(0);
 });
 
 test("a transaction stays whole around another producer's damaged append", async () => {
@@ -202,6 +205,41 @@ test('a deletion waits for its manifest again after an outage, but not for the r
   await clock.run(storage().deleteTopic('second'));
   const restored = await restore();
   expect([restored.names(), (await restored.read('busy')).length]).toEqual([['busy'], 40]);
+});
+
+test('a restore knows of a retention that the configuration has raised', async () => {
+  const { create, storage, clock, pass, restore } = await openWorld('objects');
+  for (const name of ['t', 'other']) await create(name);
+  await clock.run(storage().deleteTopic('other'));
+  storage().setPolicy({ ...POLICY, defaults: { ...POLICY.defaults, retention: { ms: -1, bytes: -1 } } });
+  await pass(1000);
+  expect((await restore()).storage().topic('t').settings.retention.ms).toBe(-1);
+});
+
+test('a topic that has just left the bucket is not taken for a deleted one', async () => {
+  const { create, write, storage, clock, pass, restore } = await openWorld('objects');
+  await create('t');
+  await write('t', 'a');
+  await create('other');
+  await pass(2 * MINUTE);
+  await clock.run(storage().alterTopic('t', { engine: 'hot' }));
+  await write('t', 'b');
+  await clock.run(storage().deleteTopic('other'));
+  expect(await (await restore()).read('t')).toEqual(['0:a']);
+});
+
+test('a segment that only a repeated batch has opened is not reported as missing', async () => {
+  const { create, shard, clock, cluster, pass, restore } = await openWorld('objects');
+  await create('t');
+  const sent = () =>
+    encodeBatch([{ timestamp: 1, key: null, value: Buffer.from('a') }], { producer: { id: 1, epoch: 0, sequence: 0 } });
+  await clock.run(shard('t').append([sent()]));
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await clock.run(shard('t').append([sent()]));
+  await pass(3 * MINUTE);
+  const restored = await restore();
+  expect([await restored.read('t'), restored.missing]).toEqual([['0:a'], []]);
 });
 
 test('a damaged length in a file is not taken for an interrupted append', async () => {
