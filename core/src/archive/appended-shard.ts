@@ -94,7 +94,7 @@ function readPart(found: Found, { base, end }: Range): Promise<Part> {
       ...fields,
       uncommitted,
       // a mirror's markers name the shards of another cluster
-      ...(linked && !found.label?.isMirror && { linked }),
+      ...(linked && !found.label?.topic.mirror && { linked }),
     };
   });
 }

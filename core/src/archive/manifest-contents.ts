@@ -120,9 +120,17 @@ export class ManifestContents {
 }
 
 export function describeTopic(topic: Topic, wall: number): Omit<ArchivedTopic, 'shards'> {
-  const { id, name, shards: shardCount, settings } = topic;
+  const { id, name, shards: shardCount, settings, mirror, promoted } = topic;
   const annotations = { ...annotationsToRestore(topic), ...retentionAnnotations(topic, wall) };
-  return { name, id, shardCount, settings, ...(Object.keys(annotations).length > 0 && { annotations }) };
+  return {
+    name,
+    id,
+    shardCount,
+    settings,
+    ...(Object.keys(annotations).length > 0 && { annotations }),
+    ...(mirror && { mirror }),
+    ...(promoted && { promoted }),
+  };
 }
 
 /** Copied markers name the shards and producers of another cluster, which a restore must not take for its own. */

@@ -5,7 +5,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import type { TopicSettings } from '../adapter.ts';
+import type { Topic, TopicSettings } from '../adapter.ts';
 import type { ArchivePlace } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import type { EpochStart, SegmentRow } from '../shard/chain.ts';
@@ -37,7 +37,7 @@ export interface MetaPosition {
   readonly revision: number;
 }
 
-export interface ArchivedTopic {
+export interface ArchivedTopic extends Pick<Topic, 'mirror' | 'promoted'> {
   readonly name: string;
   readonly id: string;
   readonly shardCount: number;

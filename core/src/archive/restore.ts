@@ -18,7 +18,7 @@ import type { TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { restoreAnnotations } from '../topics/restored-start.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
-import { topicCodec, topicKey } from '../topics/table.ts';
+import { type TopicRow, topicCodec, topicKey } from '../topics/table.ts';
 import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import { withAppendedSegments } from './appended-segments.ts';
@@ -355,6 +355,7 @@ export async function putTopic(
   options: Pick<RestoreOptions, 'meta' | 'random'>,
   topic: ArchivedTopic,
   followsDefault: boolean,
+  edit = (row: TopicRow): TopicRow => row,
 ): Promise<void> {
   const { meta, random } = options;
   const { id, name, shardCount, annotations } = topic;
@@ -367,7 +368,7 @@ export async function putTopic(
     id: random.uuid(),
     guards: [{ key: topicKey(name), revision: 0 }],
     puts: [
-      { key: topicKey(name), value: topicCodec.encode({ id, name, shards: shardCount, overrides }) },
+      { key: topicKey(name), value: topicCodec.encode(edit({ id, name, shards: shardCount, overrides })) },
       { key: liveKey(id), value: new Uint8Array(0) },
     ],
   };

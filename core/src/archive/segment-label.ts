@@ -15,7 +15,6 @@ export interface SegmentLabel {
   readonly logStart: number;
   /** The end of the shard's earlier records. */
   readonly follows: number;
-  readonly isMirror?: true;
 }
 
 export interface LabeledShard {
@@ -38,7 +37,6 @@ export async function segmentLabel(shard: LabeledShard, instance: string): Promi
     asOf: { era, revision: head?.revision ?? 0 },
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
     follows: gap?.base ?? shard.committed,
-    ...(topic.mirror && { isMirror: true }),
   };
   return JSON.stringify(label);
 }

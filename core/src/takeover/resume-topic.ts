@@ -4,7 +4,7 @@ import type { ArchivedTopic } from '../archive/manifest.ts';
 import { putTopic } from '../archive/restore.ts';
 import type { StorageOptions } from '../storage-options.ts';
 import { mergeOverrides } from '../topics/settings.ts';
-import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
+import { type TopicRow, topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 
 /** Repeats the changes without which a backup would drop archived records: new topics and shards, longer retention. */
@@ -17,16 +17,31 @@ export async function resumeTopic(
   const found = await meta.get(key);
   const row = found && topicCodec.decode(found.value, key);
   if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
-    await putTopic(options, topic, false);
+    await putTopic(options, topic, false, (made) => withMirrorState(made, topic));
   if (row?.id !== topic.id) return;
-  const own = topicOf(row, policy).settings;
+  const { settings: own, mirror } = topicOf(row, policy);
+  const put = (changed: TopicRow) =>
+    meta.commit({ id: random.uuid(), puts: [{ key, value: topicCodec.encode(changed) }] });
+  if (mirror !== undefined && topic.promoted !== undefined) {
+    await put(withMirrorState({ ...row, overrides: mergeOverrides(mirror.taken, row.overrides) }, topic));
+    return await resumeTopic(options, topic);
+  }
   const kept = keptByEither(own, topic.settings);
   const isRaised = kept.cleanup !== own.cleanup || !isDeepStrictEqual(kept.retention, own.retention);
   if (!isRaised && row.shards >= topic.shardCount) return;
   const shards = Math.max(row.shards, topic.shardCount);
   const overrides = isRaised ? mergeOverrides(row.overrides, kept) : row.overrides;
-  await meta.commit({ id: random.uuid(), puts: [{ key, value: topicCodec.encode({ ...row, shards, overrides }) }] });
+  await put({ ...row, shards, overrides });
   logger.warn({ topic: topic.name, shards, ...kept }, 'the topic keeps settings that were raised after the backup');
+}
+
+function withMirrorState(row: TopicRow, archived: ArchivedTopic): TopicRow {
+  const { promoted } = archived;
+  if (archived.mirror === undefined || promoted !== undefined) return { ...row, mirror: undefined, promoted };
+  const { state: _, taken, hasOwnRetention, ...mirror } = archived.mirror;
+  // these settings keep following the source
+  const isOwn = ([name]: [string, unknown]): boolean => (name === 'retention' ? hasOwnRetention : !(name in taken));
+  return { ...row, mirror, overrides: Object.fromEntries(Object.entries(row.overrides).filter(isOwn)) };
 }
 
 /** Removes only the records that both settings would. */

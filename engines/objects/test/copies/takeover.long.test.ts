@@ -2,7 +2,9 @@ import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { skipAhead } from '../../../../core/src/cluster/lost-commits.ts';
+import { at as copied, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
+import { readAll } from '../../../../core/test/storage/harness.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Installation } from './installation.ts';
@@ -167,6 +169,28 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     store.weather = NO_FAULTS;
     await takeOver(backup, backup);
     expect(await read(backup, 't')).toEqual(['own']);
+  });
+
+  test('a mirror that began after the backup follows again, and one that was promoted does not', async () => {
+    const original = await open();
+    const { clock } = original;
+    const follow = async (name) => {
+      const mirror = await clock.run(mirrorOn(storageOf(original), name));
+      await clock.run(storageOf(original).alterTopic(name, { engine: 'warm' }));
+      await clock.run(mirror.shard.copy([copied(0, 'a')], { from: 0 }));
+      return mirror;
+    };
+    const { promote } = await follow('promoted');
+    const backup = await original.copy();
+    await clock.run(promote());
+    await follow('newer');
+    await original.pass(MINUTE);
+    await takeOver(backup, original);
+    await write(backup, 'promoted', 'own');
+    const { shard } = backup.shard('newer', 0);
+    await clock.run(shard.copy([copied(1, 'b')], { from: 1 }));
+    expect(await clock.run(readAll(shard))).toEqual(['0:a', '1:b']);
+    expect(shard.topic.mirror).toMatchObject({ state: 'following', hasOwnRetention: false });
   });
 
   test('records that a regretted takeover has deleted come back', async () => {
