@@ -37,12 +37,14 @@ import type { EngineErasure, SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { layoutOf } from './layout/layout-of.ts';
 import type { LayoutQuery, LayoutReport } from './layout/report.ts';
+import type { LeaseContext } from './lease/store-leases.ts';
 import { Mirrors } from './mirror/mirrors.ts';
 import { AppendFences } from './shard/append-fences.ts';
 import { liveKey } from './shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
+import { erasureDelayMs } from './shard/segment-age.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
 import { SharedServices } from './shared-services.ts';
@@ -86,7 +88,7 @@ export function openStorage(options: StorageOptions): Promise<Storage> {
   return openInternalStorage(options);
 }
 
-export async function openInternalStorage(options: StorageOptions): Promise<InternalStorage> {
+export async function openInternalStorage(options: StorageOptions & LeaseContext): Promise<InternalStorage> {
   let storage: NodeStorage | undefined;
   const cluster = await Cluster.open({
     ...options,
@@ -122,7 +124,7 @@ class NodeStorage implements InternalStorage {
   #draining = false;
   #scanTimer: Timer | undefined;
 
-  constructor(options: StorageOptions, cluster: Cluster | undefined) {
+  constructor(options: StorageOptions & LeaseContext, cluster: Cluster | undefined) {
     const clock = options.clock instanceof ClusterClock ? options.clock : new ClusterClock(options.clock);
     this.#environment = shardEnvironment(options, {
       clock,
@@ -136,7 +138,7 @@ class NodeStorage implements InternalStorage {
         const log = this.#shards.log(topicId, index);
         if (log !== undefined) this.#background.rounds.add(log);
       },
-      mayDelete: (row) => this.#manifests.mayDelete(row),
+      mayDelete: (row) => this.#manifests.mayDelete(row) && !this.#isSpared(row.instance, options),
       hiddenAgeMs: (topicId) => this.#manifests.hiddenAgeMs(topicId),
       waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
     });
@@ -621,6 +623,14 @@ class NodeStorage implements InternalStorage {
         this.#background.runFor('scan', id);
       this.#cluster.member?.scheduleAssignment(id);
     }
+  }
+
+  /** A key-value store deletes at once. An object engine delays that itself after a takeover. */
+  #isSpared(instance: string, { storeLeases }: LeaseContext): boolean {
+    const { engines, shortage, tuning } = this.#environment;
+    const engine = engines.get(instance)?.engine;
+    if (engine === undefined || engine.shelf || shortage.affects(instance)) return false;
+    return storeLeases?.sparesAll(engine.incarnation, erasureDelayMs(tuning) / 2) === true;
   }
 
   /** Retries the moves that failed on an unhealthy engine now, without waiting for their backoff. */

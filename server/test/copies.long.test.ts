@@ -106,7 +106,7 @@ test(
       await run(other, 'topic delete t');
       store.refuses = undefined;
       const readiness = async () => (await fetch(`${urlOf(other)}/readyz`)).text();
-      await expect.poll(readiness, POLL).toContain('a copy or a backup');
+      await expect.poll(readiness, POLL).toMatch(/NODE_FAILED.*a copy or a backup/);
       await expect
         .poll(() => JSON.stringify(other.status().warnings), POLL)
         .toMatch(/TABLE_FAILING.*a copy or a backup/);
@@ -211,6 +211,29 @@ test('a backup keeps a key that a key-value store has compacted in favor of a la
 
   node = await goBack();
   expect(await valuesOf(node, 't')).toContain('new-key');
+  await node.stop();
+});
+
+test('a key-value store keeps what a takeover has deleted, until it is given back', async () => {
+  const { start, copy, goBack } = await open(undefined, 'a key-value plug-in');
+  let node = await start('original');
+  for (const [topic, engine] of [
+    ['t', 'lake'],
+    ['local', 'local'],
+  ]) {
+    await run(node, `topic create ${topic} --shards 1 --engine ${engine}`);
+    await append(node, topic, ['kept']);
+  }
+  await node.stop();
+  copy();
+  await (await start('original')).stop();
+  node = await goBack();
+  for (const topic of ['t', 'local']) await shardOf(node, topic).trim(1);
+  // a round of upkeep has then visited both
+  await expect.poll(() => shardOf(node, 'local').log.deleting, POLL).toEqual([]);
+  await node.stop();
+  node = await start('original', `node.takeOverStoresBefore=${new Date(Date.now() + 1).toISOString()}`);
+  expect(await valuesOf(node, 't')).toEqual(['kept']);
   await node.stop();
 });
 

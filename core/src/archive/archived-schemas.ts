@@ -5,7 +5,7 @@
 import { crc32c } from '@node-rs/crc32';
 import type { ArchiveReader } from '../engine.ts';
 import { StorageError } from '../errors.ts';
-import type { Meta } from '../meta/port.ts';
+import type { Meta, MetaEntry } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { splitBySize } from '../split-by-size.ts';
@@ -27,7 +27,10 @@ interface Head {
 const headCodec = rowCodec<Head>('Y', 1, (json) => json as unknown as Head);
 
 interface Subject {
-  readonly subject: { readonly versions: readonly { readonly version: number; readonly id: number }[] };
+  readonly subject: {
+    readonly versions: readonly { readonly version: number; readonly id: number }[];
+    readonly erased?: number;
+  };
 }
 
 const subjectCodec = rowCodec<Subject>('Y', 1, (json) => json as unknown as Subject);
@@ -68,29 +71,36 @@ export async function readSchemas(stores: readonly { readonly reader: ArchiveRea
  * @returns the number of schemas in `rows`
  */
 export async function resumeSchemas(meta: Meta, random: Random, rows: Rows = new Map(), skips = 1): Promise<number> {
+  const [own, archived] = [(await meta.get(SCHEMA_HEAD))?.value, rows.get(SCHEMA_HEAD)].map(
+    (value) => value && headCodec.decode(value, SCHEMA_HEAD).head,
+  );
   for (const some of splitBySize([...rows], BYTES_PER_CALL, ([, { length }]) => Math.max(length, MIN_ROW_BYTES))) {
     const results = await meta.commitEach(
       some.map(([key, value]) => ({ id: random.uuid(), guards: [{ key, revision: 0 }], puts: [{ key, value }] })),
     );
     for (const [key, value] of some.filter(([key], at) => !results[at]?.ok && key.startsWith(`${SCHEMAS}subject/`)))
-      await addVersions(meta, random, key, value);
+      await addVersions(meta, random, { key, value }, own?.lastId ?? 0);
   }
-  const [own, archived] = [(await meta.get(SCHEMA_HEAD))?.value, rows.get(SCHEMA_HEAD)].map(
-    (value) => value && headCodec.decode(value, SCHEMA_HEAD).head,
-  );
   const lastId = Math.max(own?.lastId ?? 0, archived?.lastId ?? 0) + skips * SKIPPED_IDS;
-  const value = headCodec.encode({ head: { ...own, lastId } });
+  const value = headCodec.encode({ head: { ...(own ?? archived), lastId } });
   await meta.commit({ id: random.uuid(), puts: [{ key: SCHEMA_HEAD, value }] });
   return [...rows.keys()].filter((key) => key.startsWith(`${SCHEMAS}id/`)).length;
 }
 
 /** A schema can be read only through a subject that has it. */
-async function addVersions(meta: Meta, random: Random, key: string, archived: Uint8Array): Promise<void> {
+async function addVersions(
+  meta: Meta,
+  random: Random,
+  { key, value: archived }: Pick<MetaEntry, 'key' | 'value'>,
+  lastId: number,
+): Promise<void> {
   const { subject } = subjectCodec.decode((await meta.get(key))?.value ?? archived, key);
   const versions = [...subject.versions];
   const known = new Set(versions.map(({ id }) => id));
-  for (const one of subjectCodec.decode(archived, key).subject.versions)
-    if (!known.has(one.id))
+  const theirs = subjectCodec.decode(archived, key).subject;
+  const mayBeErased = (subject.erased ?? 0) > (theirs.erased ?? 0);
+  for (const one of theirs.versions)
+    if (!known.has(one.id) && (one.id > lastId || !mayBeErased))
       versions.push({ ...one, version: Math.max(one.version, (versions.at(-1)?.version ?? 0) + 1) });
   if (versions.length === subject.versions.length) return;
   await meta.commit({

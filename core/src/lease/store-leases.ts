@@ -77,6 +77,11 @@ export class StoreLeases {
     );
   }
 
+  /** Whether the store with this id keeps all of its data, in case it is given back to its previous owner. */
+  sparesAll(id: string, withinMs: number): boolean {
+    return [...this.#leases].some(([lease, own]) => own === id && lease.sparedWithin(withinMs) === 'all');
+  }
+
   /** Reports a refusal that would have stopped the node's start, if the store had answered by then. */
   onLateRefusal(refused: (error: StorageError) => void): void {
     for (const lease of this.#leases.keys())

@@ -5,12 +5,15 @@ import { overlap, type Span, union } from '../archive/shard-scan.ts';
 import { isControl, isTransactional, nextOffset } from '../batch/header.ts';
 import { liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
+import { endingOf, transactionOf } from '../transactions/control-batch.ts';
 
 export interface Backup {
   readonly rows: readonly SegmentRow[];
   /** The shard ended somewhere in this range when the backup was taken. It is empty if the end is known. */
   readonly ended: Span;
   readonly isCompacted: boolean;
+  /** The positions are in a shared store and have not gone back, so nobody would redo a hidden transaction. */
+  readonly keepsPositions: boolean;
 }
 
 export interface CheckedSegments {
@@ -29,7 +32,9 @@ export async function hideNewerTransactions(
   scanner: SegmentScanner,
 ): Promise<CheckedSegments> {
   const { rows, ended } = backup;
-  const from = Math.max(ended.end, await overwrittenTo(backup, listed, scanner));
+  const from = backup.keepsPositions
+    ? Number.POSITIVE_INFINITY
+    : Math.max(ended.end, await overwrittenTo(backup, listed, scanner));
   const segments = await hideFrom(from, rows, listed, scanner);
   const isDamaged = listed.some(({ id, end }) => end > from && scanner.unchecked.has(id));
   const visible = { base: ended.base, end: isDamaged ? Number.POSITIVE_INFINITY : from };
@@ -70,16 +75,21 @@ async function hideFrom(
   const lasts = newer.filter(({ end }, at) => end !== newer[at + 1]?.base);
   let mayHaveMore = open.size > 0 || newer.some(({ linked }) => linked);
   for (const last of lasts) mayHaveMore ||= await scanner.followsTransactions(last);
+  const own = new Set<number>();
   const starts = new Map<number, number>();
   for (const segment of mayHaveMore ? newer : lasts)
-    await scanner.scan(segment, (header) => {
+    await scanner.scan(segment, (header, bytes, at) => {
       const { producerId, baseOffset } = header;
-      if (!isTransactional(header) || starts.has(producerId)) return;
+      if (!isTransactional(header)) return;
+      // the brokers' own transactions have no number, and move messages whose source may be gone
+      if (isControl(header) && endingOf(bytes, at) === 'commit' && transactionOf(bytes, at) === 0) own.add(producerId);
+      if (starts.has(producerId)) return;
       const first = open.get(producerId) ?? baseOffset;
       if (baseOffset >= from) starts.set(producerId, first);
       else if (isControl(header)) open.delete(producerId);
       else open.set(producerId, first);
     });
+  for (const producerId of own) starts.delete(producerId);
   const hidden = starts.size > 0 && (await hideProducers(newer, starts, scanner));
   return hidden ? [...listed.slice(0, -newer.length), ...hidden.segments] : listed;
 }

@@ -1,11 +1,12 @@
 /** A manifest may come from another copy of the chain. These checks keep it from overruling the chain's own records. */
 import type { ArchivedSegment } from '../archive/manifest.ts';
-import { readHeader } from '../batch/header.ts';
+import { isControl, readHeader } from '../batch/header.ts';
 import type { ArchiveReader, SegmentReader } from '../engine.ts';
 import { liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { isSpareCopy } from '../shard/moved-segments.ts';
 import { unlessDamaged } from '../shard/readable.ts';
-import { replaySegment } from '../shard/recovery.ts';
+import { batchesOf, replaySegment } from '../shard/recovery.ts';
+import { endingOf } from '../transactions/control-batch.ts';
 import { firstOverlap } from './fork.ts';
 import { readStored, replayed, type SegmentAccess } from './stored-segments.ts';
 
@@ -83,6 +84,20 @@ export async function divergesFrom(access: Access, rows: Rows, listed: Listed): 
     if (own.crc !== theirs.crc && !isCompacted && !segment.compacted) return row.base;
   }
   return undefined;
+}
+
+/** Such a backup also times out its open transactions. A last segment with only those markers counts as empty. */
+export async function withoutLastAborts(access: Access, rows: Rows, listed: Listed): Promise<Rows> {
+  const last = liveSegments(rows).findLast(({ base, end }) => base < end);
+  if (!last || last.state === 'LOST' || access.hasManifest(last.instance) || !isHere(access, last)) return rows;
+  if (!firstOverlap(listed, last) || (listed.at(-1)?.end ?? 0) < last.end) return rows;
+  const hasOnlyAborts = async (reader: SegmentReader): Promise<boolean> => {
+    for await (const { header, bytes, at } of batchesOf(reader, { from: last.base, end: last.end }))
+      if (!isControl(header) || endingOf(bytes, at) !== 'abort') return false;
+    return true;
+  };
+  const isEmpty = await unlessDamaged(readStored(access, last, hasOnlyAborts));
+  return isEmpty ? rows.with(rows.indexOf(last), { ...last, end: last.base }) : rows;
 }
 
 function isHere({ engines }: Access, { instance, incarnation }: SegmentRow): boolean {

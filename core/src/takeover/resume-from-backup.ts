@@ -33,11 +33,11 @@ import { instanceOf } from '../shard/environment.ts';
 import { readChain } from '../shard/read-chains.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
-import { TOPICS, topicCodec, topicOf } from '../topics/table.ts';
+import { TOPICS, topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import type { Random } from '../world.ts';
 import { findFork, firstOverlap, isSameSegment } from './fork.ts';
 import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
-import { deletedBelow, divergesFrom, needlessRewrites, unhidden } from './own-records.ts';
+import { deletedBelow, divergesFrom, needlessRewrites, unhidden, withoutLastAborts } from './own-records.ts';
 import { resumeTopic } from './resume-topic.ts';
 import { resumedChain } from './resumed-chain.ts';
 import {
@@ -46,6 +46,7 @@ import {
   findReplacements,
   inspectRemote,
   isInKeyValueStore,
+  isKeyValueStore,
   replayed,
   withEnd,
 } from './stored-segments.ts';
@@ -73,12 +74,14 @@ interface TopicOptions extends ResumeOptions {
   readonly isMirror: boolean;
   readonly isCompacted: boolean;
   readonly hasLostNodes: boolean;
+  readonly keepsPositions: boolean;
   /** In monotonic ms. */
   readonly retriesUntil: number;
   tierOf(segment: ArchivedSegment): ResumedStore;
   hasManifest(instance: string): boolean;
 }
 
+const POSITIONS = '__groups';
 /** How long the other nodes may take to start. */
 const NODES_TIMEOUT_MS = 10 * 60_000;
 
@@ -95,9 +98,10 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
   const hasManifest = (name: string): boolean => stores.some(({ instance }) => instance === name);
   const hasLostNodes = await lacksJournalNodes(options);
   const retriesUntil = hasLostNodes ? 0 : options.clock.monotonic() + NODES_TIMEOUT_MS;
-  const shared = { ...options, tierOf, hasManifest, hasLostNodes, retriesUntil };
   const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
   for (const topic of remaining.values()) await resumeTopic(options, topic);
+  const keepsPositions = await hasSharedPositions(options, [...remaining.values()]);
+  const shared = { ...options, tierOf, hasManifest, hasLostNodes, keepsPositions, retriesUntil };
   const resumed: SkippedShard[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
     const row = topicCodec.decode(value, key);
@@ -127,6 +131,15 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
         'this folder was copied, and is now unused',
       );
   return [...remaining.values()].map(({ name }) => name);
+}
+
+async function hasSharedPositions(
+  { meta, policy, engines }: ResumeOptions,
+  archived: readonly { name: string }[],
+): Promise<boolean> {
+  const found = await meta.get(topicKey(POSITIONS));
+  const instance = found && engines.get(topicOf(topicCodec.decode(found.value, found.key), policy).settings.engine);
+  return archived.some(({ name }) => name === POSITIONS) || (instance !== undefined && isKeyValueStore(instance));
 }
 
 /** After `cluster recover`, the lost members are still registered, but will never answer. */
@@ -161,7 +174,9 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
   const { meta, topicId, tierOf, hasManifest } = options;
   const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
   const settle = (listed: readonly ArchivedSegment[]) =>
-    Promise.all(stored.map((row) => settled(options, row, head, listed)));
+    Promise.all(stored.map((row) => settled(options, row, head, listed))).then((all) =>
+      withoutLastAborts(options, all, listed),
+    );
   let rows = await settle(archived.segments);
   const isRepeated = options.takeovers > 1 && !options.isMirror;
   const needless = new Set(
@@ -290,13 +305,17 @@ function endOfBackup(
 
 /** Hides the newer transactions in the segments, and logs those that may be partial. */
 async function checked(
-  { name: topic, isMirror, isCompacted, logger }: TopicOptions,
-  { shard, ...backup }: Omit<Backup, 'isCompacted'> & { readonly shard: number },
+  { name: topic, isMirror, isCompacted, keepsPositions, logger }: TopicOptions,
+  { shard, ...backup }: Omit<Backup, 'isCompacted' | 'keepsPositions'> & { readonly shard: number },
   listed: readonly ArchivedSegment[],
   scanner: SegmentScanner,
 ): Promise<readonly ArchivedSegment[]> {
   if (isMirror) return listed;
-  const { segments, unverified } = await hideNewerTransactions({ ...backup, isCompacted }, listed, scanner);
+  const { segments, unverified } = await hideNewerTransactions(
+    { ...backup, isCompacted, keepsPositions },
+    listed,
+    scanner,
+  );
   if (unverified !== undefined)
     logger.warn(
       { topic, shard, from: unverified.base, to: unverified.end - 1 },

@@ -2,6 +2,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { TopicSettings } from '../adapter.ts';
 import type { ArchivedTopic } from '../archive/manifest.ts';
 import { putTopic } from '../archive/restore.ts';
+import { FEATURES } from '../cluster/features.ts';
+import { changeUsedFeatures } from '../cluster/used-features.ts';
 import type { StorageOptions } from '../storage-options.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { type TopicRow, topicCodec, topicKey, topicOf } from '../topics/table.ts';
@@ -16,6 +18,8 @@ export async function resumeTopic(
   const key = topicKey(topic.name);
   const found = await meta.get(key);
   const row = found && topicCodec.decode(found.value, key);
+  if (row === undefined && topic.mirror !== undefined)
+    await changeUsedFeatures(options, (used) => ({ ...used, mirrors: FEATURES.mirrors.since }));
   if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
     await putTopic(options, topic, false, (made) => withMirrorState(made, topic));
   if (row?.id !== topic.id) return;

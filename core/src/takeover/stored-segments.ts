@@ -8,6 +8,7 @@ import { isStorageError } from '../errors.ts';
 import { epochStarts, liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
+import type { EngineInstance } from '../storage-options.ts';
 import { epochsOf, firstOverlap } from './fork.ts';
 
 export type SegmentAccess = Pick<ShardEnvironment, 'engines' | 'nodeId' | 'clock' | 'logger'>;
@@ -150,10 +151,12 @@ function following({ end: base, epoch, appendMaxTs }: SegmentRow): Partial<Segme
 
 /** Whether the segment is in a shared store without manifests. Meta does not know where an open one ends there. */
 export function isInKeyValueStore({ engines }: SegmentAccess, { instance, incarnation }: SegmentRow): boolean {
-  const { engine, capabilities } = engines.get(instance) ?? {};
-  return (
-    engine?.incarnation === incarnation && capabilities?.placement === 'cluster' && !engine.shelf && !engine.replication
-  );
+  const found = engines.get(instance);
+  return found?.engine.incarnation === incarnation && isKeyValueStore(found);
+}
+
+export function isKeyValueStore({ engine, capabilities }: EngineInstance): boolean {
+  return capabilities.placement === 'cluster' && !engine.shelf && !engine.replication;
 }
 
 function isVolatile({ engines }: SegmentAccess, { instance }: SegmentRow): boolean {

@@ -8,6 +8,7 @@ import {
   type InternalStorage,
   openDirectoryMarker,
   openInternalStorage,
+  StoreLeases,
   skipLostTails,
   type WalEndContext,
 } from '@robustmq/core/internal';
@@ -125,6 +126,7 @@ export async function startStorage(
       meta,
       ...given,
       protectData: true,
+      storeLeases: parts.services.get(StoreLeases),
       clock,
       random,
       logger,

@@ -21,13 +21,13 @@ function write(site, name, text) {
 }
 
 /** The length of the text numbers the producer's transactions. */
-async function commit(site, name, text) {
+async function commit(site, name, text, ending = {}) {
   const { shard } = site.shard(name, 0);
   const key = Buffer.from(text);
   const options = { producer: { id: 1, epoch: 0, sequence: text.length - 1 }, transactional: true };
   await site.clock.run(shard.append([encodeBatch([{ timestamp: 1, key, value: key }], options)]));
   const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: text.length };
-  await site.clock.run(shard.endTransaction(end));
+  if (ending) await site.clock.run(shard.endTransaction({ ...end, ...ending }));
 }
 
 async function read(site, name) {
@@ -191,6 +191,47 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     await clock.run(shard.copy([copied(1, 'b')], { from: 1 }));
     expect(await clock.run(readAll(shard))).toEqual(['0:a', '1:b']);
     expect(shard.topic.mirror).toMatchObject({ state: 'following', hasOwnRetention: false });
+  });
+
+  test.each([
+    ["is a broker's own, such as a dead letter", { transaction: undefined }, undefined],
+    ['has positions that do not go back', {}, 'warm'],
+  ])('a newer transaction stays visible if it %s', async (_, ending, engine) => {
+    const original = await open();
+    await create(original, 't');
+    if (engine) {
+      await original.clock.run(storageOf(original).internalTopic('__groups'));
+      await original.clock.run(storageOf(original).alterTopic('__groups', { engine }));
+    }
+    const backup = await original.copy();
+    await commit(original, 't', 'a', ending);
+    await original.pass(MINUTE);
+    await takeOver(backup, original);
+    expect(await read(backup, 't')).toEqual(['a']);
+  });
+
+  test('an abort marker that a backup has written before it could reach the store costs no records', async () => {
+    const original = await open();
+    await create(original, 't', ARCHIVED);
+    await commit(original, 't', 'a', null);
+    await original.pass(MINUTE);
+    const backup = await original.copy();
+    const end = (site, outcome) =>
+      site.clock.run(
+        site.shard('t', 0).shard.endTransaction({ producerId: 1, producerEpoch: 0, outcome, transaction: 1 }),
+      );
+    await end(original, 'commit');
+    await write(original, 't', 'later');
+    await skip(original, 4);
+    original.kill();
+    const store = backup.stores.get('warm');
+    store.weather = { ...NO_FAULTS, lost: 1 };
+    await backup.boot();
+    await end(backup, 'abort');
+    await backup.clock.run(backup.shard('t', 0).shard.log.drain());
+    store.weather = NO_FAULTS;
+    await takeOver(backup, backup);
+    expect(await read(backup, 't')).toEqual(['later']);
   });
 
   test('records that a regretted takeover has deleted come back', async () => {

@@ -103,7 +103,7 @@ async function restoreAndPrint(
         missing = ranges;
         if (flags.has('accept-loss') || (late.length === 0 && ranges.every(isSkipped))) return;
         attempts?.confirm(
-          ranges.filter((range) => !isSkipped(range)),
+          ranges.filter((range) => !isSkipped(range)).map(({ topic, shard, base }) => `${topic} ${shard} ${base}`),
           late.length > 0,
         );
         io.out(
@@ -117,6 +117,7 @@ async function restoreAndPrint(
       },
     }),
   );
+  if (unchecked !== undefined) attempts?.confirm(unchecked);
   const notRestored = config.engines
     .filter((engine) => hasManifests(engine) && !stores.some(({ instance }) => instance === engine.name))
     .map(({ name }) => name);

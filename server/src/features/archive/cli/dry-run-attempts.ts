@@ -1,5 +1,4 @@
 import { isStorageError, StorageError } from '@robustmq/core';
-import type { MissingRange } from '@robustmq/core/internal';
 
 const MAX_ATTEMPTS = 4;
 
@@ -23,8 +22,7 @@ export class DryRunAttempts {
   }
 
   /** Ends the attempt, unless an earlier one lacked some of the same records. */
-  confirm(ranges: readonly MissingRange[], isCertain: boolean): void {
-    const keys = ranges.map(({ topic, shard, base }) => `${topic} ${shard} ${base}`);
+  confirm(keys: readonly string[], isCertain = false): void {
     this.#isConfirmed = isCertain || keys.some((key) => this.#seen.has(key));
     for (const key of keys) this.#seen.add(key);
     if (!this.#isConfirmed) throw new StorageError('SEGMENT_LOST', 'records are missing from the archive');

@@ -1,0 +1,27 @@
+import { rowCodec } from '@robustmq/core';
+import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { resumeSchemas } from '../../src/archive/archived-schemas.ts';
+
+const KEY = 'schema/subject/s';
+const codec = rowCodec('Y', 1, (json) => json);
+const versionsOf = (ids) => ids.map((id) => ({ id, version: id }));
+
+test.each([
+  ['gets a newer version', [1], 0, [1, 2, 3]],
+  ['does not get back an erased version', [1, 3], 1, [1, 3]],
+  ['does not get back its erased last version', [1, 2], 1, [1, 2]],
+])('in a takeover, a subject %s', async (_, own, erased, expected) => {
+  const meta = new MemoryMeta();
+  const puts = [
+    { key: KEY, value: codec.encode({ subject: { versions: versionsOf(own), erased } }) },
+    { key: 'schema/head', value: codec.encode({ head: { lastId: own.length + erased } }) },
+  ];
+  await meta.commit({ id: 'own', puts });
+  await resumeSchemas(
+    meta,
+    new SeededRandom(1),
+    new Map([[KEY, codec.encode({ subject: { versions: versionsOf([1, 2, 3]) } })]]),
+  );
+  expect(codec.decode((await meta.get(KEY)).value, KEY).subject.versions).toEqual(versionsOf(expected));
+});
