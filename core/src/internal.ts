@@ -164,7 +164,8 @@ export {
   tableChunkBytes,
 } from './tables/sizing.ts';
 export { tableStoreError, unsharedDirectoryError } from './tables/store.ts';
-export { type ResumedStore, resumeFromBackup } from './takeover/resume-from-backup.ts';
+export { resumeFromBackup } from './takeover/resume-from-backup.ts';
+export type { ResumedStore } from './takeover/resume-shard.ts';
 export { type ClusterAccess, inspectSegment, type SegmentQuery } from './takeover/stored-segments.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';

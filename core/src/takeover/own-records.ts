@@ -88,8 +88,15 @@ export async function divergesFrom(access: Access, rows: Rows, listed: Listed): 
 
 /** Such a backup also times out its open transactions. A last segment with only those markers counts as empty. */
 export async function withoutLastAborts(access: Access, rows: Rows, listed: Listed): Promise<Rows> {
-  const last = liveSegments(rows).findLast(({ base, end }) => base < end);
-  if (!last || last.state === 'LOST' || access.hasManifest(last.instance) || !isHere(access, last)) return rows;
+  const last = liveSegments(rows).findLast(({ base }) => base >= 0);
+  if (
+    !last ||
+    last.end <= last.base ||
+    last.state === 'LOST' ||
+    access.hasManifest(last.instance) ||
+    !isHere(access, last)
+  )
+    return rows;
   if (!firstOverlap(listed, last) || (listed.at(-1)?.end ?? 0) < last.end) return rows;
   const hasOnlyAborts = async (reader: SegmentReader): Promise<boolean> => {
     for await (const { header, bytes, at } of batchesOf(reader, { from: last.base, end: last.end }))

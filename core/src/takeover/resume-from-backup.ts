@@ -5,81 +5,16 @@
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
-import type { ArchivedSegment, ArchivedShard } from '../archive/manifest.ts';
-import { archivedBatches } from '../archive/read-segments.ts';
-import { putChain, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
-import { toSealedRow } from '../archive/restored-chain.ts';
-import { SegmentScanner } from '../archive/segment-scanner.ts';
-import type { Span } from '../archive/shard-scan.ts';
-import { SKIPPED_EPOCHS, type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
+import { putManifestRow } from '../archive/restore.ts';
+import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
 import { hasRole } from '../cluster/roles.ts';
 import { NODES, nodeCodec } from '../cluster/rows.ts';
 import { StorageError } from '../errors.ts';
-import { metaOfInstance } from '../guard/scoped-meta.ts';
-import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import {
-  type HeadRow,
-  headCodec,
-  headKey,
-  isUnsealed,
-  liveSegments,
-  NEW_HEAD,
-  type SegmentRow,
-  segmentId,
-  segmentKey,
-} from '../shard/chain.ts';
-import { instanceOf } from '../shard/environment.ts';
-import { readChain } from '../shard/read-chains.ts';
-import { unlessDamaged } from '../shard/readable.ts';
-import type { TopicPolicy } from '../topics/policy.ts';
 import { TOPICS, topicCodec, topicKey, topicOf } from '../topics/table.ts';
-import type { Random } from '../world.ts';
-import { findFork, firstOverlap, isSameSegment } from './fork.ts';
-import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
-import { deletedBelow, divergesFrom, needlessRewrites, unhidden, withoutLastAborts } from './own-records.ts';
+import { isOwnFolder, type ResumeOptions, resumeShard } from './resume-shard.ts';
 import { resumeTopic } from './resume-topic.ts';
-import { resumedChain } from './resumed-chain.ts';
-import {
-  type ClusterAccess,
-  copySegment,
-  findReplacements,
-  inspectRemote,
-  isInKeyValueStore,
-  isKeyValueStore,
-  replayed,
-  withEnd,
-} from './stored-segments.ts';
-
-export interface ResumedStore extends Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'> {
-  /** If the reader has another cluster's folder, its segments are copied to the instance. */
-  readonly incarnation: string;
-}
-
-interface ResumeOptions extends ClusterAccess {
-  readonly meta: Meta;
-  readonly random: Random;
-  readonly policy: TopicPolicy;
-  readonly stores: readonly ResumedStore[];
-  /** Since the backup, including this one. */
-  readonly takeovers: number;
-  /** The ids of the Raft members. */
-  readonly members?: readonly number[] | undefined;
-}
-
-interface TopicOptions extends ResumeOptions {
-  readonly topicId: string;
-  readonly engine: string;
-  readonly name: string;
-  readonly isMirror: boolean;
-  readonly isCompacted: boolean;
-  readonly hasLostNodes: boolean;
-  readonly keepsPositions: boolean;
-  /** In monotonic ms. */
-  readonly retriesUntil: number;
-  tierOf(segment: ArchivedSegment): ResumedStore;
-  hasManifest(instance: string): boolean;
-}
+import { isKeyValueStore } from './stored-segments.ts';
 
 const POSITIONS = '__groups';
 /** How long the other nodes may take to start. */
@@ -113,10 +48,7 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     const ofTopic = { ...shared, topicId, name, isCompacted, engine: topic?.settings.engine ?? '', isMirror };
     const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
     for (let shard = 0; shard < shards; shard++) {
-      if (!isMirror && archived.has(shard)) await removeLastGap(ofTopic, shard);
-      const backup = await readChain(meta, topicId, shard);
-      await resumeFromManifests(ofTopic, archived.get(shard));
-      await resumeFromEngines(ofTopic, shard, backup.rows);
+      await resumeShard(ofTopic, shard, archived.get(shard));
       // a mirror fetches the same records again
       resumed.push({ topicId, shard, keepsOffsets: isMirror });
     }
@@ -150,176 +82,4 @@ async function lacksJournalNodes({ meta, members }: ResumeOptions): Promise<bool
     if (wasMember && !members?.includes(Number(key.slice(NODES.length)))) return true;
   }
   return false;
-}
-
-function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
-  return reader.cluster === incarnation;
-}
-
-/** `cluster recover` has skipped offsets that the store may have. The takeover skips the rest of them again. */
-async function removeLastGap({ meta, random, topicId }: TopicOptions, shard: number): Promise<void> {
-  const { head, rows } = await readChain(meta, topicId, shard);
-  const live = liveSegments(rows);
-  const last = live.findLastIndex(({ state }) => state !== 'LOST');
-  // the gap hides these transactions
-  if (live[last]?.uncommitted?.length) return;
-  const deletes = live.slice(last + 1).map(({ seq }) => segmentKey(topicId, shard, seq));
-  const isSkipped = last < 0 && head.logStart > 0 && head.logStart === head.reserved;
-  const puts = isSkipped ? [{ key: headKey(topicId, shard), value: headCodec.encode({ ...head, logStart: 0 }) }] : [];
-  if (deletes.length + puts.length > 0) await meta.commit({ id: random.uuid(), deletes, puts });
-}
-
-async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard | undefined): Promise<void> {
-  if (archived === undefined) return;
-  const { meta, topicId, tierOf, hasManifest } = options;
-  const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
-  const settle = (listed: readonly ArchivedSegment[]) =>
-    Promise.all(stored.map((row) => settled(options, row, head, listed))).then((all) =>
-      withoutLastAborts(options, all, listed),
-    );
-  let rows = await settle(archived.segments);
-  const isRepeated = options.takeovers > 1 && !options.isMirror;
-  const needless = new Set(
-    isRepeated && options.isCompacted ? await needlessRewrites(options, rows, archived.segments) : [],
-  );
-  const divergedAt = await divergesFrom(options, rows, archived.segments);
-  let segments: readonly ArchivedSegment[] = archived.segments.filter((one) => !needless.has(one));
-  if (needless.size > 0) rows = await settle(segments);
-  const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
-  const ended = endOfBackup(options, head, stored, rows);
-  if (isRepeated) segments = await unhidden(options, rows, segments, ended.base);
-  // the archive is the best that is left of a segment whose replicas are lost
-  const known = rows.filter(({ end }) => end >= 0 || !options.hasLostNodes);
-  const fork = findFork(known, segments, hasManifest, divergedAt);
-  const scanner = new SegmentScanner((one) => tierOf(one).reader);
-  segments = fork
-    ? segments.filter(({ base }) => base < fork.end)
-    : await checked(options, { shard: archived.shard, rows, ended }, segments, scanner);
-
-  let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
-  const byId = new Map(rows.map((row) => [row.id, row]));
-  const listed: SegmentRow[] = [];
-  for (const segment of segments) {
-    const row = toSealedRow(segment, options);
-    const part = fork?.segment === segment ? fork : undefined;
-    // after a fork, both sides may have used the same id
-    if (part === undefined && isOwnFolder(tierOf(segment)) && isSameSegment(byId.get(row.id) ?? row, row))
-      listed.push(row);
-    else {
-      const { reader } = tierOf(segment);
-      const opened = await reader.openReader(segment.place);
-      const state = await opened.state().finally(() => opened.close());
-      const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail, isWhole: !part };
-      const name = { seq: nextSeq, id: segmentId(topicId, archived.shard, nextSeq++) };
-      listed.push(await copySegment(options, { ...row, ...name, end: part?.end ?? row.end }, source));
-    }
-  }
-  const gone = await deletedBelow(options, rows, archived.logStart);
-  const chain = resumedChain(head, rows, { topicId, archived: { ...archived, nextSeq }, listed, gone });
-  const ids = new Set(
-    [...listed.filter(({ id }) => byId.has(id)), ...chain.rows.filter(({ state }) => state === 'SEALED')].map(
-      ({ id }) => id,
-    ),
-  );
-  const garbage = [...needless].filter((one) => isOwnFolder(tierOf(one)));
-  const used = [...segments.filter(({ id }) => ids.has(id)), ...garbage];
-  const deleting = garbage.map(
-    (one): SegmentRow => ({ ...toSealedRow(one, options), state: 'DELETING', deleteAfter: 0 }),
-  );
-  for (const [{ reader, instance }, own] of Map.groupBy(used, tierOf))
-    await reader.adopt(metaOfInstance(meta, instance), own);
-  await putChain(options, topicId, archived.shard, { ...chain, rows: [...sealed, ...chain.rows, ...deleting] });
-  const from = fork?.end ?? listed.find(({ id }) => !ids.has(id))?.base;
-  if (from !== undefined)
-    options.logger.warn({ topicId, shard: archived.shard, from }, 'these archived records do not continue the backup');
-}
-
-/** Finds the end of an open segment that listed ones replace or follow, and seals it in the second case. */
-async function settled(
-  options: TopicOptions,
-  given: SegmentRow,
-  head: HeadRow,
-  listed: readonly ArchivedSegment[],
-): Promise<SegmentRow> {
-  if (!isUnsealed(given) || given.base >= (listed.at(-1)?.end ?? 0)) return given;
-  const epoch = fencingEpoch(options, head);
-  const row = await withEnd(options, given, epoch);
-  if (row.end < 0 || firstOverlap(listed, row)) return row;
-  if (row.end === row.base) return { ...row, state: 'DELETING', deleteAfter: 0 };
-  const ended = { ...row, appendMaxTs: options.clock.wall() };
-  if (options.hasManifest(row.instance)) return (await unlessDamaged(replayed(options, ended))) ?? row;
-  return await (inspectRemote(options, { row: ended, epoch }) ?? replayed(options, ended));
-}
-
-/** Above the epochs of earlier takeovers from the same backup. */
-function fencingEpoch({ takeovers }: TopicOptions, head: HeadRow): number {
-  return head.epoch + takeovers * SKIPPED_EPOCHS;
-}
-
-/** A shared key-value store has no manifest, but knows its segments without Meta. */
-async function resumeFromEngines(options: TopicOptions, shard: number, stored: readonly SegmentRow[]): Promise<void> {
-  const { meta, topicId } = options;
-  const { head, rows } = await readChain(meta, topicId, shard);
-  const isOpen = (row: SegmentRow): boolean => isUnsealed(row) && isInKeyValueStore(options, row);
-  const found = await findReplacements(options, rows);
-  const ended = await Promise.all(
-    stored.map((row) => (isOpen(row) ? withEnd(options, row, fencingEpoch(options, head)) : row)),
-  );
-  const continued = ended.filter((row) => isOpen(row) && row.end > row.base && !firstOverlap(found, row));
-  const readable = liveSegments([...found, ...continued]).map(({ compacted: _, ...row }) => ({
-    ...row,
-    place: { instance: row.instance },
-  }));
-  const scanner = new SegmentScanner(({ id, place }) => ({
-    openReader: () => instanceOf(options, String(place.instance)).engine.openReader(id),
-  }));
-  const backup = { shard, rows: ended, ended: endOfBackup(options, head, stored, ended) };
-  const outcomes = new Map((await checked(options, backup, readable, scanner)).map((one) => [one.id, one]));
-  const listed = found.map((row) => {
-    const { aborted = [], uncommitted = [] } = outcomes.get(row.id) ?? row;
-    return { ...row, aborted, uncommitted };
-  });
-  if (listed.length === 0) return;
-  const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
-  const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
-  await putChain(options, topicId, shard, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
-}
-
-/** @param ended the rows of `stored`, with the ends that their engines report now */
-function endOfBackup(
-  options: TopicOptions,
-  head: HeadRow,
-  stored: readonly SegmentRow[],
-  ended: readonly SegmentRow[],
-): Span {
-  let [base, end] = [0, 0];
-  for (const [at, row] of stored.entries()) {
-    const now = ended[at] ?? row;
-    // the original may have appended to such a segment, and then merged or moved it
-    const isUnknown = isUnsealed(row) && (now.end < 0 || isInKeyValueStore(options, row));
-    base = Math.max(base, isUnknown ? row.base : now.end);
-    end = Math.max(end, isUnknown && row.base >= 0 && now.end <= row.base ? head.reserved : now.end);
-  }
-  return { base, end };
-}
-
-/** Hides the newer transactions in the segments, and logs those that may be partial. */
-async function checked(
-  { name: topic, isMirror, isCompacted, keepsPositions, logger }: TopicOptions,
-  { shard, ...backup }: Omit<Backup, 'isCompacted' | 'keepsPositions'> & { readonly shard: number },
-  listed: readonly ArchivedSegment[],
-  scanner: SegmentScanner,
-): Promise<readonly ArchivedSegment[]> {
-  if (isMirror) return listed;
-  const { segments, unverified } = await hideNewerTransactions(
-    { ...backup, isCompacted, keepsPositions },
-    listed,
-    scanner,
-  );
-  if (unverified !== undefined)
-    logger.warn(
-      { topic, shard, from: unverified.base, to: unverified.end - 1 },
-      'could not tell whether the transactions at these offsets are whole: they stay visible, but their records in other shards may be missing',
-    );
-  return segments;
 }
