@@ -71,7 +71,7 @@ export const ALL: readonly Step[] = [
   // without local-file's conformance test, whose checks are all in `conformance-local-file`
   long('local', 'engines/{memory,segment-store}', [...LOCAL_ENGINES, 'conformance']),
   long('journal', 'engines/journal', [...NODE, 'conformance']),
-  long('objects', 'engines/{objects,s3,azure,hdfs}', ['engines', 'conformance', 'docs']),
+  long('objects', 'engines/{objects,s3,azure,hdfs}', ['engines', 'brokers/common', 'conformance', 'docs']),
   long('common', 'brokers/common', ['brokers/common', 'docs']),
   long('kafka', 'brokers/kafka', [...NODE, 'test/access', 'test/differential']),
   long('mqtt', 'brokers/mqtt', NODE),
