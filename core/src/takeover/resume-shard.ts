@@ -77,6 +77,16 @@ export async function resumeShard(
   const backup = await readChain(options.meta, options.topicId, shard);
   if (archived !== undefined) await resumeFromManifests(options, archived);
   await resumeFromEngines(options, shard, backup.rows);
+  if (backup.rows.some((row) => isUnsealed(row) && options.hasManifest(row.instance)))
+    await sealInStores(options, shard);
+}
+
+/** A restore ignores write-ahead objects from before a takeover, so the next manifest must list their segments. */
+async function sealInStores(options: TopicOptions, shard: number): Promise<void> {
+  const { head, rows } = await readChain(options.meta, options.topicId, shard);
+  const open = rows.filter((row) => isUnsealed(row) && row.base >= 0 && options.hasManifest(row.instance));
+  const ended = await Promise.all(open.map((row) => settled(options, row, head, [])));
+  await putChain(options, options.topicId, shard, { head, rows: ended.filter(({ state }) => state === 'SEALED') });
 }
 
 export function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
@@ -156,9 +166,11 @@ async function compare(
 ): Promise<Comparison> {
   const { tierOf, hasManifest } = options;
   const settle = (listed: readonly ArchivedSegment[]) =>
-    Promise.all(stored.map((row) => settled(options, row, head, listed))).then((all) =>
-      withoutLastAborts(options, all, listed),
-    );
+    Promise.all(
+      stored.map((row) =>
+        isUnsealed(row) && row.base < (listed.at(-1)?.end ?? 0) ? settled(options, row, head, listed) : row,
+      ),
+    ).then((all) => withoutLastAborts(options, all, listed));
   let rows = await settle(archived.segments);
   const isRepeated = options.takeovers > 1 && !options.isMirror;
   const needless = new Set(
@@ -179,14 +191,13 @@ async function compare(
   return { rows, segments, needless, fork };
 }
 
-/** Finds the end of an open segment that listed ones replace or follow, and seals it in the second case. */
+/** Finds the end of an open segment, and seals it unless listed ones replace it. */
 async function settled(
   options: TopicOptions,
   given: SegmentRow,
   head: HeadRow,
   listed: readonly ArchivedSegment[],
 ): Promise<SegmentRow> {
-  if (!isUnsealed(given) || given.base >= (listed.at(-1)?.end ?? 0)) return given;
   const epoch = fencingEpoch(options, head);
   const row = await withEnd(options, given, epoch);
   if (row.end < 0 || firstOverlap(listed, row)) return row;

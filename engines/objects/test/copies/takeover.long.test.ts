@@ -39,11 +39,11 @@ async function skip({ clock }, hours) {
   for (let hour = 0; hour < hours; hour++) await clock.skipTo(clock.monotonic() + HOUR);
 }
 
-async function takeOver(site, from) {
+async function takeOver(site, from, waitMs = MINUTE) {
   from.kill();
   onTestFinished(() => site.kill());
   await site.boot(site.clock.wall() + 1);
-  await site.pass(MINUTE);
+  await site.pass(waitMs);
 }
 
 describe.each(['objects', 'files'])('in a store of %s', (kind) => {
@@ -232,6 +232,20 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     store.weather = NO_FAULTS;
     await takeOver(backup, backup);
     expect(await read(backup, 't')).toEqual(['later']);
+  });
+
+  test('the first manifest after a takeover has the open segment of a topic that the original has deleted', async () => {
+    const original = await open();
+    for (const name of ['t', 'neighbor']) await create(original, name);
+    const sent = () => [encodeBatch([{ timestamp: 1, key: Buffer.from('a'), value: Buffer.from('a') }])];
+    await original.clock.run(
+      Promise.all(['t', 'neighbor'].map((name) => original.shard(name, 0).shard.append(sent()))),
+    );
+    const backup = await original.copy();
+    await original.clock.run(storageOf(original).deleteTopic('t'));
+    await original.pass(MINUTE);
+    await takeOver(backup, original, 5000);
+    expect(await read(await backup.restored(backup.random), 't')).toEqual(['a']);
   });
 
   test('records that a regretted takeover has deleted come back', async () => {
