@@ -98,7 +98,8 @@ async function addVersions(
   const versions = [...subject.versions];
   const known = new Set(versions.map(({ id }) => id));
   const theirs = subjectCodec.decode(archived, key).subject;
-  const mayBeErased = (subject.erased ?? 0) > (theirs.erased ?? 0);
+  const isAhead = !theirs.versions.some(({ id }) => id === versions.at(-1)?.id);
+  const mayBeErased = isAhead || (subject.erased ?? 0) > (theirs.erased ?? 0);
   for (const one of theirs.versions)
     if (!known.has(one.id) && (one.id > lastId || !mayBeErased))
       versions.push({ ...one, version: Math.max(one.version, (versions.at(-1)?.version ?? 0) + 1) });

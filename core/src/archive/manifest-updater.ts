@@ -271,6 +271,7 @@ export class ManifestUpdater {
     const { clock, intervalMs, released } = this.#options;
     const startedAt = clock.monotonic();
     const hadAppended = this.#hasAppended;
+    const { isAltered } = this.urgent;
     const touched = this.#touched;
     const topicsChanged = this.#topicsChanged;
     this.#touched = new Set();
@@ -284,6 +285,7 @@ export class ManifestUpdater {
       released?.();
     } catch (error) {
       this.#restorePending(touched, topicsChanged);
+      this.urgent.isAltered ||= isAltered;
       // the cause may be a segment of another topic, or the manifest's size
       if (this.#additions.shortestWithinMs() !== undefined) await this.#writeAdditions();
       throw error;

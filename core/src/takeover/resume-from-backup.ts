@@ -5,6 +5,7 @@
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import type { ArchivedTopic } from '../archive/manifest.ts';
 import { putManifestRow } from '../archive/restore.ts';
 import { type SkippedShard, skipAhead } from '../cluster/lost-commits.ts';
 import { hasRole } from '../cluster/roles.ts';
@@ -45,7 +46,15 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
     remaining.delete(topicId);
     const isMirror = mirror !== undefined;
     const isCompacted = [topicOf(row, options.policy), topic].some((one) => one && one.settings.cleanup !== 'delete');
-    const ofTopic = { ...shared, topicId, name, isCompacted, engine: topic?.settings.engine ?? '', isMirror };
+    const ofTopic = {
+      ...shared,
+      topicId,
+      name,
+      isCompacted,
+      engine: topic?.settings.engine ?? '',
+      isMirror,
+      copiedTo: row.promoted?.ends ?? [],
+    };
     const archived = new Map(topic?.shards.map((one) => [one.shard, one]));
     for (let shard = 0; shard < shards; shard++) {
       await resumeShard(ofTopic, shard, archived.get(shard));
@@ -67,11 +76,12 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
 
 async function hasSharedPositions(
   { meta, policy, engines }: ResumeOptions,
-  archived: readonly { name: string }[],
+  archived: readonly ArchivedTopic[],
 ): Promise<boolean> {
   const found = await meta.get(topicKey(POSITIONS));
   const instance = found && engines.get(topicOf(topicCodec.decode(found.value, found.key), policy).settings.engine);
-  return archived.some(({ name }) => name === POSITIONS) || (instance !== undefined && isKeyValueStore(instance));
+  if (instance !== undefined && (instance.engine.shelf !== undefined || isKeyValueStore(instance))) return true;
+  return archived.some(({ name, shards }) => name === POSITIONS && shards.some(({ segments }) => segments.length > 0));
 }
 
 /** After `cluster recover`, the lost members are still registered, but will never answer. */

@@ -59,6 +59,8 @@ interface TopicOptions extends ResumeOptions {
   readonly engine: string;
   readonly name: string;
   readonly isMirror: boolean;
+  /** By shard, if the topic was a mirror: where the source's records end. */
+  readonly copiedTo: readonly number[];
   readonly isCompacted: boolean;
   readonly hasLostNodes: boolean;
   readonly keepsPositions: boolean;
@@ -261,14 +263,16 @@ function endOfBackup(
 
 /** Hides the newer transactions in the segments, and logs those that may be partial. */
 async function checked(
-  { name: topic, isMirror, isCompacted, keepsPositions, logger }: TopicOptions,
+  { name: topic, isMirror, copiedTo, isCompacted, keepsPositions, logger }: TopicOptions,
   { shard, ...backup }: Omit<Backup, 'isCompacted' | 'keepsPositions'> & { readonly shard: number },
   listed: readonly ArchivedSegment[],
   scanner: SegmentScanner,
 ): Promise<readonly ArchivedSegment[]> {
   if (isMirror) return listed;
+  const ownFrom = copiedTo[shard] ?? 0;
+  const ended = { base: Math.max(backup.ended.base, ownFrom), end: Math.max(backup.ended.end, ownFrom) };
   const { segments, unverified } = await hideNewerTransactions(
-    { ...backup, isCompacted, keepsPositions },
+    { ...backup, ended, isCompacted, keepsPositions },
     listed,
     scanner,
   );

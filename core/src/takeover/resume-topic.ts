@@ -26,7 +26,8 @@ export async function resumeTopic(
   const { settings: own, mirror } = topicOf(row, policy);
   const put = (changed: TopicRow) =>
     meta.commit({ id: random.uuid(), puts: [{ key, value: topicCodec.encode(changed) }] });
-  if (mirror !== undefined && topic.promoted !== undefined) {
+  if (mirror !== undefined && staysPromoted(topic)) {
+    logger.warn({ topic: topic.name, ends: topic.promoted?.ends }, 'this mirror was promoted after the backup');
     await put(withMirrorState({ ...row, overrides: mergeOverrides(mirror.taken, row.overrides) }, topic));
     return await resumeTopic(options, topic);
   }
@@ -37,6 +38,13 @@ export async function resumeTopic(
   const overrides = isRaised ? mergeOverrides(row.overrides, kept) : row.overrides;
   await put({ ...row, shards, overrides });
   logger.warn({ topic: topic.name, shards, ...kept }, 'the topic keeps settings that were raised after the backup');
+}
+
+/** A mirror can fetch the records again that the store lacks, but not once records of its own follow them. */
+function staysPromoted({ promoted, shards }: ArchivedTopic): boolean {
+  const stored = new Map(shards.map(({ shard, segments, logStart }) => [shard, segments.at(-1)?.end ?? logStart]));
+  const surplus = promoted?.ends.map((end, shard) => (stored.get(shard) ?? 0) - end);
+  return surplus !== undefined && (surplus.some((count) => count > 0) || surplus.every((count) => count === 0));
 }
 
 function withMirrorState(row: TopicRow, archived: ArchivedTopic): TopicRow {

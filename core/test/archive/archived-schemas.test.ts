@@ -11,11 +11,12 @@ test.each([
   ['gets a newer version', [1], 0, [1, 2, 3]],
   ['does not get back an erased version', [1, 3], 1, [1, 3]],
   ['does not get back its erased last version', [1, 2], 1, [1, 2]],
+  ['that was deleted and registered again stays as it is', [4], 0, [4]],
 ])('in a takeover, a subject %s', async (_, own, erased, expected) => {
   const meta = new MemoryMeta();
   const puts = [
     { key: KEY, value: codec.encode({ subject: { versions: versionsOf(own), erased } }) },
-    { key: 'schema/head', value: codec.encode({ head: { lastId: own.length + erased } }) },
+    { key: 'schema/head', value: codec.encode({ head: { lastId: own.at(-1) + erased } }) },
   ];
   await meta.commit({ id: 'own', puts });
   await resumeSchemas(

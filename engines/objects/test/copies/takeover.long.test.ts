@@ -2,7 +2,7 @@ import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { skipAhead } from '../../../../core/src/cluster/lost-commits.ts';
-import { at as copied, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
+import { at as copied, marker, mirrorOn } from '../../../../core/test/mirror/source-log.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { readAll } from '../../../../core/test/storage/harness.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
@@ -247,6 +247,29 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     await takeOver(backup, original, 5000);
     expect(await read(await backup.restored(backup.random), 't')).toEqual(['a']);
   });
+
+  test.each([true, false])(
+    'a promotion after the backup costs no copied transaction (in the store: %s)',
+    async (isStored) => {
+      const original = await open();
+      const { clock } = original;
+      const { shard, promote } = await clock.run(mirrorOn(storageOf(original)));
+      await clock.run(storageOf(original).alterTopic('t', isStored ? { engine: 'warm' } : ARCHIVED));
+      const backup = await original.copy();
+      const key = Buffer.from('a');
+      const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+      const batches = () => [
+        encodeBatch([{ timestamp: 1, key, value: key }], options),
+        marker(1, 1, 'commit', { transaction: 1 }),
+      ];
+      await clock.run(shard.copy(batches(), { from: 0 }));
+      await clock.run(promote());
+      await original.pass(MINUTE);
+      await takeOver(backup, original);
+      if (!isStored) await clock.run(backup.shard('t', 0).shard.copy(batches(), { from: 0 }));
+      expect(await read(backup, 't')).toEqual(['a']);
+    },
+  );
 
   test('records that a regretted takeover has deleted come back', async () => {
     const original = await open();
