@@ -200,7 +200,9 @@ export class StoreLease {
     // a backup may have the current generation of an idle store
     const mayBeCopy = found && ((isPast && this.mayTakeOver) || (isAbandoned && found.by !== this.#name));
     await this.#advance(found, 'running', (before) => {
-      const isTaken = isUnproven || (found !== undefined && !knows(before, found));
+      // the owner may have crashed before its generation told of its last changes
+      const isAsked = isAbandoned && isPast && (before.at ?? 0) < (takeOverBefore ?? 0) && before.takenBy === undefined;
+      const isTaken = isUnproven || (found !== undefined && (isAsked || !knows(before, found)));
       const holders = before.holders.filter(({ state }) => state === 'waiting' || !(isAbandoned || isTaken));
       const takeovers = Math.max(before.takeovers ?? 0, found?.takeovers ?? 0) + 1;
       return {

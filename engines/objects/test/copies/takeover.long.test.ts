@@ -271,6 +271,17 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     },
   );
 
+  test('a backup from the last moment before a crash takes over like any other', async () => {
+    const original = await open();
+    await create(original, 't');
+    await write(original, 't', 'before');
+    await original.pass(MINUTE + 1000);
+    const backup = await original.copy();
+    await write(original, 't', 'after');
+    await takeOver(backup, original);
+    expect(await read(backup, 't')).toEqual(['before', 'after']);
+  });
+
   test('records that a regretted takeover has deleted come back', async () => {
     const original = await open();
     await create(original, 't');
