@@ -40,6 +40,12 @@ export function findFork(
   return undefined;
 }
 
+/** A mirror cannot fill a hole later, so it fetches everything behind the first one again. */
+export function findHole(listed: readonly ArchivedSegment[], from: number): Fork | undefined {
+  const segment = listed.find(({ gapFrom, base }, at) => (gapFrom ?? base) > Math.max(from, listed[at - 1]?.end ?? 0));
+  return segment && { segment, end: segment.base };
+}
+
 /** @param sealed in offset order, without overlaps */
 export function firstOverlap<Sealed extends Pick<SegmentRow, 'base' | 'end'>>(
   sealed: readonly Sealed[],

@@ -24,7 +24,7 @@ import { readChain } from '../shard/read-chains.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import type { Random } from '../world.ts';
-import { type Fork, findFork, firstOverlap, isSameSegment } from './fork.ts';
+import { type Fork, findFork, findHole, firstOverlap, isSameSegment } from './fork.ts';
 import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
 import { deletedBelow, divergesFrom, needlessRewrites, unhidden, withoutLastAborts } from './own-records.ts';
 import { resumedChain } from './resumed-chain.ts';
@@ -185,7 +185,9 @@ async function compare(
   if (isRepeated) segments = await unhidden(options, rows, segments, ended.base);
   // the archive is the best that is left of a segment whose replicas are lost
   const known = rows.filter(({ end }) => end >= 0 || !options.hasLostNodes);
-  const fork = findFork(known, segments, hasManifest, divergedAt);
+  const fork =
+    findFork(known, segments, hasManifest, divergedAt) ??
+    (options.isMirror ? findHole(segments, Math.max(ended.end, archived.logStart)) : undefined);
   const scanner = new SegmentScanner((one) => tierOf(one).reader);
   segments = fork
     ? segments.filter(({ base }) => base < fork.end)

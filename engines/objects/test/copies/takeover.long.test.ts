@@ -282,6 +282,21 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(await read(backup, 't')).toEqual(['before', 'after']);
   });
 
+  test('a mirror fetches its records again from the first one that the store lacks', async () => {
+    const original = await open();
+    const { clock } = original;
+    await original.pass(MINUTE);
+    const backup = await original.copy();
+    const { shard } = await clock.run(mirrorOn(storageOf(original)));
+    await clock.run(shard.copy([copied(0, 'a')], { from: 0 }));
+    await clock.run(storageOf(original).alterTopic('t', { engine: 'warm' }));
+    await clock.run(shard.copy([copied(1, 'b')], { from: 1 }));
+    await takeOver(backup, original);
+    const resumed = backup.shard('t', 0).shard;
+    await clock.run(resumed.copy([copied(0, 'a'), copied(1, 'b')], { from: 0 }));
+    expect(await clock.run(readAll(resumed))).toEqual(['0:a', '1:b']);
+  });
+
   test('records that a regretted takeover has deleted come back', async () => {
     const original = await open();
     await create(original, 't');
