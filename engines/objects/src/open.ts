@@ -127,6 +127,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       retryTimeoutMs: settings.patienceMs,
       openLease: (id) =>
         leaseStore && storeLeases.open(leasedStore({ ...shared, store: leaseStore, names, id, lost: leaseLost })),
+      onUnwritable: (error) => health.update('first write', error),
       onError: (error) => {
         health.update('ownership', error);
         if (error?.code === 'INSTANCE_CHANGED') lost(error);

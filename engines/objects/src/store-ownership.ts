@@ -70,6 +70,8 @@ export interface OwnershipOptions {
   prepare(mayWrite: boolean): Promise<void>;
   /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
   onError(error: StorageError | undefined): void;
+  /** Reports why the lease cannot be written, and later that it was. */
+  onUnwritable(error: StorageError | undefined): void;
   /** Creates the container (a bucket), if the settings ask for it. */
   readonly createPlace?: () => Promise<void>;
 }
@@ -238,7 +240,7 @@ export class StoreOwnership {
   }
 
   async #check(options: RetryingOptions = {}): Promise<void> {
-    const { meta, store, names, random, place } = this.#options;
+    const { meta, store, names, random, place, onUnwritable } = this.#options;
     const succeeded = this.#checked.begin();
     const { row, revision } = await this.#loadRow();
     const key = names.keyOf(MARKER_OBJECT);
@@ -261,6 +263,11 @@ export class StoreOwnership {
       if (!(error instanceof StorageError) || isFinal(error)) throw error;
       return error;
     });
+    if (refusal !== undefined && refusal.code !== 'DISK_FULL') {
+      onUnwritable(refusal);
+      const clear = (): void => onUnwritable(undefined);
+      this.#lease?.acquired().then(clear, clear);
+    }
     await this.#options.prepare(refusal === undefined);
     succeeded();
     if (row.marked) return;
