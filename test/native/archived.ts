@@ -35,8 +35,10 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
   for (const until of [RECORDS / 2, RECORDS]) {
     const node = await startIn(cwd, silentLogger);
     try {
+      // the second run leaves out shard 0, so that no merge empties the first file
+      const shardOf = (i: number): number => (until === RECORDS ? 1 + (i % 2) : i % 3);
       for (let i = until - RECORDS / 2; i < until; i++)
-        await command(['pub', 'audit', `v${i}`, '--key', `k${i}`], { node });
+        await command(['pub', 'audit', `v${i}`, '--key', `k${i}`, '--shard', `${shardOf(i)}`], { node });
       await vi.waitFor(
         async () => expect(lines(await archive('cat', 'audit'))).toHaveLength(until),
         ARCHIVE_WAIT_OPTIONS,
