@@ -81,7 +81,7 @@ export async function resumeSchemas(meta: Meta, random: Random, rows: Rows = new
     for (const [key, value] of some.filter(([key], at) => !results[at]?.ok && key.startsWith(`${SCHEMAS}subject/`)))
       await addVersions(meta, random, { key, value }, own?.lastId ?? 0);
   }
-  const lastId = Math.max(own?.lastId ?? 0, archived?.lastId ?? 0) + skips * SKIPPED_IDS;
+  const lastId = Math.max(own?.lastId ?? 0, archived?.lastId ?? 0) + Math.round(skips * SKIPPED_IDS);
   const value = headCodec.encode({ head: { ...(own ?? archived), lastId } });
   await meta.commit({ id: random.uuid(), puts: [{ key: SCHEMA_HEAD, value }] });
   return [...rows.keys()].filter((key) => key.startsWith(`${SCHEMAS}id/`)).length;

@@ -275,10 +275,7 @@ async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
 }
 
 /** A listing may lag, so an object in `missing` counts as lost only if it cannot be opened either. */
-async function findLostSegments(
-  { reader, manifest }: RestoreOptions,
-  missing: ReadonlySet<string>,
-): Promise<Set<string>> {
+export async function findLostSegments({ reader, manifest }: Tier, missing: ReadonlySet<string>): Promise<Set<string>> {
   const unlisted = segmentsIn(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
   const gone = new Set<string>();
   const probe = async ({ id, place }: ArchivedSegment): Promise<void> => {

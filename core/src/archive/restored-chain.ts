@@ -36,8 +36,7 @@ export const SEQ_GAP: number = 1 << 20;
  */
 export function restoredChain(found: JoinedShard | undefined, options: RestoredChainOptions): RestoredChain {
   const { shard, epoch, reserved, nextSeq, logStart, segments } = found ?? { ...NEW_HEAD, ...options, segments: [] };
-  const grown = reserved + Math.max(OFFSET_STEP, MAX_OFFSETS_PER_MS * Math.max(0, options.elapsedMs));
-  const next = Math.min(Math.ceil(grown / OFFSET_STEP) * OFFSET_STEP, MAX_OFFSET);
+  const next = unusedOffset(reserved, options.elapsedMs);
   let seq = nextSeq;
   const offsetGap = ({ end: base, epoch, instance, incarnation }: SegmentRow, end: number): SegmentRow => {
     const id = segmentId(options.topicId, shard, seq);
@@ -61,6 +60,12 @@ export function restoredChain(found: JoinedShard | undefined, options: RestoredC
     nextSeq: seq + SEQ_GAP,
   };
   return { head, rows };
+}
+
+/** An offset above all that a shard can have assigned in the time since it ended at `end`. */
+export function unusedOffset(end: number, elapsedMs: number): number {
+  const grown = end + Math.max(OFFSET_STEP, MAX_OFFSETS_PER_MS * elapsedMs);
+  return Math.min(Math.ceil(grown / OFFSET_STEP) * OFFSET_STEP, MAX_OFFSET);
 }
 
 /** Whether an earlier restore skipped the offsets before `segment`. Manifests of older releases have no `gapFrom`. */

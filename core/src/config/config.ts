@@ -52,7 +52,13 @@ export interface Config {
   readonly later?: { readonly topic?: string; readonly maxMessages?: number };
   readonly storage: Partial<StorageTuning> & { readonly maxClockStepMs?: number };
   /** At most one of the two is set. `dir` is absolute. */
-  readonly snapshots?: { readonly dir?: string; readonly engine?: string };
+  readonly snapshots?: {
+    readonly dir?: string;
+    readonly engine?: string;
+    readonly every?: number;
+    readonly keep?: number;
+    readonly copyArchives?: boolean;
+  };
   /** `dir` is absolute. */
   readonly tables?: TablesValues;
   readonly sources?: readonly SourceConfig[];

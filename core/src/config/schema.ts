@@ -211,7 +211,7 @@ export const CORE_SCHEMA: JsonSchema = {
         4_194_304,
       ),
     }),
-    snapshots: section('Where snapshots are kept: set one of the two', {
+    snapshots: section('Backups of the whole cluster. Set `dir` or `engine`', {
       dir: {
         type: 'string',
         localPath: true,
@@ -220,6 +220,19 @@ export const CORE_SCHEMA: JsonSchema = {
         description: "A directory; a relative path in a file is resolved against that file's folder",
       },
       engine: { type: 'string', minLength: 1, description: 'An instance on an object store, such as s3 or azure' },
+      every: {
+        ...duration('Take a snapshot this often, from 1s to 1d. Unset: only by command', undefined, 1000),
+        maximum: 86_400_000,
+      },
+      keep: duration(
+        'Keep scheduled snapshots for this long, 7d if unset: all for an hour, hourly ones for a day, then daily ones. The newest is always kept',
+        undefined,
+        1000,
+      ),
+      copyArchives: {
+        type: 'boolean',
+        description: 'Make scheduled snapshots also copy the records that an archive has, as manual ones do',
+      },
     }),
     tables: TABLES_SCHEMA,
     sources: {

@@ -70,6 +70,8 @@ export interface SegmentRow {
    * replacement. Meanwhile this segment is kept unless its disk is full, and stays in any manifest of its own instance.
    */
   readonly movedTo?: string;
+  /** For a LOST segment: a restore skipped these offsets. Producers and open transactions continue after them. */
+  readonly skipped?: true;
   /** The segment was archived because of its age. It moves back when the topic is no longer archived. */
   readonly archived?: boolean;
   /** The shard state at `end` in base64, if it is small. Avoids replaying the segment before appends can continue. */
@@ -278,6 +280,8 @@ export function segmentInfoOf(row: SegmentRow): SegmentInfo {
     epoch: row.epoch,
     bytes: row.bytes,
     ...(row.reset && { reset: row.reset }),
+    ...(row.skipped && { skipped: true }),
+    ...(row.movedTo !== undefined && { movedTo: row.movedTo }),
     ...(row.appendMaxTs > 0 && { appendedAt: row.appendMaxTs }),
     ...(row.kept === true && row.deleteAfter !== undefined ? { keptUntil: row.deleteAfter } : {}),
   };

@@ -125,7 +125,7 @@ export function leadingLostSegments(rows: readonly SegmentRow[], logStart: numbe
   if (rows.some((row) => row.state === 'SEALED' && row.end <= logStart)) return lost;
   for (const row of rows) {
     if (row.state === 'DELETING' || row.end <= start) continue;
-    if (row.state !== 'LOST' || row.base > start) break;
+    if (row.state !== 'LOST' || row.skipped || row.base > start) break;
     start = row.end;
     lost.push(row);
   }
@@ -300,7 +300,7 @@ export async function stateAtEnd(
   rows: readonly SegmentRow[],
   { endStates, acceptLoss }: { readonly endStates?: EndStates; readonly acceptLoss: boolean },
 ): Promise<ShardState> {
-  const newest = liveSegments(rows).at(-1);
+  const newest = liveSegments(rows).findLast(({ skipped }) => !skipped);
   if (newest?.state !== 'SEALED') return new ShardState();
   const known = endStates?.get(newest.id);
   if (known !== undefined) return known;

@@ -4,6 +4,8 @@
  * guarded by the shard's epoch -> deletion of the old segments after the grace period. An intent without a chain entry
  * is swept in the shard's next maintenance round.
  */
+
+import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
@@ -21,6 +23,8 @@ import { appendedFrom } from './grouping.ts';
 import type { LogView } from './log-view.ts';
 import { markMoved } from './moved-segments.ts';
 import { useSegment } from './reading.ts';
+
+const PAUSE_POLL_MS = 50;
 
 const READ_BYTES: number = 1024 * 1024;
 
@@ -106,6 +110,8 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
       appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
       erasedTo: options.start?.offset ?? first.erasedTo,
     });
+    while (environment.pause.isBrieflyPaused && environment.pause.isRewritingPaused(log) && !environment.signal.aborted)
+      await sleep(environment, PAUSE_POLL_MS);
     const isSwapped = await log.change(() => {
       if (environment.pause.isRewritingPaused(log)) return undefined;
       const at = log.rows.indexOf(first);

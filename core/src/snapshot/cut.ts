@@ -57,8 +57,12 @@ export function snapshotDisturbedError(what: string): RobustError {
   });
 }
 
+export function isDisturbed(error: unknown): boolean {
+  return error instanceof RobustError && error.code === 'SNAPSHOT_DISTURBED';
+}
+
 /** Picks the newest end of each shard, since a former owner may not know yet that it was replaced. */
-function newestEnds(answers: readonly PauseResponse[]): Cut {
+export function newestEnds(answers: readonly PauseResponse[]): Cut {
   const cut = new Map<string, ShardEnd>();
   for (const one of answers.flatMap(({ ends = [] }) => ends)) {
     const key = shardKey(one.topicId, one.shard);

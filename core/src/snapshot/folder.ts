@@ -4,15 +4,19 @@
  *
  *     <cluster>/manifests/<name>    written last: a snapshot exists once its manifest does
  *     <cluster>/data/<sha256>       record batches and lists, shared by all snapshots that have the same bytes
+ *     <cluster>/packs/<...>         the same for scheduled snapshots: scheduled/packs.ts
  *     <cluster>/locks/<...>         lock.ts
  */
-import { subtle } from 'node:crypto';
+
+import { createHash, subtle } from 'node:crypto';
+import { collect } from '../async/collect.ts';
 import type { BlobStore } from '../engine.ts';
 import { RobustError } from '../errors.ts';
 import {
   type BlobRef,
   decodeManifest,
   encodeManifest,
+  MAX_BLOB_BYTES,
   MAX_MANIFEST_BYTES,
   parse,
   type SavedSegment,
@@ -26,17 +30,22 @@ import {
 } from './format.ts';
 
 const PAGE_BYTES = 1024 * 1024;
+/** A store reads only whole files, and neighboring shards have their chunks in the same packs. */
+const CACHED_PACKS = 32;
+const MAX_INLINE_HASH_BYTES = 256 * 1024;
 
 export class SnapshotFolder {
   readonly store: BlobStore;
   readonly cluster: string;
+  /** Least recently used first. */
+  readonly #packs = new Map<string, Promise<Uint8Array | undefined>>();
 
   constructor(store: BlobStore, cluster: string) {
     this.store = store;
     this.cluster = cluster;
   }
 
-  path(kind: 'manifests' | 'data' | 'locks', name = ''): string {
+  path(kind: 'manifests' | 'data' | 'packs' | 'locks', name = ''): string {
     return `${this.cluster}/${kind}/${name}`;
   }
 
@@ -57,9 +66,13 @@ export class SnapshotFolder {
   }
 
   /** @throws SNAPSHOT_DAMAGED */
-  async blob({ sha256, bytes }: BlobRef): Promise<Uint8Array> {
-    const path = this.path('data', sha256);
-    const found = await this.store.get(path, bytes + 1);
+  async blob(ref: BlobRef): Promise<Uint8Array> {
+    const { sha256, bytes, pack, at = 0 } = ref;
+    const path = pack === undefined ? this.path('data', sha256) : this.path('packs', pack);
+    const found =
+      pack === undefined
+        ? await this.store.get(path, bytes + 1)
+        : (await this.#pack(path, ref))?.subarray(at, at + bytes);
     if (found === undefined) throw snapshotDamagedError(path, 'is missing');
     if ((await sha256Of(found)) !== sha256) throw snapshotDamagedError(path, 'does not match its checksum');
     return found;
@@ -85,8 +98,42 @@ export class SnapshotFolder {
       own.push(segment);
       byShard.set(segment.shard, own);
     }
+    for (const own of byShard.values()) own.sort((a, b) => a.base - b.base);
     return byShard;
   }
+
+  /**
+   * @internal The names of the files that a snapshot needs.
+   * @param byPage remembers those of each page of segments, which snapshots share
+   */
+  async *files(manifest: SnapshotManifest, byPage: Map<string, string[]>): AsyncGenerator<string[]> {
+    yield [...manifest.rows, ...manifest.topics].map(fileOf);
+    for await (const topic of this.topics(manifest))
+      for (const page of topic.segments) {
+        yield [fileOf(page)];
+        if (!byPage.has(page.sha256)) {
+          const segments = await collect(this.list([page], SEGMENT_SHAPE));
+          byPage.set(page.sha256, [...new Set(segments.flatMap(({ chunks }) => chunks.map(fileOf)))]);
+        }
+        yield byPage.get(page.sha256) ?? [];
+      }
+  }
+
+  #pack(path: string, { at }: BlobRef): Promise<Uint8Array | undefined> {
+    const found = this.#packs.get(path) ?? this.store.get(path, MAX_BLOB_BYTES);
+    // the blob is alone in its file
+    if (at === undefined) return found;
+    this.#packs.delete(path);
+    this.#packs.set(path, found);
+    const [oldest = ''] = this.#packs.keys();
+    if (this.#packs.size > CACHED_PACKS) this.#packs.delete(oldest);
+    found.catch(() => this.#packs.delete(path));
+    return found;
+  }
+}
+
+export function fileOf({ pack, sha256 }: BlobRef): string {
+  return pack ?? sha256;
 }
 
 /** Writes blobs, skipping those that are already stored. */
@@ -135,7 +182,8 @@ export function unknownSnapshot({ where }: BlobStore, name: string): RobustError
 }
 
 /** Hashes without blocking the event loop. */
-async function sha256Of(bytes: Uint8Array): Promise<string> {
+export async function sha256Of(bytes: Uint8Array): Promise<string> {
+  if (bytes.length <= MAX_INLINE_HASH_BYTES) return createHash('sha256').update(bytes).digest('hex');
   // the bytes are never backed by a SharedArrayBuffer, so the cast is safe
   return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex');
 }

@@ -5,17 +5,25 @@ import { RobustError, StorageError } from '../errors.ts';
 import type { MirrorRow, Promoted } from '../mirror/state.ts';
 
 const MAGIC = 'robustmq snapshot';
-const VERSION = 1;
+/** Only scheduled snapshots need version 2. */
+const VERSION = 2;
 
 export const SNAPSHOT_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
+export const SCHEDULED_NAME: RegExp = /^auto-\d{8}-\d{6}-\d{3}$/;
+/** `<wall time>-<level>-<uuid>` */
+export const PACK_NAME: RegExp = /^\d+-\d-[0-9a-f-]{36}$/;
 export const MAX_MANIFEST_BYTES: number = 4 * 1024 * 1024;
 /** Far larger than a chunk that contains the largest batch any engine accepts. */
-const MAX_BLOB_BYTES = 1024 * 1024 * 1024;
+export const MAX_BLOB_BYTES: number = 1024 * 1024 * 1024;
 
 /** Bytes in the store, named by their hash. */
 export interface BlobRef {
   readonly sha256: string;
   readonly bytes: number;
+  /** @internal In a scheduled snapshot: the file that has the bytes, from position `at`. */
+  readonly pack?: string;
+  /** @internal */
+  readonly at?: number;
 }
 
 export interface SnapshotManifest {
@@ -34,6 +42,23 @@ export interface SnapshotManifest {
   readonly topics: readonly BlobRef[];
   /** The instances added with `engines add`, without secrets. A restore lists them, but does not add them. */
   readonly addedEngines?: object;
+  /** For a scheduled snapshot: its sequence number. */
+  readonly scheduled?: number;
+  /** How many shards could not be read, and have older records than the others. */
+  readonly staleShards?: number;
+  /** By instance with manifests: the cluster's folder in its store. */
+  readonly archives?: Readonly<Record<string, string>>;
+  readonly origin?: Origin | undefined;
+}
+
+/** Of a cluster that was restored from a snapshot. */
+export interface Origin {
+  /** The first cluster in the line of restores. */
+  readonly root: string;
+  /** Whether any of these restores left the old cluster running. */
+  readonly isDrill: boolean;
+  /** The latest clusters that it has taken over from. */
+  readonly replaces: readonly string[];
 }
 
 /** A row of Meta. */
@@ -62,6 +87,8 @@ export interface SavedShard {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
+  /** @internal The shard could not be read, and is saved as of this wall time; 0: not at all. */
+  readonly staleSince?: number;
 }
 
 export interface SavedSegment {
@@ -75,6 +102,10 @@ export interface SavedSegment {
   readonly appendedAt: number;
   /** The cluster had lost these offsets. */
   readonly lost?: true;
+  /** @internal See `SegmentRow.skipped`. */
+  readonly skipped?: true;
+  /** It stands for a range of offsets that an archive lists, and has no chunks. */
+  readonly archived?: true;
   /** @internal See `SegmentRow.reset`. */
   readonly reset?: readonly number[];
   readonly chunks: readonly Chunk[];
@@ -86,7 +117,8 @@ export interface Chunk extends BlobRef {
 }
 
 export function encodeManifest(manifest: SnapshotManifest): Uint8Array {
-  const line = `${JSON.stringify({ magic: MAGIC, version: VERSION, ...manifest })}\n`;
+  const version = manifest.scheduled === undefined ? 1 : VERSION;
+  const line = `${JSON.stringify({ magic: MAGIC, version, ...manifest })}\n`;
   return Buffer.from(line + checksumLine(line));
 }
 
@@ -104,6 +136,11 @@ export function decodeManifest(bytes: Uint8Array, where: string): SnapshotManife
     });
   const { magic: _, version: __, ...manifest } = parse<SnapshotManifest & Json>(line, MANIFEST_SHAPE, where);
   return manifest;
+}
+
+/** `20300131-080000-000`, in UTC. */
+export function nameAt(wall: number): string {
+  return new Date(wall).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-');
 }
 
 function checksumLine(line: string): string {
@@ -131,11 +168,17 @@ const listOf =
   (shape: Shape<Json>): Check =>
   (value) =>
     Array.isArray(value) && value.every(hasShape(shape));
+const optional =
+  (check: Check): Check =>
+  (value) =>
+    value === undefined || check(value);
 
 // hashes and ids are used as file names
 const BLOB_SHAPE: Shape<BlobRef> = {
   sha256: matches(/^[0-9a-f]{64}$/),
   bytes: (value) => isCount(value) && value > 0 && value <= MAX_BLOB_BYTES,
+  pack: optional(matches(PACK_NAME)),
+  at: optional(isCount),
 };
 
 const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
@@ -148,9 +191,12 @@ const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
   newBytes: isCount,
   rows: listOf(BLOB_SHAPE),
   topics: listOf(BLOB_SHAPE),
-  addedEngines: (value) =>
-    value === undefined ||
-    hasShape({ instances: listOf({ name: isText, use: isText, template: isText, settings: isObject }) })(value),
+  addedEngines: optional(
+    hasShape({ instances: listOf({ name: isText, use: isText, template: isText, settings: isObject }) }),
+  ),
+  scheduled: optional(isCount),
+  archives: optional((value) => isObject(value) && Object.values(value).every(isText)),
+  origin: optional(hasShape({ root: isText, replaces: (value) => Array.isArray(value) && value.every(isText) })),
 };
 
 export const ROW_SHAPE: Shape<SavedRow> = { key: isText, value: isText };

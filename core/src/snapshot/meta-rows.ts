@@ -5,7 +5,6 @@
 import { createHash } from 'node:crypto';
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { snapshotDisturbedError } from './cut.ts';
-import type { BlobWriter } from './folder.ts';
 import type { BlobRef, SavedRow } from './format.ts';
 
 /**
@@ -32,7 +31,10 @@ export function isSavedRow(key: string): boolean {
  * Saves the rows as of a single instant. Meta lists page by page, so this retries until two listings match.
  * @throws SNAPSHOT_DISTURBED
  */
-export async function saveRows(meta: Meta, blobs: BlobWriter): Promise<BlobRef[]> {
+export async function saveRows(
+  meta: Meta,
+  putList: (rows: AsyncIterable<SavedRow>) => Promise<BlobRef[]>,
+): Promise<BlobRef[]> {
   for (let tries = 0; tries < MAX_TRIES; tries++) {
     const [saved, again] = [new Revisions(), new Revisions()];
     const rows = async function* (): AsyncGenerator<SavedRow> {
@@ -41,7 +43,7 @@ export async function saveRows(meta: Meta, blobs: BlobWriter): Promise<BlobRef[]
         yield { key: entry.key, value: Buffer.from(entry.value).toString('base64') };
       }
     };
-    const pages = await blobs.putList(rows());
+    const pages = await putList(rows());
     for await (const entry of savedEntries(meta)) again.add(entry);
     if (saved.digest() === again.digest()) return pages;
   }

@@ -3,6 +3,7 @@
  * have died.
  */
 import type { Topic } from '../adapter.ts';
+import type { SegmentRow } from '../shard/chain.ts';
 import type { Clock, Timer } from '../world.ts';
 
 /** How long retention and compaction stay paused after the last request. */
@@ -11,7 +12,11 @@ export const PAUSE_LEASE_MS = 15_000;
 const MAX_HOLD_MS = 2000;
 
 /** Sent to every node by the node that takes the snapshot identified by `holder`. */
-export type PauseRequest = { readonly holder: string } & (
+export type PauseRequest = {
+  readonly holder: string;
+  /** @internal For a scheduled snapshot: the length of its pause. It does not exclude other snapshots. */
+  readonly briefMs?: number;
+} & (
   | /** Pauses retention. With `compaction`, also pauses everything that rewrites segments of compacted topics. */
   { readonly type: 'pause'; readonly compaction: boolean }
   | { readonly type: 'resume' }
@@ -34,6 +39,8 @@ export interface ShardEnd {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
+  /** @internal Changes when a segment is sealed, replaced or listed. Absent up to release 0.1.1. */
+  readonly chain?: string;
 }
 
 /** The fields of a shard's log that a pause reads. */
@@ -42,12 +49,15 @@ interface PausedShard {
   readonly index: number;
   readonly logStart: number;
   readonly committed: number;
+  readonly rows: readonly SegmentRow[];
+  readonly deleting: readonly SegmentRow[];
   readonly epoch: number;
 }
 
 export class SnapshotPause {
   readonly #clock: Clock;
   #lease: { readonly holder: string; readonly until: number; readonly compaction: boolean } | undefined;
+  #briefUntil = Number.NEGATIVE_INFINITY;
   #hold: { readonly timer: Timer; readonly appends: (() => void)[] } | undefined;
 
   constructor(clock: Clock) {
@@ -55,6 +65,14 @@ export class SnapshotPause {
   }
 
   get isRetentionPaused(): boolean {
+    return this.isBrieflyPaused || this.#isLeased;
+  }
+
+  get isBrieflyPaused(): boolean {
+    return this.#clock.monotonic() < this.#briefUntil;
+  }
+
+  get #isLeased(): boolean {
     return this.#lease !== undefined && this.#clock.monotonic() < this.#lease.until;
   }
 
@@ -63,7 +81,8 @@ export class SnapshotPause {
    * a newer one that is not in it.
    */
   isRewritingPaused({ topic }: PausedShard): boolean {
-    return this.isRetentionPaused && this.#lease?.compaction === true && topic.settings.cleanup !== 'delete';
+    if (topic.settings.cleanup === 'delete') return false;
+    return this.isBrieflyPaused || (this.#isLeased && this.#lease?.compaction === true);
   }
 
   /** Runs an append to an internal topic immediately, or in call order once the hold is released. */
@@ -75,14 +94,16 @@ export class SnapshotPause {
 
   /** Handles a pause request on this node. `owned` returns the node's open shards. */
   answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseResponse {
-    const { holder } = request;
-    if (this.isRetentionPaused && this.#lease?.holder !== holder) return { isBusy: true };
+    const { holder, briefMs } = request;
+    if (briefMs === undefined && this.#isLeased && this.#lease?.holder !== holder) return { isBusy: true };
     switch (request.type) {
       case 'pause':
-        this.#lease = { holder, until: this.#clock.monotonic() + PAUSE_LEASE_MS, compaction: request.compaction };
+        if (briefMs !== undefined) this.#briefUntil = this.#clock.monotonic() + briefMs;
+        else this.#lease = { holder, until: this.#clock.monotonic() + PAUSE_LEASE_MS, compaction: request.compaction };
         return {};
       case 'resume':
-        this.#lease = undefined;
+        if (briefMs !== undefined) this.#briefUntil = Number.NEGATIVE_INFINITY;
+        else this.#lease = undefined;
         this.release();
         return {};
       case 'hold':
@@ -104,6 +125,8 @@ export class SnapshotPause {
   }
 }
 
-function endOf({ topic, index, logStart, committed, epoch }: PausedShard): ShardEnd {
-  return { topicId: topic.id, shard: index, logStart, end: committed, epoch };
+function endOf({ topic, index, logStart, committed, epoch, rows, deleting }: PausedShard): ShardEnd {
+  const seqs = rows.reduce((sum, { seq, state }) => (state === 'LOST' ? sum : sum + seq), 0);
+  const chain = `${rows.length} ${seqs} ${deleting.filter(({ movedTo }) => movedTo !== undefined).length}`;
+  return { topicId: topic.id, shard: index, logStart, end: committed, epoch, chain };
 }

@@ -5,8 +5,9 @@
 import { Pace } from '../async/pace.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { SNAPSHOT_NAME } from './format.ts';
+import { SCHEDULED_NAME, SNAPSHOT_NAME } from './format.ts';
 import { withLock } from './lock.ts';
+import { isOrphan } from './scheduled/packs.ts';
 
 const DELETE_CONCURRENCY = 16;
 
@@ -27,19 +28,33 @@ export function pruneSnapshots(
   options: PruneOptions,
 ): Promise<number> {
   const { store } = folder;
+  const hasScheduled = names.some((name) => SCHEDULED_NAME.test(name));
   return withLock(folder, 'prune', options, async (lock) => {
     for (const name of names) await store.delete(folder.path('manifests', name));
     const unused = new Set(await store.list(folder.path('data')));
+    const packs = await store.list(folder.path('packs'));
+    for (const name of packs) unused.add(name);
+    const byPage = new Map<string, string[]>();
+    let scheduledAt: number | undefined;
     for (const name of await store.list(folder.path('manifests'))) {
       // the draft of a manifest that was never finished
       if (!SNAPSHOT_NAME.test(name)) await store.delete(folder.path('manifests', name));
-      else if (!names.includes(name)) for await (const sha256 of blobsOf(folder, name)) unused.delete(sha256);
+      else if (!names.includes(name))
+        await unlessPruned(folder, name, async () => {
+          const manifest = await folder.manifest(name);
+          if (manifest.scheduled !== undefined) scheduledAt = Math.max(scheduledAt ?? 0, manifest.takenAt);
+          if (manifest.scheduled !== undefined && !hasScheduled) return;
+          for await (const files of folder.files(manifest, byPage)) for (const file of files) unused.delete(file);
+        });
     }
+    // the schedule takes no lock, and its next snapshot may need the newest packs
+    for (const name of packs) if (!hasScheduled || !isOrphan(name, scheduledAt ?? Infinity)) unused.delete(name);
+    const inPacks = new Set(packs);
     let done = 0;
     const remove = async (name: string): Promise<void> => {
       options.signal?.throwIfAborted();
       lock.check();
-      await store.delete(folder.path('data', name));
+      await store.delete(folder.path(inPacks.has(name) ? 'packs' : 'data', name));
       options.progress?.(++done, unused.size);
     };
     await new Pace(options.clock).map(unused, remove, DELETE_CONCURRENCY);
@@ -47,11 +62,11 @@ export function pruneSnapshots(
   });
 }
 
-async function* blobsOf(folder: SnapshotFolder, name: string): AsyncGenerator<string> {
-  const manifest = await folder.manifest(name);
-  for (const { sha256 } of [...manifest.rows, ...manifest.topics]) yield sha256;
-  for await (const topic of folder.topics(manifest)) {
-    const chunks = [...(await folder.segments(topic)).values()].flat().flatMap((segment) => segment.chunks);
-    for (const { sha256 } of [...topic.segments, ...chunks]) yield sha256;
+/** The schedule deletes its snapshots at any time. */
+async function unlessPruned(folder: SnapshotFolder, name: string, read: () => Promise<void>): Promise<void> {
+  try {
+    await read();
+  } catch (error) {
+    if (!SCHEDULED_NAME.test(name) || (await folder.names()).includes(name)) throw error;
   }
 }

@@ -4,21 +4,29 @@
  */
 
 import type { Topic } from '../adapter.ts';
+import type { ArchivedSegment } from '../archive/manifest.ts';
+import { archivedBatches } from '../archive/read-segments.ts';
+import { unusedOffset } from '../archive/restored-chain.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
-import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
+import { isControl, isTransactional, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import { StorageError } from '../errors.ts';
 import { resetRow, resetState } from '../mirror/reset.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../shard/chain.ts';
-import { sealedRow } from '../shard/recovery.ts';
+import { unlessDamaged } from '../shard/readable.ts';
+import { replaySegment, sealedRow } from '../shard/recovery.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
+import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
 import type { Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { type SavedSegment, type SavedShard, snapshotDamagedError } from './format.ts';
+import { type SavedSegment, snapshotDamagedError } from './format.ts';
+import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
+import type { Part } from './restore-plan.ts';
+import { batchesIn } from './save-shard.ts';
 
 /**
  * Headroom for epochs that the old cluster may have used since. A client that has seen one of them must consider the
@@ -31,6 +39,9 @@ export type Amend = (key: string, value: Uint8Array) => Uint8Array | undefined;
 
 export interface RestoreShardOptions {
   readonly folder: SnapshotFolder;
+  readonly archives: RestoreArchives;
+  /** Continues above all offsets that the old cluster may have assigned. */
+  readonly skipsOffsets: boolean;
   readonly topic: Topic;
   readonly index: number;
   readonly firstSeq: number;
@@ -47,30 +58,57 @@ export interface RestoreShardOptions {
 
 /** @throws SNAPSHOT_DAMAGED, and the errors of the engines' `ingest` */
 export async function restoreShard(
-  bounds: SavedShard,
-  segments: readonly SavedSegment[],
+  { bounds, parts, listed }: PlannedShard,
   options: RestoreShardOptions,
 ): Promise<{ readonly head: HeadRow; readonly rows: readonly SegmentRow[] }> {
-  const chain = new Chain(options);
-  for (const segment of segments) {
-    if (segment.base > chain.end && chain.rows.length > 0)
-      chain.addGap({ ...segment, base: chain.end, end: segment.base });
-    if (segment.lost === true) chain.addGap(segment);
-    else await chain.add(segment, chunksOf(segment, options));
+  const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
+  const aborted = new AbortedIndex(abortedInArchive(listed.segments));
+  // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
+  const skipped = bounds.staleSince === undefined && ({ skipped: true } as const);
+  const fillTo = (end: number, like: Part): void => {
+    const { skipped: _, ...gap } = like;
+    if (chain.end < Math.min(end, bounds.end))
+      chain.addGap({ ...gap, base: chain.end, end: Math.min(end, bounds.end) });
+    if (chain.end < end) chain.addGap({ ...gap, ...skipped, base: chain.end, end });
+  };
+  for (const part of parts) {
+    const { source } = part;
+    fillTo(part.base, part);
+    if (part.lost === true) chain.addGap(part);
+    else if (source === undefined) await chain.add(part, chunksOf(part, options));
+    else if (part.isAdopted) chain.adopt(part, source);
+    else await chain.add(part, archivedChunks({ ...part, source }, aborted, options));
   }
-  const last = segments.at(-1);
-  if (last !== undefined) {
-    if (last.end < bounds.end) chain.addGap({ ...last, base: last.end, end: bounds.end });
-    await chain.addAmendments(last);
-  }
+  const { index: shard, topic, elapsedMs } = options;
+  const empty = { ...bounds, shard, id: '', instance: topic.settings.engine, base: 0, appendedAt: 0, chunks: [] };
+  const last = parts.at(-1) ?? empty;
+  fillTo(bounds.end, last);
+  await chain.addAmendments(last);
+  if (options.skipsOffsets)
+    fillTo(unusedOffset(Math.max(chain.end, listed.reserved), elapsedMs), { ...empty, epoch: last.epoch });
   const head = {
-    epoch: segments.reduce((highest, { epoch }) => Math.max(highest, epoch), bounds.epoch) + EPOCH_GAP,
+    epoch:
+      parts.reduce((highest, { epoch }) => Math.max(highest, epoch), Math.max(bounds.epoch, listed.epoch)) + EPOCH_GAP,
     owner: 0,
     logStart: bounds.logStart,
-    reserved: Math.max(bounds.end, chain.end),
+    reserved: chain.end,
     nextSeq: options.firstSeq + chain.rows.length,
   };
   return { head, rows: chain.rows };
+}
+
+async function* archivedChunks(
+  { source, base, end, isAfterCut }: Part & { readonly source: ArchivedSegment },
+  aborted: AbortedIndex,
+  { archives, signal }: RestoreShardOptions,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of archivedBatches(archives.tierOf(source).reader, [source], base)) {
+    signal.throwIfAborted();
+    const kept = batchesIn(chunk, aborted).filter(
+      ({ header, next }) => next > base && next <= end && !(isAfterCut && isTransactional(header)),
+    );
+    if (kept.length > 0) yield Buffer.concat(kept.map(({ batch }) => batch));
+  }
 }
 
 async function* chunksOf({ chunks }: SavedSegment, options: RestoreShardOptions): AsyncGenerator<Uint8Array> {
@@ -85,25 +123,39 @@ class Chain {
   readonly rows: SegmentRow[] = [];
   readonly #options: RestoreShardOptions;
   readonly #amendments = new Map<string, Uint8Array>();
+  readonly #start: number;
   #state = new ShardState();
+  /** The last segment, if it was adopted: the state after it is read only when it is needed. */
+  #adopted: ArchivedSegment | undefined;
 
-  constructor(options: RestoreShardOptions) {
+  constructor(options: RestoreShardOptions, start: number) {
+    this.#start = start;
     this.#options = options;
   }
 
   get end(): number {
-    return this.rows.at(-1)?.end ?? 0;
+    return this.rows.at(-1)?.end ?? this.#start;
   }
 
   /** Markers may have been lost in the gap, so transactions open before it count as aborted and block no reader. */
   addGap(segment: SavedSegment): void {
-    this.rows.push(this.#row(segment));
+    this.rows.push({ ...this.#row(segment), ...(segment.skipped && { skipped: true }) });
+    if (segment.skipped) return;
     this.#state = new ShardState();
+    this.#adopted = undefined;
   }
 
-  async add(segment: SavedSegment, chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
+  adopt(part: Part, source: ArchivedSegment): void {
+    const { archives, topic } = this.#options;
+    this.rows.push({ ...archives.rowOf(source, topic.settings.engine), appendMaxTs: this.#row(part).appendMaxTs });
+    this.#adopted = source;
+  }
+
+  async add(segment: Part, chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
     const { topic, now, random, engineFor } = this.#options;
     const { base, end, epoch } = segment;
+    if (this.#adopted) this.#state = (await unlessDamaged(this.#stateAfter(this.#adopted))) ?? new ShardState();
+    this.#adopted = undefined;
     const row = this.#row(segment);
     const stats = new SegmentStats(topic.internal);
     const epochs: EpochStart[] = [];
@@ -137,7 +189,7 @@ class Chain {
         throw error;
       }
     };
-    const bytes = segment.chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
+    const bytes = segment.source?.bytes ?? segment.chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
     const config = configOn(row.instance, topic);
     const stored = await engineFor(segment.instance)
       .engine.ingest(row.id, { base, end, epoch, state, uid: random.uuid(), bytes, config }, batches())
@@ -166,6 +218,13 @@ class Chain {
       return batch;
     });
     if (batches.length > 0) await this.add({ ...last, base, end: base + batches.length, chunks: [] }, batches);
+  }
+
+  async #stateAfter(segment: ArchivedSegment): Promise<ShardState> {
+    const { id, base: from, end, place, reset } = segment;
+    const reader = await this.#options.archives.tierOf(segment).reader.openReader(place);
+    const { state } = await replaySegment(reader, id, { from, end }, this.#options.now).finally(() => reader.close());
+    return reset === undefined ? state : resetState(state, reset);
   }
 
   #noteAmendments(batch: Uint8Array): void {

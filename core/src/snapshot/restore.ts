@@ -1,12 +1,16 @@
 /**
  * Restores a snapshot into an empty Meta and empty engines. The store is only read, and the new cluster gets its own id
- * and storage. The steps are ordered so that an interrupted restore can be repeated: write the restore marker to Meta
+ * and, unless it takes the archives over, its own storage.
+ * The steps are ordered so that an interrupted restore can be repeated: write the restore marker to Meta
  * -> for each topic its segments, its chains, then its row -> the other rows -> delete the marker. A node refuses to
  * start while the marker exists.
  */
 
+import { readSchemas, resumeSchemas } from '../archive/archived-schemas.ts';
 import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
-import { RobustError } from '../errors.ts';
+import { SEQ_GAP } from '../archive/restored-chain.ts';
+import { collect } from '../async/collect.ts';
+import { RobustError, StorageError } from '../errors.ts';
 import { META_LIMITS, type Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { restoredMirror } from '../mirror/restored.ts';
@@ -23,6 +27,8 @@ import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
+import { originRow } from './origin.ts';
+import { type Continuation, type PlannedShard, RestoreArchives, type Unrestored } from './restore-archives.ts';
 import { type Amend, restoreShard } from './restore-shard.ts';
 import { durableEngine, restoredOverrides } from './restored-settings.ts';
 
@@ -30,6 +36,8 @@ import { durableEngine, restoredOverrides } from './restored-settings.ts';
 const PRODUCER_GAP = 10 ** 9;
 /** Segment ids are never reused, so each attempt gets its own range of this size in each shard. */
 const SEQS_PER_ATTEMPT = 10 ** 6;
+/** The gap in schema ids doubles after this time, which adds one id per second. */
+const SCHEMA_GAP_MS = 10 ** 8;
 const TOPIC_CONCURRENCY = 4;
 /** Per topic. Each shard holds one chunk in memory. */
 const SHARD_CONCURRENCY = 4;
@@ -44,6 +52,8 @@ export interface RestoreSnapshotOptions {
   openEngines(own: readonly string[]): Promise<ReadonlyMap<string, EngineInstance>>;
   /** Keyed by internal topic name. Rewrites state that must not be restored unchanged. */
   readonly amend?: ReadonlyMap<string, Amend>;
+  /** @internal */
+  readonly continuation?: Continuation | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly signal: AbortSignal;
@@ -64,18 +74,42 @@ export interface TopicRestored {
   readonly changed?: readonly ChangedSetting[];
 }
 
+const WITHOUT_ARCHIVES: Continuation = {
+  tiers: [],
+  hasAllTiers: false,
+  takesOver: false,
+  isLatest: false,
+  report([first]: readonly Unrestored[]): void {
+    if (first !== undefined)
+      throw new StorageError('SEGMENT_LOST', `the snapshot lacks records of ${first.topic}/${first.shard}`, {
+        hint: 'Use `robust-server snapshot restore`, which also reads the archives',
+      });
+  },
+};
+
 /** @throws DATA_NOT_EMPTY, RESTORE_UNFINISHED, SNAPSHOT_DAMAGED; what engines and the store throw */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<TopicRestored[]> {
-  const { folder, manifest, meta, random } = options;
-  const { engines, tries } = await begin(options);
+  const { folder, manifest, meta, clock, random } = options;
+  const { continuation = manifest.scheduled === undefined ? undefined : WITHOUT_ARCHIVES } = options;
+  const archives = await RestoreArchives.read(clock, continuation ?? WITHOUT_ARCHIVES);
+  const saved = archives.withLaterTopics(await collect(folder.topics(manifest)), manifest.takenAt);
+  if (continuation !== undefined) await archives.check(folder, saved);
+  const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : []);
+  const { engines, tries } = await begin(options, archives);
   let bytes = 0;
   const restored = (more: number): void => {
     bytes += more;
     options.progress?.(bytes);
   };
-  const parts = { ...options, engines, tries, restored, policy: policyFor(options.policy, engines) };
-  const saved: SavedTopic[] = [];
-  for await (const topic of folder.topics(manifest)) saved.push(topic);
+  const parts = {
+    ...options,
+    continuation,
+    archives,
+    engines,
+    tries,
+    restored,
+    policy: policyFor(options.policy, engines),
+  };
   const topics: TopicRestored[] = [];
   await forEachConcurrently([...saved.entries()], TOPIC_CONCURRENCY, options, async ([at, topic], signal) => {
     topics[at] = await restoreTopic(topic, { ...parts, signal });
@@ -85,8 +119,12 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
       if (isSavedRow(key)) yield { key, value: Buffer.from(value, 'base64') };
   };
   await putAll(options, rows());
-  await skipProducerIds(meta, random, PRODUCER_GAP);
-  await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
+  // the gaps grow with time, so that two restores of one snapshot do not share ids either
+  const elapsedMs = continuation ? Math.max(0, Math.floor(clock.wall()) - manifest.takenAt) : 0;
+  await skipProducerIds(meta, random, PRODUCER_GAP + elapsedMs);
+  if (continuation !== undefined) await resumeSchemas(meta, random, schemas, 1 + elapsedMs / SCHEMA_GAP_MS);
+  const puts = [originRow(manifest, continuation?.takesOver === true)];
+  await meta.commit({ id: random.uuid(), puts, deletes: [RESTORE_MARKER_KEY] });
   return topics;
 }
 
@@ -100,16 +138,21 @@ interface RestoreAttempt {
   readonly tries: number;
 }
 
-async function begin(options: RestoreSnapshotOptions): Promise<RestoreAttempt> {
+async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives): Promise<RestoreAttempt> {
   const { meta, random, manifest } = options;
-  const own = { cluster: manifest.cluster, manifest: manifest.takenAt, instance: '', snapshot: manifest.name };
+  const { adopted } = archives;
+  const instance = adopted.length > 0 && options.continuation?.isLatest ? `${adopted} (latest)` : adopted.join();
+  const own = { cluster: manifest.cluster, manifest: manifest.takenAt, instance, snapshot: manifest.name };
   const found = await meta.get(RESTORE_MARKER_KEY);
   const before = found && restoreMarkerCodec.decode(found.value, found.key);
   if (before === undefined && (await meta.list({ prefix: '', limit: 1 })).entries.length > 0)
     throw notEmpty('metadata already exists', 'Specify a new data directory with --data; with etcd also a new prefix');
-  if (before !== undefined && (before.cluster !== own.cluster || before.manifest !== own.manifest))
+  if (
+    before !== undefined &&
+    (before.cluster !== own.cluster || before.manifest !== own.manifest || before.instance !== instance)
+  )
     throw restoreUnfinishedError(before);
-  const { tries = 0, instances = [] } = before ?? {};
+  const { tries = 0, instances = adopted } = before ?? {};
   const writeMarker = async (now: readonly string[], revision: number): Promise<number> => {
     const value = restoreMarkerCodec.encode({ ...own, tries: tries + 1, instances: now });
     const guards = [{ key: RESTORE_MARKER_KEY, revision }];
@@ -118,6 +161,7 @@ async function begin(options: RestoreSnapshotOptions): Promise<RestoreAttempt> {
     return result.revision;
   };
   const revision = await writeMarker(instances, found?.revision ?? 0);
+  await archives.takeOver(options);
   const engines = await options.openEngines(instances);
   // the old cluster's segments would have the same ids as the restored ones
   for (const { name, engine } of engines.values())
@@ -128,11 +172,12 @@ async function begin(options: RestoreSnapshotOptions): Promise<RestoreAttempt> {
 }
 
 interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
+  readonly archives: RestoreArchives;
   restored(bytes: number): void;
 }
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
-  const { folder, manifest, meta, engines, policy, clock, random, tries } = parts;
+  const { folder, manifest, archives, meta, engines, policy, clock, random, tries } = parts;
   const { name, id, shards, promoted } = saved;
   const mirror = saved.mirror && restoredMirror(saved.mirror);
   const row = {
@@ -157,12 +202,12 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     ...(changed.length > 0 && { changed }),
   };
   const done = former === engine ? report : { ...report, formerEngine: former };
-  const segments = await folder.segments(saved);
+  const plans = await archives.plan(folder, saved);
   if (tries > 0 && (await meta.get(topicKey(name))) !== undefined) {
-    for (const { chunks } of [...segments.values()].flat()) for (const { bytes } of chunks) parts.restored(bytes);
+    for (const { chunks } of plans.flatMap((plan) => plan.parts)) for (const { bytes } of chunks) parts.restored(bytes);
     return done;
   }
-  if (tries > 0) await deletePartialTopic(id, parts);
+  if (tries > 0) await deletePartialTopic(id, plans, parts);
   const engineFor = (instance: string): EngineInstance => {
     const found = engines.get(durableEngine(isArchiveTier(topic.settings, instance) ? instance : engine, engines));
     if (found === undefined) throw new Error(`no engine for ${name}`);
@@ -170,13 +215,19 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   };
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
-  await forEachConcurrently([...shards.entries()], SHARD_CONCURRENCY, parts, async ([index, bounds], signal) => {
-    if (bounds.end === 0 && bounds.epoch === 0) return; // the shard was never used
-    const { head, rows } = await restoreShard(bounds, segments.get(index) ?? [], {
+  // clients do not see the offsets of internal topics, and a mirror's are those of its source
+  const skipsOffsets = parts.continuation !== undefined && !topic.internal && mirror === undefined;
+  await forEachConcurrently([...plans.entries()], SHARD_CONCURRENCY, parts, async ([index, plan], signal) => {
+    const { bounds, listed } = plan;
+    if (bounds.end === 0 && bounds.epoch === 0 && !skipsOffsets) return; // the shard was never used
+    const replaced = await archives.adopt(parts, saved, plan);
+    const { head, rows } = await restoreShard(plan, {
       folder,
+      archives,
+      skipsOffsets,
       topic,
       index,
-      firstSeq: 1 + tries * SEQS_PER_ATTEMPT,
+      firstSeq: (archives.tiers.length > 0 ? listed.nextSeq + SEQ_GAP : 1) + tries * SEQS_PER_ATTEMPT,
       now,
       elapsedMs,
       random,
@@ -187,7 +238,10 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     });
     await putAll(parts, [
       { key: headKey(id, index), value: headCodec.encode(head) },
-      ...rows.map((one) => ({ key: segmentKey(id, index, one.seq), value: segmentCodec.encode(one) })),
+      ...[...rows, ...replaced].map((one) => ({
+        key: segmentKey(id, index, one.seq),
+        value: segmentCodec.encode(one),
+      })),
     ]);
   });
   await putAll(parts, [
@@ -198,13 +252,18 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
 }
 
 /** Deletes what an earlier attempt left of a topic. */
-async function deletePartialTopic(topicId: string, { meta, engines, random }: RestoreContext): Promise<void> {
+async function deletePartialTopic(
+  topicId: string,
+  plans: readonly PlannedShard[],
+  { meta, engines, random }: RestoreContext,
+): Promise<void> {
   for await (const { key } of rowsOf(meta, `chain/${topicId}/`))
     await meta.commit({ id: random.uuid(), deletes: [key] });
   const prefix = segmentIdPrefix(topicId);
+  const archived = new Set(plans.flatMap(({ listed }) => [...listed.segments, ...listed.replaced].map(({ id }) => id)));
   for (const { engine } of engines.values())
     for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
-      for (const id of ids) await engine.delete(id);
+      for (const id of ids) if (!archived.has(id)) await engine.delete(id);
       ids = await engine.list({ prefix, after: ids.at(-1) ?? '', limit: PAGE_SIZE });
     }
 }

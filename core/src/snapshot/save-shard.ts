@@ -5,9 +5,11 @@
  */
 import type { SegmentInfo, Shard } from '../adapter.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
-import { nextOffset } from '../batch/header.ts';
+import { type BatchHeader, isControl, nextOffset } from '../batch/header.ts';
 import { isStorageError } from '../errors.ts';
 import { countWhile } from '../search.ts';
+import { AbortedIndex } from '../transactions/aborted.ts';
+import { endingOf } from '../transactions/control-batch.ts';
 import { snapshotDisturbedError } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { Chunk, SavedSegment, SavedShard } from './format.ts';
@@ -15,12 +17,21 @@ import type { Chunk, SavedSegment, SavedShard } from './format.ts';
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const READ_BYTES = 1024 * 1024;
 
+export type Extent = Pick<SegmentInfo, 'id' | 'base' | 'end' | 'bytes' | 'state'>;
+
 export interface SaveShardOptions {
-  readonly blobs: BlobWriter;
+  readonly blobs: Pick<BlobWriter, 'hasAll' | 'put'>;
   /** The shard's segments in the previous snapshot. */
   readonly earlier: readonly SavedSegment[];
   /** For a compacted topic: the shard's segments as listed before the snapshot's end offsets were fixed (the cut). */
-  readonly beforeCut: readonly SegmentInfo[] | undefined;
+  readonly beforeCut: readonly Extent[] | undefined;
+  /** For a scheduled snapshot, whose `earlier` is known to come from this log, and whose chunks are not shared by hash. */
+  readonly scheduled?: {
+    /** Whether to leave out the segments that the instance's manifest lists. */
+    leavesOut(instance: string): boolean;
+    /** Receives the segments also if compaction has made them useless for this cut. */
+    copied(segments: readonly SavedSegment[]): void;
+  };
   readonly signal: AbortSignal;
   /** Retries while the shard is moving between nodes. */
   withRetries<T>(ask: () => Promise<T>): Promise<T>;
@@ -34,23 +45,34 @@ export interface ShardInSnapshot {
 
 /** @throws SNAPSHOT_DISTURBED, and what reading and storing throw */
 export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShardOptions): Promise<ShardInSnapshot> {
-  const { withRetries, earlier, beforeCut = [] } = options;
+  const { withRetries, earlier, scheduled, beforeCut = [] } = options;
   let { logStart } = cut;
   if (logStart === cut.end) return { bounds: cut, segments: [] };
-  const planned = liveSegmentsOf(await withRetries(() => shard.segments()));
+  const all = await withRetries(() => shard.segments());
+  const planned = liveSegmentsOf(all);
+  const unlisted = all.filter(({ instance, movedTo }) => movedTo !== undefined && !scheduled?.leavesOut(instance));
   const byId = new Map(earlier.map((segment) => [segment.id, segment]));
-  const cuts = earlier.flatMap(({ chunks }) => chunks.map(({ end }) => end));
+  const cuts = scheduled ? [] : earlier.flatMap(({ chunks }) => chunks.map(({ end }) => end));
   const segments: SavedSegment[] = [];
   for (const { id, instance, base, epoch, state, appendedAt = 0, ...rest } of planned) {
     const end = Math.min(rest.end ?? cut.end, cut.end);
     if (end <= Math.max(base, logStart)) continue;
-    const chunks: Chunk[] = [];
+    const fields = { shard: shard.index, id, instance, base, end, epoch, appendedAt };
+    const isListed = state === 'SEALED' && !unlisted.some((one) => one.base >= base && one.base < end);
+    if (isListed && scheduled?.leavesOut(instance)) {
+      const range = segments.at(-1)?.archived && segments.at(-1)?.end === base ? segments.pop() : fields;
+      segments.push({ ...fields, base: range?.base ?? base, archived: true, chunks: [] });
+      continue;
+    }
+    let chunks: Chunk[] = [];
     while (state !== 'LOST' && logStart < end)
       try {
         const range = { from: Math.max(base, logStart), end, cuts };
         const before = byId.get(id);
         const isSame = before?.end === end && before.appendedAt === appendedAt;
-        chunks.push(...(await (isSame ? saveRange : saveChangedSegment)(shard, range, before?.chunks ?? [], options)));
+        const mayInherit = scheduled !== undefined && options.beforeCut === undefined && base >= logStart;
+        const known = before?.chunks ?? (mayInherit ? chunksFrom(earlier, base, end) : []);
+        chunks = await (isSame || scheduled ? saveRange : saveChangedSegment)(shard, range, known, options);
         break;
       } catch (error) {
         // a client deleted records, or a memory engine was full
@@ -59,14 +81,28 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
         if (now <= logStart) throw error;
         logStart = Math.min(now, cut.end);
       }
-    const lost = state === 'LOST' ? ({ lost: true } as const) : {};
+    const lost = state === 'LOST' ? ({ lost: true, ...(rest.skipped && { skipped: true }) } as const) : {};
     const reset = rest.reset !== undefined && rest.end === end ? { reset: rest.reset } : {};
-    segments.push({ shard: shard.index, id, instance, base, end, epoch, appendedAt, ...lost, ...reset, chunks });
+    segments.push({ ...fields, ...lost, ...reset, chunks });
   }
+  scheduled?.copied(segments);
   if (options.beforeCut !== undefined || shard.topic.settings.cleanup !== 'delete')
     await throwIfCompacted(shard, [...liveSegmentsOf(beforeCut), ...planned], cut.end, options);
   const kept = segments.filter(({ end }) => end > logStart);
   return { bounds: { ...cut, logStart: Math.max(logStart, kept[0]?.base ?? cut.end) }, segments: kept };
+}
+
+/** The chunks of the segments that a merge or a move has replaced, as far as they are without a gap. */
+function chunksFrom(earlier: readonly SavedSegment[], base: number, end: number): Chunk[] {
+  const sources: SavedSegment[] = [];
+  const first = countWhile(earlier.length, (at) => (earlier[at]?.base ?? 0) < base);
+  for (let at = first, next = base; next < end; at++) {
+    const source = earlier[at];
+    if (source?.base !== next || source.archived || source.lost) break;
+    sources.push(source);
+    next = source.end;
+  }
+  return sources.flatMap(({ chunks }) => chunks);
 }
 
 interface Range {
@@ -116,10 +152,14 @@ async function saveRange(
   };
   for (let at = reached; at < end; ) {
     signal.throwIfAborted();
-    const read = await withRetries(() => shard.read(at, { maxBytes: READ_BYTES, signal }));
+    // only a stable read names the aborted transactions, but it ends at the first open one
+    const asked = { maxBytes: READ_BYTES, signal };
+    let read = await withRetries(() => shard.read(at, { ...asked, isolation: 'stable' }));
+    if (read.next <= at) read = await withRetries(() => shard.read(at, asked));
+    const aborted = new AbortedIndex(read.aborted);
     if (read.next <= at)
       throw snapshotDisturbedError(`${shard.topic.name}/${shard.index} returned no data at offset ${at}`);
-    for (const { batch, next } of read.chunks.flatMap(batchesIn)) {
+    for (const { batch, next } of read.chunks.flatMap((chunk) => batchesIn(chunk, aborted))) {
       if (next <= at || next > end) continue;
       batches.push(batch);
       bytes += batch.length;
@@ -132,13 +172,20 @@ async function saveRange(
   return chunks;
 }
 
-function batchesIn(bytes: Uint8Array): { readonly batch: Uint8Array; readonly next: number }[] {
-  const found: { batch: Uint8Array; next: number }[] = [];
-  forEachBatch(
-    bytes,
-    (header, at) => void found.push({ batch: bytes.subarray(at, at + header.bytes), next: nextOffset(header) }),
-    checkBatch,
-  );
+export interface Batch {
+  readonly header: BatchHeader;
+  readonly batch: Uint8Array;
+  readonly next: number;
+}
+
+/** Leaves out the commit markers of transactions that a restore has hidden, since a replay would show them again. */
+export function batchesIn(bytes: Uint8Array, aborted: AbortedIndex): Batch[] {
+  const found: Batch[] = [];
+  const visit = (header: BatchHeader, at: number): void => {
+    if (isControl(header) && aborted.has(header) && endingOf(bytes, at) === 'commit') return;
+    found.push({ header, batch: bytes.subarray(at, at + header.bytes), next: nextOffset(header) });
+  };
+  forEachBatch(bytes, visit, checkBatch);
   return found;
 }
 
@@ -148,18 +195,18 @@ function batchesIn(bytes: Uint8Array): { readonly batch: Uint8Array; readonly ne
  */
 async function throwIfCompacted(
   shard: Shard,
-  before: readonly SegmentInfo[],
+  before: readonly Extent[],
   end: number,
   { withRetries }: SaveShardOptions,
 ): Promise<void> {
   const now = new Set(liveSegmentsOf(await withRetries(() => shard.segments())).map(({ id }) => id));
   const { logStart } = await withRetries(() => shard.offsets());
-  const isGone = (one: SegmentInfo): boolean =>
+  const isGone = (one: Extent): boolean =>
     one.bytes > 0 && one.base < end && (one.end ?? end) > logStart && !now.has(one.id);
   if (before.some(isGone))
     throw snapshotDisturbedError(`${shard.topic.name}/${shard.index} was compacted while it was copied`);
 }
 
-function liveSegmentsOf(segments: readonly SegmentInfo[]): SegmentInfo[] {
+function liveSegmentsOf<One extends Extent>(segments: readonly One[]): One[] {
   return segments.filter(({ state, base }) => state !== 'DELETING' && base >= 0).sort((a, b) => a.base - b.base);
 }

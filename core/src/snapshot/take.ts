@@ -6,22 +6,22 @@
  *
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
-import type { SegmentInfo, Topic, TopicOverrides } from '../adapter.ts';
+import type { SegmentInfo, Topic } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
 import type { BlobStore } from '../engine.ts';
-import { isStorageError, RobustError, StorageError } from '../errors.ts';
+import { RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
-import { rowsOf } from '../meta/rows-of.ts';
 import type { Storage } from '../storage-interface.ts';
-import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import { isUnreadable, snapshotsIn } from './catalog.ts';
-import { type AskNodes, type Cut, cutLogs, shardKey, snapshotDisturbedError } from './cut.ts';
+import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError } from './cut.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
-import { type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
+import { nameAt, type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
+import { indexesOf, isCompacted, readTopics, type TopicAtCut, unlessDeleted, withRetries } from './live-topics.ts';
 import { withLock } from './lock.ts';
 import { saveRows } from './meta-rows.ts';
+import { readOrigin } from './origin.ts';
 import { PausedNodes } from './paused-nodes.ts';
 import { type ShardInSnapshot, saveShard } from './save-shard.ts';
 
@@ -31,9 +31,6 @@ const COPY_CONCURRENCY = 4;
 /** Together, the attempts take longer than a cluster needs to detect that a node is down. */
 const MAX_TRIES = 5;
 const BETWEEN_TRIES_MS = 1000;
-/** How long to retry a shard whose owner is down. Another node takes it over within seconds, if any can. */
-const SHARD_TIMEOUT_MS = 10_000;
-const RETRY_MS = 200;
 const ROUND_MS = 5;
 
 export interface TakeOptions {
@@ -45,6 +42,8 @@ export interface TakeOptions {
   readonly server: string;
   /** Stored in the manifest. */
   readonly addedEngines?: object | undefined;
+  /** Stored in the manifest. */
+  readonly archives?: SnapshotManifest['archives'];
   /** Defaults to the current time. */
   readonly name?: string | undefined;
   /** Reads and stores everything again, which also replaces damaged data in the store. */
@@ -84,8 +83,7 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
         await throwIfNameTaken(folder, name);
         return new SnapshotAttempt({ ...options, folder, nodes, blobs, earlier }).run();
       });
-      const { cluster, server, addedEngines } = options;
-      const manifest = { name, cluster, server, ...taken, ...(addedEngines && { addedEngines }) };
+      const manifest = { name, ...(await clusterFields(options)), ...taken };
       signal.throwIfAborted();
       lock.check();
       await folder.putManifest(manifest);
@@ -100,12 +98,26 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
   });
 }
 
+export async function clusterFields(
+  options: Pick<TakeOptions, 'meta' | 'cluster' | 'server' | 'addedEngines' | 'archives'>,
+): Promise<Pick<SnapshotManifest, 'cluster' | 'server'>> {
+  const { meta, cluster, server, addedEngines, archives } = options;
+  const origin = await readOrigin(meta);
+  return {
+    cluster,
+    server,
+    ...(addedEngines && { addedEngines }),
+    ...(archives && { archives }),
+    ...(origin && { origin }),
+  };
+}
+
 async function retryIfDisturbed<T>({ clock, signal }: TakeOptions, attempt: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++)
     try {
       return await attempt();
     } catch (error) {
-      if (tries === MAX_TRIES || !(error instanceof RobustError && error.code === 'SNAPSHOT_DISTURBED')) throw error;
+      if (tries === MAX_TRIES || !isDisturbed(error)) throw error;
       await sleep({ clock, signal }, (tries - 1) * BETWEEN_TRIES_MS);
       signal.throwIfAborted();
     }
@@ -118,18 +130,13 @@ async function throwIfNameTaken(folder: SnapshotFolder, name: string): Promise<v
     });
 }
 
-/** `20300131-080000-000`, in UTC. */
-function nameAt(wall: number): string {
-  return new Date(wall).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-');
-}
-
 /**
  * The topics of the newest snapshot, by id. They are used only to avoid copying data again, so damaged entries are
  * ignored.
  */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
-  const newest = (await snapshotsIn([folder])).at(-1)?.manifest;
+  const newest = (await snapshotsIn([folder])).findLast(({ manifest }) => !('scheduled' in manifest))?.manifest;
   if (newest === undefined || newest instanceof RobustError) return topics;
   try {
     for await (const topic of folder.topics(newest)) topics.set(topic.id, topic);
@@ -144,11 +151,6 @@ interface SnapshotContext extends TakeOptions {
   readonly nodes: PausedNodes;
   readonly blobs: BlobWriter;
   readonly earlier: ReadonlyMap<string, SavedTopic>;
-}
-
-interface TopicAtCut extends Topic {
-  readonly overrides: TopicOverrides;
-  readonly stored: Pick<SavedTopic, 'mirror' | 'promoted'>;
 }
 
 /** A topic whose shards are being copied. */
@@ -173,16 +175,13 @@ class SnapshotAttempt {
 
   async run(): Promise<Omit<SnapshotManifest, 'name' | 'cluster' | 'server'>> {
     const { meta, clock, signal, nodes, blobs } = this.#parts;
-    const before = await this.#topics();
+    const before = await readTopics(this.#parts);
     await this.#openShards(before);
     const cut = await cutLogs(nodes.ask, nodes.holder, () => sleep({ clock, signal }, ROUND_MS));
     const takenAt = Math.floor(clock.wall());
     // read after the cut, so that everything its records refer to exists
-    const topics = await this.#topics();
-    const mirrors = new Set(before.flatMap(({ id, stored }) => (stored.mirror ? id : [])));
-    const promoted = topics.find(({ id, stored }) => stored.mirror === undefined && mirrors.has(id));
-    if (promoted !== undefined) throw snapshotDisturbedError(`the mirror ${promoted.name} was promoted`);
-    const rows = await saveRows(meta, blobs);
+    const topics = await readTopics(this.#parts, before);
+    const rows = await saveRows(meta, (all) => blobs.putList(all));
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
     await this.#copy(topics.filter(isCompacted), cut);
     // a failure is harmless, since the request is repeated every second
@@ -196,32 +195,13 @@ class SnapshotAttempt {
     return { takenAt, topicCount: this.#saved.length, bytes, newBytes: blobs.newBytes, rows, topics: pages };
   }
 
-  /** Reads the topics from Meta, since this node's view may lag. */
-  async #topics(): Promise<TopicAtCut[]> {
-    const { meta, storage } = this.#parts;
-    const topics: TopicAtCut[] = [];
-    for await (const { key, value } of rowsOf(meta, TOPICS)) {
-      const { id, name, shards, overrides, mirror, promoted } = topicCodec.decode(value, key);
-      await this.#unlessDeleted(id, async () => {
-        const topic = await this.#withRetries(name, async () => {
-          const known = storage.topicById(id);
-          if (known !== undefined && known.shards >= shards) return known;
-          const retryable = (await storage.isDeleted?.(id)) !== true;
-          throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
-        });
-        topics.push({ ...topic, overrides, stored: { mirror, promoted } });
-      });
-    }
-    return topics;
-  }
-
   /** Opens all shards of the topics, since only an open shard knows its end offset. */
   #openShards(topics: readonly Topic[]): Promise<void> {
     const { storage } = this.#parts;
     const shards = topics.flatMap((topic) => indexesOf(topic).map((index) => ({ topic, index })));
     return forEachConcurrently(shards, OPEN_CONCURRENCY, this.#parts, ({ topic, index }) =>
-      this.#unlessDeleted(topic.id, async () => {
-        const segments = await this.#withRetries(`${topic.name}/${index}`, () =>
+      unlessDeleted(this.#parts, topic.id, async () => {
+        const segments = await withRetries(this.#parts, `${topic.name}/${index}`, () =>
           storage.shard(topic, index).segments(),
         );
         this.#beforeCut.set(shardKey(topic.id, index), isCompacted(topic) ? segments : undefined);
@@ -235,7 +215,7 @@ class SnapshotAttempt {
       return indexesOf(topic).map((index) => ({ copy, index }));
     });
     return forEachConcurrently(jobs, COPY_CONCURRENCY, this.#parts, ({ copy, index }, signal) =>
-      this.#unlessDeleted(copy.topic.id, async () => {
+      unlessDeleted(this.#parts, copy.topic.id, async () => {
         copy.shards[index] = await this.#copyShard(copy, index, cut, signal);
         this.#progress.shardsDone++;
         this.#reportProgress(0);
@@ -262,7 +242,7 @@ class SnapshotAttempt {
         signal,
         earlier: (await copy.earlier).get(index) ?? [],
         beforeCut: this.#beforeCut.get(key),
-        withRetries: (ask) => this.#withRetries(`${topic.name}/${index}`, ask),
+        withRetries: (ask) => withRetries(this.#parts, `${topic.name}/${index}`, ask),
         saved: (bytes) => this.#reportProgress(bytes),
       },
     );
@@ -300,35 +280,4 @@ class SnapshotAttempt {
     this.#progress.bytes += bytes;
     this.#parts.progress?.({ ...this.#progress, newBytes: this.#parts.blobs.newBytes });
   }
-
-  /** Ignores any error if the topic has been deleted meanwhile; it is left out of the snapshot. */
-  async #unlessDeleted(topicId: string, work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (error) {
-      if ((await this.#parts.storage.isDeleted?.(topicId).catch(() => false)) !== true) throw error;
-    }
-  }
-
-  /** @throws the error of `ask`, prefixed with `about` */
-  async #withRetries<T>(about: string, ask: () => Promise<T>): Promise<T> {
-    const { clock, signal } = this.#parts;
-    for (const until = clock.monotonic() + SHARD_TIMEOUT_MS; ; await sleep({ clock, signal }, RETRY_MS))
-      try {
-        return await ask();
-      } catch (error) {
-        if (!isStorageError(error)) throw error;
-        if (error.retryable && !signal.aborted && clock.monotonic() < until) continue;
-        const { code, message, hint } = error;
-        throw new StorageError(code, `${about} cannot be read: ${message}`, { cause: error, ...(hint && { hint }) });
-      }
-  }
-}
-
-function isCompacted({ settings }: Topic): boolean {
-  return settings.cleanup !== 'delete';
-}
-
-function indexesOf({ shards }: Topic): number[] {
-  return Array.from({ length: shards }, (_, index) => index);
 }

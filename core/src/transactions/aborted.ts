@@ -21,6 +21,7 @@ interface Segment {
   readonly base: number;
   readonly end: number;
   readonly state?: string;
+  readonly skipped?: true;
   readonly aborted?: readonly AbortedTransaction[];
   readonly uncommitted?: readonly BegunTransaction[];
 }
@@ -43,6 +44,10 @@ export function abortedIn(
   };
   let before: Segment | undefined;
   for (const row of rows) {
+    if (row.skipped) {
+      before &&= { ...before, end: row.end };
+      continue;
+    }
     if (before !== undefined && (row.state === 'LOST' || row.base > before.end)) take(abortedByDataLoss(before));
     if (row.aborted !== undefined) take(row.aborted);
     before = row;

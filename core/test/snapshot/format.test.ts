@@ -36,7 +36,7 @@ const lineWith = (overrides: object): string =>
 test('a manifest has the documented format; a newer version or a file name that is not a hash is rejected', () => {
   expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(withChecksum(lineWith({})));
   expect(decodeManifest(withChecksum(lineWith({})), 'here')).toEqual(MANIFEST);
-  expect(decodeOutcome(withChecksum(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
+  expect(decodeOutcome(withChecksum(lineWith({ version: 3, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
   expect(decodeOutcome(withChecksum(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
 });
 

@@ -68,6 +68,7 @@ export class YearCluster {
   readonly nodes = new Map();
   logger = silentLogger;
   hot;
+  started = (_node, _world) => {};
 
   constructor(random, kinds: Readonly<Record<string, StoreKind>>, clock = new SkippingClock(random)) {
     this.random = random;
@@ -86,8 +87,7 @@ export class YearCluster {
     await this.clock.advance(2000);
   }
 
-  /** `extend` adds to the context of engines, and `prepare` runs between their start and that of the storage. */
-  async start(id: number, { extend = (world) => world, prepare = async (_node, _world) => {} } = {}) {
+  async openEngines(id: number, extend = (world) => world, wait = (opening) => this.clock.run(opening)) {
     const { random } = this;
     const process = new CrashingProcess();
     const node = { id, process, engines: new Map(), storage: undefined };
@@ -99,10 +99,16 @@ export class YearCluster {
     const hot = persistentEngine('hot', 'cluster', { engine: this.hot, clock: NO_DELAY, random, process });
     const open = async (instance, definition, config) => {
       const options = { ...world, instance, config, node: id, dir: '/nowhere', signal: new AbortController().signal };
-      node.engines.set(instance, await this.clock.run(openInstance(definition, options)));
+      node.engines.set(instance, await wait(openInstance(definition, options)));
     };
     await open('hot', hot, {});
     for (const name of this.stores.keys()) await open(name, objectEngine(this.#backend(name, process)), settingsOf());
+    return { node, world };
+  }
+
+  /** `extend` adds to the context of engines, and `prepare` runs between their start and that of the storage. */
+  async start(id: number, { extend = (world) => world, prepare = async (_node, _world) => {} } = {}) {
+    const { node, world } = await this.openEngines(id, extend);
     await prepare(node, world);
     node.storage = await this.clock.run(
       openStorage({
@@ -115,6 +121,7 @@ export class YearCluster {
         busy: () => 0,
       }),
     );
+    this.started(node, world);
     return node;
   }
 
@@ -159,13 +166,18 @@ export class YearCluster {
     return Array.fromAsync(rowsOf(this.meta, prefix));
   }
 
-  /** Restores a new single node from copies of the stores. */
-  async restored(random, options = {}): Promise<YearCluster> {
+  async withCopiedStores(random): Promise<YearCluster> {
     const copy = new YearCluster(random, Object.fromEntries([...this.stores].map(([name, { kind }]) => [name, kind])));
     await copy.clock.skipTo(this.clock.monotonic());
-    const { clock, meta } = copy;
     for (const [instance, { bucket }] of this.stores)
       for (const [key, object] of bucket.objects) copy.stores.get(instance).bucket.objects.set(key, object);
+    return copy;
+  }
+
+  /** Restores a new single node from copies of the stores. */
+  async restored(random, options = {}): Promise<YearCluster> {
+    const copy = await this.withCopiedStores(random);
+    const { clock, meta } = copy;
     const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
     const engines = new Set(['hot', ...this.stores.keys()]);

@@ -14,15 +14,21 @@ export function resetTarget(text: string, nowMs: number): ResetTarget {
   if (/^(earliest|start|beginning)$/.test(text)) return 'earliest';
   if (/^(latest|end)$/.test(text)) return 'latest';
   if (/^[0-9]{1,15}$/.test(text)) return { offset: Number(text) };
-  const [, age] = /^(.+) ago$/.exec(text) ?? [];
-  const ageMs = age === undefined ? undefined : parseUnit('ms', age);
-  const timestamp = ageMs === undefined ? parseIsoTime(text) : nowMs - ageMs;
-  // `never` parses as a negative age, which is not valid here
-  if (timestamp !== undefined && (ageMs ?? 0) >= 0) return { timestamp };
+  const timestamp = parseTime(text, nowMs);
+  if (timestamp !== undefined) return { timestamp };
   throw invalidRequest(
     `${JSON.stringify(text.slice(0, 100))} is not a valid log position`,
     'Use earliest, latest, an offset, a time such as 2030-01-31T08:00Z, or "2h ago"',
   );
+}
+
+/** Parses an ISO 8601 time, or `2h ago`. */
+export function parseTime(text: string, nowMs: number): number | undefined {
+  const [, age] = /^(.+) ago$/.exec(text) ?? [];
+  const ageMs = age === undefined ? undefined : parseUnit('ms', age);
+  if (ageMs === undefined) return parseIsoTime(text);
+  // `never` parses as a negative age
+  return ageMs < 0 ? undefined : nowMs - ageMs;
 }
 
 /** Resolves the target to an offset in this shard, clamped to the available range. */

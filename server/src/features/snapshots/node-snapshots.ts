@@ -1,5 +1,6 @@
 import {
   type Clock,
+  type EngineInstance,
   type Logger,
   type Meta,
   type Metrics,
@@ -13,6 +14,7 @@ import {
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { JSON_CODEC, registeredNodes, Service } from '@robustmq/core/internal';
+import type { SnapshotSchedule } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
 import { VERSION } from '../../version.ts';
 import { savedEngines } from '../engines/rows.ts';
@@ -21,11 +23,14 @@ import { savedEngines } from '../engines/rows.ts';
 const CALLER_ERRORS: readonly string[] = ['INVALID_ARGUMENT', 'SNAPSHOT_EXISTS', 'SNAPSHOTS_OFF'];
 
 const SERVICE = 'snapshot.pause';
+const SCHEDULE_SERVICE = 'snapshot.schedule';
 const TIMEOUT_MS = 5000;
+const DEFAULT_KEEP_MS = 7 * 86_400_000;
 
 export interface NodeSnapshotsOptions {
   readonly config: Config;
   readonly storage: Storage;
+  readonly instances: ReadonlyMap<string, EngineInstance>;
   readonly meta: Meta;
   readonly node: { readonly id: number; readonly clusterId: string };
   readonly nodes: Nodes | undefined;
@@ -35,8 +40,9 @@ export interface NodeSnapshotsOptions {
   readonly metrics: Metrics;
 }
 
-/** Takes snapshots on request, and does this node's part when another node takes one. */
+/** Takes snapshots on request and on schedule, and does this node's part when another node takes one. */
 export class NodeSnapshots {
+  schedule: SnapshotSchedule | undefined;
   readonly #options: NodeSnapshotsOptions;
   readonly #service: Service<PauseRequest, PauseResponse>;
   #takenAt = 0;
@@ -47,8 +53,8 @@ export class NodeSnapshots {
     this.#service.serve((request) => this.#handle(request));
     options.metrics.gauge(
       'robust_snapshot_last_timestamp_seconds',
-      'Time of the latest snapshot that this node has completed since startup; 0 if none',
-      () => this.#takenAt / 1000,
+      'Time of the latest snapshot: a scheduled one, or one that this node has taken since startup; 0 if none',
+      () => Math.max(this.#takenAt, this.schedule?.row?.newest?.takenAt ?? 0) / 1000,
     );
   }
 
@@ -59,9 +65,9 @@ export class NodeSnapshots {
     const { withSnapshotStore } = await import('./open-store.ts');
     const parts = { ...asked, storage, meta, clock, random, cluster: node.clusterId, server: VERSION };
     try {
-      const addedEngines = await savedEngines(meta);
+      const engines = await this.#engines();
       const manifest = await withSnapshotStore(config, { clock, random, logger, signal: asked.signal }, (store) =>
-        takeSnapshot({ ...parts, store, addedEngines, ask: (request) => this.#callAll(request) }),
+        takeSnapshot({ ...parts, ...engines, store, ask: (request) => this.#callAll(request) }),
       );
       const { name, takenAt, bytes, newBytes } = manifest;
       this.#takenAt = takenAt;
@@ -73,6 +79,42 @@ export class NodeSnapshots {
       logger.warn(isCallerError ? { why: error.message } : { err: error }, 'a snapshot was not taken');
       throw error;
     }
+  }
+
+  /** @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it. */
+  async startSchedule(signal: AbortSignal): Promise<void> {
+    const { config, node, nodes, clock, random, logger } = this.#options;
+    const { every: everyMs, keep: keepMs = DEFAULT_KEEP_MS, copyArchives = false } = config.snapshots ?? {};
+    if (everyMs === undefined) return;
+    const { SnapshotSchedule } = await import('@robustmq/core/internal/snapshot');
+    const { withSnapshotStore } = await import('./open-store.ts');
+    const service = new Service<null, boolean>(nodes, SCHEDULE_SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
+    const schedule = new SnapshotSchedule({
+      ...this.#options,
+      node: node.id,
+      cluster: node.clusterId,
+      server: VERSION,
+      everyMs,
+      keepMs,
+      copiesArchives: copyArchives,
+      signal,
+      ask: (request) => this.#callAll(request),
+      engines: () => this.#engines(),
+      withStore: (run) => withSnapshotStore(config, { clock, random, logger, signal }, run),
+      isWorking: (other) => service.call(other, null, { timeoutMs: TIMEOUT_MS }),
+    });
+    service.serve(() => schedule.isWorking);
+    this.schedule = schedule;
+    void schedule.run();
+  }
+
+  async #engines(): Promise<Pick<TakeOptions, 'addedEngines' | 'archives'>> {
+    const { meta, instances } = this.#options;
+    const archives = [...instances.values()].filter(({ engine }) => engine.shelf !== undefined);
+    return {
+      addedEngines: await savedEngines(meta),
+      archives: Object.fromEntries(archives.map(({ name, engine }) => [name, engine.incarnation])),
+    };
   }
 
   /** Waits for all nodes, even if one fails, so that the next request cannot overtake this one. */

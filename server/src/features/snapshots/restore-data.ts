@@ -11,11 +11,13 @@ import {
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import type { FormatBarrierContext } from '@robustmq/core/internal';
+import type { Continuation } from '@robustmq/core/internal/snapshot';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../../node/data-directory.ts';
 import { openEngine } from '../../node/open-engine.ts';
 import { engineWith } from '../../plugins/name-clashes.ts';
+import { recordRestoredEngine } from '../../plugins/owners.ts';
 
 /** The snapshot may use features that older releases lack. The node records them when it first starts. */
 const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, onRaise: () => () => {} } };
@@ -26,7 +28,9 @@ const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
 /** @throws DATA_NOT_EMPTY, and as `openDataDirectory` and `restoreSnapshot` */
 export async function restoreData(
   config: Config,
-  options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'>,
+  options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> & {
+    readonly continuation?: Continuation | undefined;
+  },
 ): Promise<TopicRestored[]> {
   if ((await namesIn(config.data)).some((name) => NODE_MARKERS.includes(name)))
     throw notEmpty(`${config.data} holds the data of a node`, 'Choose a new directory with --data');
@@ -51,8 +55,12 @@ export async function restoreData(
         async openEngines(own) {
           for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);
           for (const given of config.engines) {
+            const { takesOver, tiers = [] } = options.continuation ?? {};
+            const isAdopted = takesOver && tiers.some(({ instance }) => instance === given.name);
             // the instance that holds the snapshot stays with the engine that has read it
-            const engine = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
+            const unadopted = given.name === config.snapshots?.engine ? engineWith('openBlobs', given) : given;
+            const engine = isAdopted ? engineWith('openArchive', given) : unadopted;
+            if (isAdopted) await recordRestoredEngine(meta, systemRandom, engine);
             engines.set(engine.name, await openEngine(engine, data, { ...common, ...RAISED_BARRIER }, usage));
           }
           return engines;

@@ -1,5 +1,5 @@
 import { type JsonSchema, RobustError } from '@robustmq/core';
-import { errorToJson } from '@robustmq/core/internal';
+import { errorToJson, StoreLeases } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -23,7 +23,10 @@ const CREATE_SNAPSHOT: JsonSchema = {
   },
 };
 
-export type SnapshotJson = Omit<SnapshotManifest, 'rows' | 'topics' | 'addedEngines' | 'takenAt'> & {
+export type SnapshotJson = Omit<
+  SnapshotManifest,
+  'rows' | 'topics' | 'addedEngines' | 'archives' | 'origin' | 'takenAt'
+> & {
   readonly takenAt: string;
 };
 
@@ -37,10 +40,18 @@ const PROGRESS_MS = 200;
 export const feature: NodeFeature = (app, context, parts) => {
   snapshotRoutes(app, context);
   parts.featureSteps.push({
-    prepare({ common, storage, node }) {
+    prepare({ common, storage, node, engines: { instances } }) {
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
-      parts.services.add(new NodeSnapshots({ ...common, config, storage, node, nodes: parts.links?.nodes }));
+      parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));
+    },
+    async start() {
+      if (parts.config.snapshots?.every === undefined) return;
+      const stopping = new AbortController();
+      parts.shutdown.addStorageClient('scheduled snapshots', async () => stopping.abort());
+      // the snapshots of a copy would pass for those of the original
+      parts.services.get(StoreLeases).onLateRefusal(() => stopping.abort());
+      await parts.services.get(NodeSnapshots).startSchedule(AbortSignal.any([stopping.signal, context.signal]));
     },
   });
 };
@@ -95,7 +106,15 @@ function snapshotRoutes(app: FastifyInstance, context: AdminContext): void {
 }
 
 export function snapshotJson(manifest: SnapshotManifest): SnapshotJson {
-  const { rows: _rows, topics: _topics, addedEngines: _added, takenAt, ...rest } = manifest;
+  const {
+    rows: _rows,
+    topics: _topics,
+    addedEngines: _added,
+    archives: _archives,
+    origin: _origin,
+    takenAt,
+    ...rest
+  } = manifest;
   return { ...rest, takenAt: new Date(takenAt).toISOString() };
 }
 

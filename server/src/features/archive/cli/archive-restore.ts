@@ -17,6 +17,7 @@ import { table } from '../../../cli/table.ts';
 import { openDataDirectory } from '../../../node/data-directory.ts';
 import { openMeta } from '../../../node/open-meta.ts';
 import { recordRestoredEngine } from '../../../plugins/owners.ts';
+import { findSnapshot } from '../../snapshots/cli/store.ts';
 import {
   archiveIn,
   hasManifests,
@@ -57,7 +58,8 @@ export const archiveRestore: Command = {
       );
     const attempts = isDryRun ? new DryRunAttempts() : undefined;
     const run = async (stores: Stores, withoutManifest: readonly string[]): Promise<number> => {
-      if (!isDryRun) await Promise.all(stores.map(refuseRunningOwner));
+      const hint = 'Stop it first, or check its archive with --dry-run';
+      if (!isDryRun) await Promise.all(stores.map((store) => refuseRunningOwner(store, hint)));
       return await restoreAndPrint(call, stores, await lateAppends(call, stores, withoutManifest), attempts);
     };
     const attempt = (): Promise<number> => withStores(call, archiveRestore, run, 'cluster');
@@ -65,11 +67,14 @@ export const archiveRestore: Command = {
   },
 };
 
-async function refuseRunningOwner({ instance, reader }: Stores[number]): Promise<void> {
+export async function refuseRunningOwner(
+  { instance, reader }: Pick<Stores[number], 'instance' | 'reader'>,
+  hint: string,
+): Promise<void> {
   const owner = await reader.runningOwner?.();
   if (owner !== undefined)
     throw new StorageError('INSTANCE_CHANGED', `the old cluster is running: ${owner} has just used ${instance}`, {
-      hint: 'Stop it first, or check its archive with --dry-run',
+      hint,
     });
 }
 
@@ -135,7 +140,8 @@ async function restoreAndPrint(
     ...lateJson,
     notRestored,
   };
-  const code = printResult(call, json, () =>
+  const snapshot = await findSnapshot(call, config, manifest.cluster);
+  const code = printResult(call, { ...json, snapshot }, () =>
     [
       `${stores.map(headline).join('\n')}\n${topicTable(topics)}`,
       orphans.text(),
@@ -149,6 +155,9 @@ async function restoreAndPrint(
       `Schemas in the archive: ${schemas}. Only a snapshot has records that were not archived yet, other topics, committed offsets and users.\n`,
       'Groups and queues have lost their positions. Queues, share groups and RocketMQ groups start at the restored records; Kafka consumer groups need auto.offset.reset=earliest.\n',
       transactionsText(topics, unchecked),
+      snapshot === undefined
+        ? ''
+        : `Snapshot ${snapshot} also has the positions, users, queues, sessions and tables. To get them with these records, use a new data directory and: robust-server snapshot restore --latest --old-cluster-is-gone\n`,
       flags.has('dry-run')
         ? 'This was a dry run: nothing was changed.\n'
         : `Start with: robust-server start --data ${config.data} and the same configuration\n`,

@@ -1,9 +1,7 @@
 import { isIPv6 } from 'node:net';
-import { resolve } from 'node:path';
-import { type BlobStore, RobustError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { RobustError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
-  folderOf,
   foldersIn,
   onlyFolder,
   pruneSnapshots,
@@ -13,38 +11,17 @@ import {
 } from '@robustmq/core/snapshot';
 import { SNAPSHOTS } from '../../../admin/paths.ts';
 import { AdminClient } from '../../../cli/admin-client.ts';
-import {
-  ADMIN_FLAG,
-  type Call,
-  CONFIG_FLAGS,
-  type Command,
-  EXIT,
-  type Flag,
-  JSON_FLAG,
-  printResult,
-} from '../../../cli/command.ts';
-import { configure } from '../../../cli/configure.ts';
-import { keepAlive } from '../../../cli/keep-alive.ts';
+import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
 import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import type { NodeStatus } from '../../../node/readiness.ts';
-import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
-import type { SavedEngines } from '../../engines/rows.ts';
-import { withSnapshotStore } from '../open-store.ts';
-import { restoreData } from '../restore-data.ts';
 import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../snapshot-routes.ts';
+import { restore } from './restore.ts';
+import { interruptible, STORE_FLAGS, SYSTEM_DEPENDENCIES, withSnapshot, withStore } from './store.ts';
 
-/** Flags of the commands that use the store directly, without a running node. */
-const STORE_FLAGS: Readonly<Record<string, Flag>> = {
-  ...CONFIG_FLAGS,
-  dir: { value: 'DIR', help: 'Snapshot directory (default: the configured location)' },
-  cluster: { value: 'ID', help: 'The cluster that owns the snapshots, if the store holds several' },
-  json: JSON_FLAG,
-};
 const BY_NAME = { operands: 'NAME', flags: STORE_FLAGS } as const;
 const STATUS_TIMEOUT_MS = 10_000;
-const SYSTEM_DEPENDENCIES = { clock: systemClock, random: systemRandom, logger: silentLogger } as const;
 
 const create: Command = {
   name: 'snapshot create',
@@ -139,46 +116,6 @@ const verify: Command = {
     }),
 };
 
-const restore: Command = {
-  name: 'snapshot restore',
-  summary: 'Restore a snapshot into an empty data directory',
-  ...BY_NAME,
-  notes: [
-    'The result is a single node with a new cluster id. For a cluster, start it with `cluster init` and let others join.',
-  ],
-  run: (call) =>
-    withSnapshot(call, async (folder, name, config) => {
-      const manifest = await folder.manifest(name);
-      const topics = await withProgress(call.io, (showProgress) =>
-        restoreData(config, {
-          folder,
-          manifest,
-          signal: call.io.signal,
-          progress: (bytes) =>
-            showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
-        }),
-      );
-      const snapshot = snapshotJson(manifest);
-      const absent = new Set(topics.flatMap(({ formerEngine = [] }) => formerEngine));
-      const absentStores = new Set(topics.flatMap(({ formerTableStore = [] }) => formerTableStore));
-      // the manifest's decoder has checked the shape
-      const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
-      return printResult(call, { snapshot, topics, engineCommands: commands }, () =>
-        [
-          `Restored snapshot ${name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
-          ...[...absent].map(
-            (engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`,
-          ),
-          ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
-          changedText(topics.filter(({ internal }) => !internal)),
-          `Start with: robust-server start --data ${config.data} and the same configuration\n`,
-          commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
-          ...commands.map((command) => `  ${command}\n`),
-        ].join(''),
-      );
-    }),
-};
-
 const remove: Command = {
   name: 'snapshot delete',
   summary: 'Delete a snapshot, and the data that no other snapshot needs',
@@ -189,7 +126,11 @@ const remove: Command = {
 const prune: Command = {
   name: 'snapshot prune',
   summary: 'Delete the leftovers of interrupted snapshots and, with --keep, the oldest snapshots',
-  flags: { keep: { value: 'N', help: 'Delete all but the newest N snapshots' }, ...STORE_FLAGS },
+  flags: {
+    keep: { value: 'N', help: 'Delete all but the newest N manual snapshots' },
+    scheduled: { help: 'With --keep: also count and delete scheduled snapshots' },
+    ...STORE_FLAGS,
+  },
   notes: [
     'If the store holds several clusters, it prunes the cluster of the local node that runs with this configuration.',
   ],
@@ -204,7 +145,10 @@ const prune: Command = {
       if (folder === undefined)
         return printResult(call, { deleted: [], files: 0 }, () => 'There is nothing to delete\n');
       // skip snapshots with an unreadable manifest, because their age is unknown
-      const dated = (await snapshotsIn([folder])).filter(({ manifest }) => !(manifest instanceof RobustError));
+      const dated = (await snapshotsIn([folder])).filter(
+        ({ manifest }) =>
+          !(manifest instanceof RobustError) && (manifest.scheduled === undefined || call.flags.has('scheduled')),
+      );
       const names = keep === undefined ? [] : dated.slice(0, -keep).map(({ name }) => name);
       return pruneAndPrint(folder, names, call);
     });
@@ -241,36 +185,4 @@ async function pruneAndPrint(folder: SnapshotFolder, names: readonly string[], c
   );
   const lines = [...names.map((name) => `Deleted snapshot ${name}\n`), `Deleted ${files} unused files\n`];
   return printResult(call, { deleted: names, files }, () => lines.join(''));
-}
-
-function withSnapshot<T>(
-  call: Call,
-  run: (folder: SnapshotFolder, name: string, config: Config) => Promise<T>,
-): Promise<T> {
-  const [name = ''] = call.operands;
-  return withStore(call, async (store, config) =>
-    run(await folderOf(store, name, call.flags.get('cluster')), name, config),
-  );
-}
-
-async function withStore<T>(call: Call, run: (store: BlobStore, config: Config) => Promise<T>): Promise<T> {
-  const { flags, io } = call;
-  const config = await configure(call);
-  const dir = flags.get('dir');
-  const storeConfig = dir === undefined ? config : { ...config, snapshots: { dir: resolve(io.cwd, dir) } };
-  return interruptible(call, () =>
-    keepAlive(() =>
-      withSnapshotStore(storeConfig, { ...SYSTEM_DEPENDENCIES, signal: io.signal }, (store) => run(store, config)),
-    ),
-  );
-}
-
-/** Reports any error after Control-C as ABORTED: an interrupt can surface in many ways, and none of them is a bug. */
-async function interruptible<T>({ io }: Call, run: () => Promise<T>): Promise<T> {
-  try {
-    return await run();
-  } catch (cause) {
-    if (!io.signal.aborted) throw cause;
-    throw new RobustError('ABORTED', 'the command was interrupted', { hint: 'Run it again to continue', cause });
-  }
 }

@@ -1,0 +1,201 @@
+/** The archives of a snapshot's cluster, as they are at the time of the restore. */
+import { withAppendedSegments } from '../archive/appended-segments.ts';
+import { type JoinedShard, type JoinedTopic, joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import type { ArchivedSegment, ArchivedTopic } from '../archive/manifest.ts';
+import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
+import { checkSegment } from '../archive/read-segments.ts';
+import { findLostSegments, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
+import { toSealedRow } from '../archive/restored-chain.ts';
+import { compareObjects } from '../archive/verify.ts';
+import { metaOfInstance } from '../guard/scoped-meta.ts';
+import type { Meta } from '../meta/port.ts';
+import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
+import { isInternal } from '../topics/internal.ts';
+import { mergeOverrides } from '../topics/settings.ts';
+import type { Clock, Random } from '../world.ts';
+import type { SnapshotFolder } from './folder.ts';
+import type { SavedShard, SavedTopic } from './format.ts';
+import { planShard, type ShardPlan } from './restore-plan.ts';
+
+export type ArchiveTier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
+
+/** For a restore that never reuses an offset or an id, and uses the archives. */
+export interface Continuation {
+  readonly tiers: readonly ArchiveTier[];
+  /** Whether these are all stores of the cluster, so that a topic that none lists was deleted. */
+  readonly hasAllTiers: boolean;
+  /** Otherwise it is a drill, which only reads them. */
+  readonly takesOver: boolean;
+  /** With `takesOver`: keeps their records from after the cut. */
+  readonly isLatest: boolean;
+  /** Reads the segments that must be copied beforehand, to report damage instead of failing at it. */
+  readonly findsDamage?: boolean;
+  /** Called before anything is changed, and may throw to stop the restore. */
+  report(unrestored: readonly Unrestored[]): void;
+}
+
+export interface Unrestored {
+  readonly topic: string;
+  readonly shard: number;
+  readonly base: number;
+  /** Absent if it is not known. */
+  readonly end?: number;
+  /** `deleted` since the snapshot; `lost` from the archive; `unread`: the snapshot could not read the shard. */
+  readonly cause: 'deleted' | 'lost' | 'unread';
+}
+
+export interface PlannedShard extends ShardPlan {
+  readonly listed: JoinedShard;
+}
+
+interface Target {
+  readonly meta: Meta;
+  readonly random: Random;
+}
+
+/** A manifest is dated before its contents are collected. */
+const MAX_LISTING_MS = 60_000;
+const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0 };
+
+export class RestoreArchives {
+  readonly tiers: readonly ArchiveTier[];
+  readonly tierOf: (segment: ArchivedSegment) => ArchiveTier;
+  readonly #mode: Continuation;
+  readonly #lost = new Set<string>();
+  readonly #incarnations = new Map<string, string>();
+  /** By id. */
+  #topics = new Map<string, JoinedTopic<ArchiveTier>['topic']>();
+
+  private constructor(tiers: readonly ArchiveTier[], mode: Continuation) {
+    this.tiers = tiers;
+    this.tierOf = tierLookup(tiers);
+    this.#mode = { ...mode, isLatest: mode.isLatest && mode.takesOver };
+  }
+
+  static async read(clock: Clock, mode: Continuation): Promise<RestoreArchives> {
+    const archives = new RestoreArchives(await withAppendedSegments(mode.tiers, clock), mode);
+    for (const tier of archives.tiers) {
+      const { strays, missing } = compareObjects(tier.reader, tier.manifest);
+      for await (const _ of strays);
+      for (const id of await findLostSegments(tier, missing)) archives.#lost.add(id);
+    }
+    archives.#join();
+    return archives;
+  }
+
+  /** The instances whose stores the new cluster takes over. */
+  get adopted(): string[] {
+    return this.#mode.takesOver ? this.tiers.map(({ instance }) => instance) : [];
+  }
+
+  /** Adds the topics and shards that were created after the cut, and repeats promotions. */
+  withLaterTopics(saved: readonly SavedTopic[], takenAt: number): SavedTopic[] {
+    const byName = new Map(saved.map((topic) => [topic.name, topic]));
+    // a topic that an earlier manifest has, and the snapshot lacks, was deleted in between
+    const listedAt = new Map<string, number>();
+    for (const { manifest } of this.#mode.tiers)
+      for (const { id } of manifest.topics)
+        listedAt.set(id, Math.min(listedAt.get(id) ?? takenAt, (manifest.additions ?? manifest).writtenAt));
+    for (const topic of this.#mode.isLatest ? this.#topics.values() : []) {
+      const known = byName.get(topic.name);
+      const isLater = (listedAt.get(topic.id) ?? takenAt) >= takenAt - (known ? 0 : MAX_LISTING_MS);
+      if (isInternal(topic.name) || (known?.id !== topic.id && (!isLater || topic.mirror !== undefined))) continue;
+      const own = known?.id === topic.id ? known : emptyTopic(topic);
+      const length = Math.max(own.shards.length, topic.shardCount);
+      const shards = Array.from({ length }, (_, index) => own.shards[index] ?? UNUSED_SHARD);
+      byName.set(topic.name, {
+        ...own,
+        shards,
+        ...(topic.promoted && { mirror: undefined, promoted: topic.promoted }),
+      });
+    }
+    return [...byName.values()];
+  }
+
+  async plan(folder: SnapshotFolder, topic: SavedTopic): Promise<PlannedShard[]> {
+    const segments = await folder.segments(topic);
+    const archived = this.#topics.get(topic.id);
+    const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
+    return topic.shards.map((cut, shard) => {
+      const logStart = archived === undefined && this.#mode.hasAllTiers ? cut.end : 0;
+      const listed = byIndex.get(shard) ?? { ...NEW_HEAD, shard, logStart, segments: [], replaced: [] };
+      const plan = planShard(cut, segments.get(shard) ?? [], listed, {
+        adopts: this.#mode.takesOver,
+        extends: this.#extends(topic),
+        copiedTo: topic.promoted?.ends[shard] ?? 0,
+        instanceOf: (segment) => this.tierOf(segment).instance,
+      });
+      return { ...plan, listed };
+    });
+  }
+
+  /** Reports what the restore would lack. */
+  async check(folder: SnapshotFolder, topics: readonly SavedTopic[]): Promise<void> {
+    for (const topic of this.#mode.findsDamage ? topics : [])
+      for (const { source, isAdopted } of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
+        if (source && !isAdopted && (await checkSegment(this.tierOf(source).reader, source))) this.#lost.add(source.id);
+    this.#join();
+    const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
+    const found: Unrestored[] = [];
+    for (const topic of topics)
+      for (const [shard, { bounds, absent }] of (await this.plan(folder, topic)).entries()) {
+        const at = { topic: topic.name, shard };
+        for (const { isDeleted, ...range } of absent)
+          found.push({ ...at, ...range, cause: isDeleted ? 'deleted' : 'lost' });
+        if (bounds.staleSince !== undefined) found.push({ ...at, base: bounds.end, cause: 'unread' });
+        const later: MissingRange[] = (this.#extends(topic) && missing.get(`${topic.name}/${shard}`)) || [];
+        for (const { base, end } of later)
+          if (end > bounds.end) found.push({ ...at, base: Math.max(base, bounds.end), end, cause: 'lost' });
+      }
+    this.#mode.report(found);
+  }
+
+  /** Must precede the opening of the engines. */
+  async takeOver(target: Target): Promise<void> {
+    for (const tier of this.#mode.takesOver ? this.tiers : []) {
+      const { incarnation } = await tier.reader.adopt(metaOfInstance(target.meta, tier.instance), []);
+      this.#incarnations.set(tier.instance, incarnation);
+      await putManifestRow({ ...target, ...tier });
+    }
+  }
+
+  /**
+   * Makes the engines own a shard's segments. Those with records that the restore leaves out stay in the store unlisted.
+   * @returns the rows of those that were copied, which are deleted once a manifest lists the copies
+   */
+  async adopt({ meta }: Target, topic: SavedTopic, { bounds, parts, listed }: PlannedShard): Promise<SegmentRow[]> {
+    if (!this.#mode.takesOver) return [];
+    const owned = [...listed.segments, ...listed.replaced].filter(
+      ({ end }) => this.#mode.isLatest || end <= bounds.end,
+    );
+    for (const [{ reader, instance }, own] of Map.groupBy(owned, this.tierOf))
+      await reader.adopt(metaOfInstance(meta, instance), own);
+    const inPlace = new Set(parts.map(({ source, isAdopted }) => isAdopted && source));
+    return owned
+      .filter((segment) => !inPlace.has(segment))
+      .map((segment) => this.rowOf(segment, topic.settings.engine))
+      .map((row) => ({ ...row, state: 'DELETING', movedTo: row.instance }));
+  }
+
+  rowOf(segment: ArchivedSegment, engine: string): SegmentRow {
+    const { instance } = this.tierOf(segment);
+    const incarnation = this.#incarnations.get(instance) ?? '';
+    return toSealedRow(segment, { engine, tierOf: () => ({ instance, incarnation }) });
+  }
+
+  /** The brokers' state must stay as of the cut, and a mirror fetches its records again. */
+  #extends({ id, name, mirror }: SavedTopic): boolean {
+    return this.#mode.isLatest && this.#topics.has(id) && !isInternal(name) && mirror === undefined;
+  }
+
+  #join(): void {
+    this.#topics = new Map(
+      joinTiers(this.tiers, ({ id }) => !this.#lost.has(id)).map(({ topic }) => [topic.id, topic]),
+    );
+  }
+}
+
+function emptyTopic({ name, id, settings, annotations }: Omit<ArchivedTopic, 'shards'>): SavedTopic {
+  const overrides = mergeOverrides({}, { ...(annotations && { annotations }) });
+  return { name, id, settings, overrides, shards: [], segments: [] };
+}

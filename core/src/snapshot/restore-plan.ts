@@ -1,0 +1,81 @@
+/** Decides where each part of a restored shard comes from: the snapshot, or an archive. Pure. */
+import type { ArchivedSegment, ArchivedShard } from '../archive/manifest.ts';
+import type { SavedSegment, SavedShard } from './format.ts';
+
+/** Becomes one segment of the restored shard. */
+export interface Part extends SavedSegment {
+  /** Has the part's records, and possibly others. */
+  readonly source?: ArchivedSegment;
+  /** The source stays in its place instead of being copied. */
+  readonly isAdopted?: boolean;
+  /** Its transactions are left out: they count as aborted. */
+  readonly isAfterCut?: boolean;
+}
+
+export interface ShardPlan {
+  readonly bounds: SavedShard;
+  readonly parts: readonly Part[];
+  /** The ranges that the snapshot has left to an archive, which no longer has them. */
+  readonly absent: readonly AbsentRange[];
+}
+
+export interface AbsentRange {
+  readonly base: number;
+  readonly end: number;
+  /** The cluster deleted them after the cut. Otherwise they are lost. */
+  readonly isDeleted: boolean;
+}
+
+export interface PlanOptions {
+  readonly adopts: boolean;
+  /** Adds the archive's records from after the cut. */
+  readonly extends: boolean;
+  /** If a mirror was promoted after the cut: the end of the source's records, whose transactions nobody redoes. */
+  readonly copiedTo: number;
+  instanceOf(segment: ArchivedSegment): string;
+}
+
+type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments'>;
+
+export function planShard(
+  cut: SavedShard,
+  saved: readonly SavedSegment[],
+  listed: Listed,
+  options: PlanOptions,
+): ShardPlan {
+  const parts: Part[] = [];
+  const absent: AbsentRange[] = [];
+  let { logStart } = cut;
+  const partsIn = (from: number, to: number): Part[] =>
+    listed.segments
+      .filter(({ base, end }) => base < to && end > Math.max(from, logStart, listed.logStart))
+      .map((source) => {
+        const { id, epoch, appendMaxTs: appendedAt, reset } = source;
+        const range = { base: Math.max(from, source.base), end: Math.min(to, source.end) };
+        const instance = options.instanceOf(source);
+        const last = reset !== undefined && range.end === source.end && { reset };
+        return { shard: listed.shard, id, instance, epoch, appendedAt, ...range, ...last, chunks: [], source };
+      });
+  for (const segment of saved) {
+    if (!segment.archived) {
+      // it returns to the archive that has taken it since
+      const instance = options.adopts ? partsIn(segment.base, segment.end)[0]?.instance : undefined;
+      parts.push({ ...segment, instance: instance ?? segment.instance });
+      continue;
+    }
+    const base = Math.max(segment.base, logStart);
+    let next = Math.max(base, Math.min(listed.logStart, segment.end));
+    if (next > base) absent.push({ base, end: next, isDeleted: true });
+    if (parts.every(({ lost }) => lost) && next > base) logStart = next;
+    for (const part of next < segment.end ? partsIn(segment.base, segment.end) : []) {
+      if (part.base > next) absent.push({ base: next, end: part.base, isDeleted: false });
+      const isWhole = part.base === part.source?.base && part.end === part.source.end;
+      parts.push({ ...part, isAdopted: options.adopts && isWhole });
+      next = part.end;
+    }
+    if (next < segment.end) absent.push({ base: next, end: segment.end, isDeleted: false });
+  }
+  const later = options.extends ? partsIn(cut.end, Number.POSITIVE_INFINITY) : [];
+  for (const part of later) parts.push({ ...part, isAfterCut: part.base >= options.copiedTo });
+  return { bounds: { ...cut, logStart }, parts: parts.filter(({ end }) => end > logStart), absent };
+}

@@ -1,0 +1,124 @@
+/**
+ * Knows which scheduled snapshots need each file, so that pruning reads nothing. Each snapshot builds on the previous
+ * one, so a file is needed by all of them between its first and its last use.
+ */
+import { Pace } from '../../async/pace.ts';
+import type { Clock, Random } from '../../world.ts';
+import { isUnreadable } from '../catalog.ts';
+import type { SnapshotFolder } from '../folder.ts';
+import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
+import { DAY_MS } from './merge.ts';
+import { isIntact, isOrphan } from './packs.ts';
+
+const HOUR_MS = 3_600_000;
+const DELETE_CONCURRENCY = 16;
+/** Per snapshot, so that the next one is not late. */
+const MAX_DELETES = 2000;
+const MAX_VERIFIED = 8;
+
+/** The times of the first and last snapshots that need a file. */
+interface Use {
+  first: number;
+  last: number;
+}
+
+export class Inventory {
+  /** The files that are missing or do not match their checksums. */
+  readonly damaged: Set<string> = new Set();
+  /** The highest sequence number in the store. */
+  sequence = 0;
+  readonly #world: { readonly clock: Clock; readonly random: Random };
+  /** Their times, by name. Undefined for one that is unreadable, or only named like a scheduled one. */
+  readonly #snapshots = new Map<string, number | undefined>();
+  readonly #files = new Map<string, Use>();
+  #toVerify: string[] = [];
+
+  constructor(world: { readonly clock: Clock; readonly random: Random }) {
+    this.#world = world;
+  }
+
+  add({ name, takenAt, scheduled = 0 }: SnapshotManifest, files: Iterable<string>): void {
+    this.#snapshots.set(name, takenAt);
+    this.sequence = Math.max(this.sequence, scheduled);
+    for (const file of files) {
+      const use = this.#files.get(file) ?? { first: takenAt, last: takenAt };
+      use.first = Math.min(use.first, takenAt);
+      use.last = Math.max(use.last, takenAt);
+      this.#files.set(file, use);
+    }
+  }
+
+  /** Reads the snapshots that other processes have taken. @throws FORMAT_TOO_NEW, since their files must be kept */
+  async update(folder: SnapshotFolder, names: ReadonlySet<string>): Promise<void> {
+    for (const name of this.#snapshots.keys()) if (!names.has(name)) this.#snapshots.delete(name);
+    const byPage = new Map<string, string[]>();
+    for (const name of names) {
+      if (this.#snapshots.has(name) || !SCHEDULED_NAME.test(name)) continue;
+      let manifest: SnapshotManifest | undefined;
+      const files: string[][] = [];
+      try {
+        manifest = await folder.manifest(name);
+        for await (const some of folder.files(manifest, byPage)) files.push(some);
+      } catch (error) {
+        if (!isUnreadable(error) || error.code === 'FORMAT_TOO_NEW') throw error;
+      }
+      if (manifest?.scheduled === undefined) this.#snapshots.set(name, undefined);
+      else this.add(manifest, files.flat());
+    }
+  }
+
+  /** Finds the files that are missing, and those that interrupted snapshots have left. */
+  async compareWithListing(folder: SnapshotFolder, takenAt: number): Promise<void> {
+    const listed = new Set(await folder.store.list(folder.path('packs')));
+    for (const file of this.#files.keys()) if (!listed.delete(file)) this.damaged.add(file);
+    for (const file of listed) if (isOrphan(file, takenAt)) this.#files.set(file, { first: 0, last: 0 });
+  }
+
+  async prune(folder: SnapshotFolder, newest: SnapshotManifest, now: number, keepMs: number): Promise<void> {
+    const times = [...this.#snapshots.values()].filter((time) => time !== undefined);
+    const kept = [newest.takenAt, ...timesToKeep(times, now, keepMs)];
+    const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
+      const one = async (name: string): Promise<void> => {
+        await folder.store.delete(folder.path(kind, name));
+        known.delete(name);
+        this.damaged.delete(name);
+      };
+      return new Pace(this.#world.clock).map(names, one, DELETE_CONCURRENCY);
+    };
+    const isKept = new Set(kept);
+    const expired = [...this.#snapshots].flatMap(([name, time]) =>
+      time === undefined || isKept.has(time) ? [] : name,
+    );
+    await remove('manifests', expired, this.#snapshots);
+    const unused: string[] = [];
+    for (const [file, { first, last }] of this.#files)
+      if (!kept.some((time) => first <= time && time <= last)) unused.push(file);
+    await remove('packs', unused.slice(0, MAX_DELETES), this.#files);
+  }
+
+  /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */
+  async verify(folder: SnapshotFolder, share: number): Promise<void> {
+    for (let left = Math.min(Math.ceil(share * this.#files.size), MAX_VERIFIED); left > 0; ) {
+      if (this.#toVerify.length === 0) {
+        const all = [...this.#files.keys()];
+        this.#toVerify = [...all.splice(Math.floor(this.#world.random.next() * all.length)), ...all];
+      }
+      const file = this.#toVerify.pop() ?? '';
+      if (!this.#files.has(file)) continue;
+      left--;
+      if (await isIntact(folder, file)) this.damaged.delete(file);
+      else this.damaged.add(file);
+    }
+  }
+}
+
+/** All of the last hour, the first of each hour for a day, and the first of each day. */
+export function timesToKeep(times: readonly number[], now: number, keepMs: number): number[] {
+  const sorted = times.toSorted((a, b) => a - b);
+  return sorted.filter((time, at) => {
+    const age = now - time;
+    const period = age <= DAY_MS ? HOUR_MS : DAY_MS;
+    const isFirst = Math.floor(time / period) !== Math.floor((sorted[at - 1] ?? -Infinity) / period);
+    return age <= keepMs && (age <= HOUR_MS || isFirst);
+  });
+}

@@ -1,0 +1,193 @@
+/** What the store has of each shard, and how to bring that up to a new cut. */
+import type { Topic } from '../../adapter.ts';
+import { settlesWithin } from '../../async/timeout.ts';
+import { errorMessage } from '../../error-message.ts';
+import { isStorageError, StorageError } from '../../errors.ts';
+import { instancesOf } from '../../topics/tiers.ts';
+import { type Cut, isDisturbed, shardKey, snapshotDisturbedError } from '../cut.ts';
+import { fileOf, type SnapshotFolder } from '../folder.ts';
+import type { BlobRef, SavedSegment, SavedShard, SnapshotManifest } from '../format.ts';
+import { forEachConcurrently } from '../jobs.ts';
+import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
+import type { ShardEnd } from '../pause.ts';
+import { type Extent, saveShard } from '../save-shard.ts';
+import type { PackWriter } from './packs.ts';
+
+const OPEN_CONCURRENCY = 64;
+const COPY_CONCURRENCY = 4;
+const READ_TIMEOUT_MS = 10_000;
+
+export interface ShardCopy {
+  bounds: SavedShard;
+  segments: readonly SavedSegment[];
+  /** The wall time of the last cut that it agreed with; 0: none. */
+  savedAt: number;
+  /** Differs once there is something to save. */
+  version?: string | undefined;
+  /** The segments of an attempt that compaction has disturbed. */
+  unused?: readonly SavedSegment[] | undefined;
+  /** Why it is behind the latest cut. */
+  problem?: string | undefined;
+  hasTimedOut?: boolean;
+}
+
+export interface CopyOptions extends LiveCluster {
+  readonly writer: PackWriter;
+  readonly damaged: ReadonlySet<string>;
+  leavesOut(instance: string): boolean;
+}
+
+interface Job {
+  readonly topic: Topic;
+  readonly index: number;
+  readonly key: string;
+  readonly copy: ShardCopy;
+}
+
+/** By {@link shardKey}. */
+export type ShardCopies = Map<string, ShardCopy>;
+
+/** @throws SNAPSHOT_DAMAGED */
+export async function loadCopies(folder: SnapshotFolder, manifest: SnapshotManifest): Promise<ShardCopies> {
+  const copies: ShardCopies = new Map();
+  for await (const topic of folder.topics(manifest)) {
+    const segments = await folder.segments(topic);
+    for (const [index, { staleSince: savedAt = manifest.takenAt, ...bounds }] of topic.shards.entries())
+      copies.set(shardKey(topic.id, index), { bounds, savedAt, segments: segments.get(index) ?? [] });
+  }
+  return copies;
+}
+
+/** For one snapshot. A shard that cannot be read keeps its last copy, and gets a `problem`. */
+export class ShardCopier {
+  /** Whether another cut is likely to give a better result. */
+  isWorthRetrying = false;
+  readonly #copies: ShardCopies;
+  readonly #options: CopyOptions;
+  readonly #beforeCut = new Map<string, readonly Extent[] | undefined>();
+  readonly #givenUp = new Set<string>();
+
+  constructor(copies: ShardCopies, options: CopyOptions) {
+    this.#copies = copies;
+    this.#options = options;
+  }
+
+  /** Opens the shards that are not in `open`, and notes the segments of compacted ones. */
+  async prepare(topics: readonly Topic[], open: Cut): Promise<void> {
+    this.isWorthRetrying = false;
+    const jobs = this.#jobs(topics).filter((job) => {
+      const { key, topic, copy } = job;
+      copy.problem = undefined;
+      this.#beforeCut.set(key, undefined);
+      return !open.has(key) || (isCompacted(topic) && !this.#isSaved(job, open.get(key)));
+    });
+    await this.#forEach(jobs, OPEN_CONCURRENCY, async ({ topic, index, key }) => {
+      this.#beforeCut.set(key, await this.#inTime(() => this.#options.storage.shard(topic, index).segments()));
+    });
+  }
+
+  /** @throws the errors of the store */
+  async copy(topics: readonly Topic[], cut: Cut, takenAt: number): Promise<void> {
+    const jobs = this.#jobs(topics).filter((job) => {
+      if (job.copy.problem !== undefined) return false;
+      // a shard that was created during the attempt and was not open at the cut had no records then
+      const isNew = !cut.has(job.key) && !this.#beforeCut.has(job.key);
+      if (!isNew && !this.#isSaved(job, cut.get(job.key))) return true;
+      job.copy.savedAt = takenAt;
+      return false;
+    });
+    await this.#forEach(jobs, COPY_CONCURRENCY, async (job, signal) => {
+      const found = cut.get(job.key);
+      if (found === undefined) throw snapshotDisturbedError('it changed its owner');
+      await this.#save(job, found, signal);
+      job.copy.savedAt = takenAt;
+    });
+  }
+
+  async #save({ topic, index, key, copy }: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
+    const { storage, writer, leavesOut } = this.#options;
+    const { logStart, end, epoch } = found;
+    const unchanged = (): Extent[] =>
+      copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
+    const put = (bytes: Uint8Array): Promise<BlobRef> =>
+      writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
+    const saved = await saveShard(
+      storage.shard(topic, index),
+      { logStart, end, epoch },
+      {
+        blobs: { put, hasAll: (chunks) => this.#areIntact(chunks) },
+        earlier: copy.unused ?? copy.segments,
+        beforeCut: isCompacted(topic) ? (this.#beforeCut.get(key) ?? unchanged()) : undefined,
+        scheduled: {
+          leavesOut: (instance) => !isCompacted(topic) && !topic.internal && leavesOut(instance),
+          copied: (segments) => Object.assign(copy, { unused: segments }),
+        },
+        signal,
+        withRetries: (ask) => this.#inTime(ask),
+        saved: () => {},
+      },
+    );
+    // a consumer has deleted records that it had not processed at the cut
+    this.isWorthRetrying ||= saved.bounds.logStart > logStart;
+    Object.assign(copy, saved, { version: versionOf(topic, found), unused: undefined, hasTimedOut: false });
+  }
+
+  #isSaved({ topic, copy }: Job, found: ShardEnd | undefined): boolean {
+    if (found?.chain === undefined || copy.version !== versionOf(topic, found)) return false;
+    return this.#options.damaged.size === 0 || copy.segments.every(({ chunks }) => this.#areIntact(chunks));
+  }
+
+  #areIntact(chunks: readonly BlobRef[]): boolean {
+    return !chunks.some((chunk) => this.#options.damaged.has(fileOf(chunk)));
+  }
+
+  #jobs(topics: readonly Topic[]): Job[] {
+    return topics.flatMap((topic) =>
+      indexesOf(topic).flatMap((index) => {
+        const key = shardKey(topic.id, index);
+        const copy = this.#copies.get(key) ?? { bounds: { logStart: 0, end: 0, epoch: 0 }, segments: [], savedAt: 0 };
+        this.#copies.set(key, copy);
+        return this.#givenUp.has(key) ? [] : { topic, index, key, copy };
+      }),
+    );
+  }
+
+  /** Compacted shards come first, because the pause is short. */
+  #forEach(jobs: Job[], atOnce: number, work: (job: Job, signal: AbortSignal) => Promise<void>): Promise<void> {
+    const rank = ({ topic, copy }: Job): number => (copy.hasTimedOut ? 2 : Number(!isCompacted(topic)));
+    // by engines, so that a hung store does not cost a timeout for each of its shards
+    const timeouts = new Map<string, number>();
+    jobs.sort((a, b) => rank(a) - rank(b));
+    return forEachConcurrently(jobs, atOnce, this.#options, async (job, signal) => {
+      const { topic, key, copy } = job;
+      const group = instancesOf(topic.settings).join();
+      try {
+        if ((timeouts.get(group) ?? 0) >= (copy.hasTimedOut ? 1 : atOnce)) throw new Error(`${group} does not respond`);
+        await work(job, signal);
+      } catch (error) {
+        if (error instanceof StoreFailure) throw error.cause;
+        copy.problem = errorMessage(error);
+        if (isStorageError(error, 'TIMEOUT')) {
+          copy.hasTimedOut = true;
+          timeouts.set(group, (timeouts.get(group) ?? 0) + 1);
+        }
+        const isTransient = isStorageError(error) && error.retryable && error.code !== 'TIMEOUT';
+        if (isTransient || isDisturbed(error)) this.isWorthRetrying = true;
+        else this.#givenUp.add(key);
+      }
+    });
+  }
+
+  async #inTime<T>(ask: () => Promise<T>): Promise<T> {
+    const asked = ask();
+    if (await settlesWithin(this.#options.clock, READ_TIMEOUT_MS, asked)) return await asked;
+    throw new StorageError('TIMEOUT', `no response within ${READ_TIMEOUT_MS / 1000} s`);
+  }
+}
+
+/** Ends the snapshot, whereas an error of a shard does not. */
+class StoreFailure extends Error {}
+
+function versionOf(topic: Topic, { logStart, end, epoch, chain }: ShardEnd): string {
+  return `${logStart} ${end} ${epoch} ${chain} ${topic.settings.cleanup}`;
+}

@@ -1,0 +1,173 @@
+/**
+ * Takes a snapshot at each interval, on one node of the cluster:
+ *
+ *     store the changes -> write the manifest -> name it in Meta -> merge, verify and prune
+ *
+ * The commit to Meta fails if another node has taken the schedule over, so only one node ever prunes.
+ */
+import { sleep } from '../../async/sleep.ts';
+import { deletionTime } from '../../deletion-clock.ts';
+import type { BlobStore } from '../../engine.ts';
+import { errorMessage } from '../../error-message.ts';
+import { RobustError } from '../../errors.ts';
+import type { Logger } from '../../world.ts';
+import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
+import { snapshotDisturbedError } from '../cut.ts';
+import { SnapshotFolder } from '../folder.ts';
+import type { SnapshotManifest } from '../format.ts';
+import { pruneSnapshots } from '../prune.ts';
+import { clusterFields, type TakeOptions } from '../take.ts';
+import { DAILY_LEVEL } from './merge.ts';
+import { putSchedule, readSchedule, type ScheduleRow, type StoredSchedule } from './row.ts';
+import { Series, type SeriesOptions, type Taken } from './series.ts';
+
+const POLL_MS = 5000;
+/** After this many failures in a row, another node may try. */
+const MAX_FAILURES = 5;
+const MAX_STALE_NAMED = 20;
+
+export interface ScheduleOptions extends SeriesOptions, Pick<TakeOptions, 'cluster' | 'server'> {
+  readonly node: number;
+  readonly logger: Logger;
+  engines(): Promise<Pick<TakeOptions, 'addedEngines' | 'archives'>>;
+  withStore(run: (store: BlobStore) => Promise<void>): Promise<void>;
+  /** Asks another node for its {@link SnapshotSchedule.isWorking}. */
+  isWorking(node: number): Promise<boolean>;
+}
+
+export class SnapshotSchedule {
+  readonly #options: ScheduleOptions;
+  #stored: StoredSchedule = { row: undefined, revision: 0 };
+  #series: Series | undefined;
+  #folder: SnapshotFolder | undefined;
+  #failures = 0;
+  /** In monotonic ms. */
+  #dueAt = 0;
+
+  constructor(options: ScheduleOptions) {
+    this.#options = options;
+  }
+
+  /** As of a few seconds ago, on every node. */
+  get row(): ScheduleRow | undefined {
+    return this.#stored.row;
+  }
+
+  get isWorking(): boolean {
+    return this.#failures < MAX_FAILURES && !this.#options.signal.aborted;
+  }
+
+  /** Resolves when the signal has aborted. */
+  async run(): Promise<void> {
+    const { clock, signal, logger, everyMs } = this.#options;
+    while (!signal.aborted) {
+      await this.#step().catch((error: unknown) =>
+        logger.debug({ err: error }, 'the snapshot schedule cannot be read'),
+      );
+      const leftMs = this.#dueAt - clock.monotonic();
+      await sleep(this.#options, Math.min(POLL_MS, leftMs > 0 ? leftMs : everyMs));
+    }
+  }
+
+  async #step(): Promise<void> {
+    const { meta, clock, node, everyMs, signal, logger } = this.#options;
+    const { revision } = this.#stored;
+    this.#stored = await readSchedule(meta);
+    if (this.#stored.revision !== revision) {
+      this.#series = undefined;
+      this.#failures = 0;
+      const ageMs = Math.abs(clock.wall() - (this.row?.newest?.takenAt ?? 0));
+      this.#dueAt = clock.monotonic() + everyMs - ageMs;
+    }
+    if (clock.monotonic() < this.#dueAt) return;
+    const owner = this.row?.node ?? node;
+    if (owner !== node && (await this.#options.isWorking(owner).catch(() => false))) return;
+    if (this.#series === undefined) await this.#record({});
+    this.#dueAt = clock.monotonic() + everyMs;
+    try {
+      await this.#options.withStore((store) => this.#takeNext(new SnapshotFolder(store, this.#options.cluster)));
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#dueAt = clock.monotonic() + Math.min(everyMs / 4, 1000 * 2 ** this.#failures++);
+      if (this.#failures === 1) logger.warn({ err: error }, 'a scheduled snapshot was not taken');
+      await this.#record({ error: errorMessage(error) });
+    } finally {
+      this.#folder = undefined;
+    }
+  }
+
+  async #takeNext(folder: SnapshotFolder): Promise<void> {
+    this.#folder = folder;
+    this.#series ??= await this.#resume(folder);
+    const series = this.#series;
+    const taken = await series.take(await clusterFields({ ...this.#options, ...(await this.#options.engines()) }));
+    const { name, takenAt, bytes, newBytes } = taken.manifest;
+    const stale = { staleShards: taken.stale.length, stale: taken.stale.slice(0, MAX_STALE_NAMED) };
+    const { damaged } = series.inventory;
+    const hasDamage = (): boolean => [...damaged].some((file) => taken.files.has(file));
+    const newest = { name, takenAt, bytes, newBytes, ...stale, isDamaged: hasDamage() };
+    const names = await this.#publish(folder, taken.manifest, series.previous);
+    await this.#record({ newest, ...(this.#failures > 0 && { error: undefined }) });
+    series.previous = taken.manifest;
+    this.#failures = 0;
+    const error = await series
+      .maintain(folder, taken, names)
+      .then(() => this.#pruneReplaced(folder.store, taken))
+      .catch((cause: unknown) => `old snapshots cannot be verified or pruned: ${errorMessage(cause)}`);
+    if (this.#options.signal.aborted) return;
+    if (hasDamage() && !newest.isDamaged) this.#dueAt = 0;
+    if (error !== this.row?.error || damaged.size + (this.row?.damagedFiles ?? 0) > 0)
+      await this.#record({ newest: { ...newest, isDamaged: hasDamage() }, error, damagedFiles: damaged.size });
+  }
+
+  /** Builds only on the snapshot that Meta names: a newer one may come from another copy of this cluster. */
+  async #resume(folder: SnapshotFolder): Promise<Series> {
+    const series = new Series(this.#options, () => this.#folder ?? folder);
+    const newest = this.row?.newest;
+    try {
+      if (newest !== undefined && !newest.isDamaged) await series.continueFrom(folder, newest.name);
+    } catch (error) {
+      if (!isUnreadable(error) && !(error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN')) throw error;
+      await this.#record({ newest: undefined });
+    }
+    // for the sequence number
+    if (series.previous === undefined) await series.inventory.update(folder, new Set(await folder.names()));
+    return series;
+  }
+
+  /** `snapshot delete` lists after it has deleted, and this after it has written, so one of them sees the other. */
+  async #publish(
+    folder: SnapshotFolder,
+    manifest: SnapshotManifest,
+    previous?: SnapshotManifest,
+  ): Promise<Set<string>> {
+    this.#options.signal.throwIfAborted();
+    await folder.putManifest(manifest);
+    const names = new Set([manifest.name, ...(await folder.names())]);
+    if (previous === undefined || names.has(previous.name)) return names;
+    this.#series = undefined;
+    await folder.store.delete(folder.path('manifests', manifest.name));
+    await this.#record({ newest: undefined });
+    throw snapshotDisturbedError(`snapshot ${previous.name} was deleted, so the next one copies everything`);
+  }
+
+  /** Nobody else would delete the scheduled snapshots of the clusters that this one has taken over from. */
+  async #pruneReplaced(store: BlobStore, { manifest, level }: Taken): Promise<undefined> {
+    const { clock, keepMs } = this.#options;
+    if (level < DAILY_LEVEL || manifest.scheduled === 1 || manifest.staleShards !== undefined) return;
+    for (const cluster of manifest.origin?.replaces ?? [])
+      for (const folder of await foldersIn(store, cluster)) {
+        const expired = (await snapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
+          'scheduled' in old && old.takenAt < deletionTime(clock) - keepMs ? name : [],
+        );
+        if (expired.length > 0) await pruneSnapshots(folder, expired, this.#options);
+      }
+  }
+
+  async #record(change: Partial<ScheduleRow>): Promise<void> {
+    const row = { ...this.row, ...change, node: this.#options.node };
+    const stored = await putSchedule(this.#options, row, this.#stored.revision);
+    if (stored === undefined) throw snapshotDisturbedError('another node has taken the schedule over');
+    this.#stored = stored;
+  }
+}

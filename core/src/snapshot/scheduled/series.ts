@@ -1,0 +1,243 @@
+/** The scheduled snapshots that one node takes in a row. Each builds on the previous one, which stays in memory. */
+import { collect } from '../../async/collect.ts';
+import { sleep } from '../../async/sleep.ts';
+import { deletionTime } from '../../deletion-clock.ts';
+import type { Random } from '../../world.ts';
+import { type AskNodes, cutLogs, newestEnds, shardKey } from '../cut.ts';
+import { fileOf, type SnapshotFolder } from '../folder.ts';
+import {
+  type BlobRef,
+  nameAt,
+  type SavedRow,
+  type SavedSegment,
+  type SavedTopic,
+  type SnapshotManifest,
+} from '../format.ts';
+import { indexesOf, type LiveCluster, readTopics, type TopicAtCut } from '../live-topics.ts';
+import { saveRows } from '../meta-rows.ts';
+import { PAUSE_LEASE_MS } from '../pause.ts';
+import { Inventory } from './inventory.ts';
+import { DAILY_LEVEL, DAY_MS, dueLevel, mergeChunks } from './merge.ts';
+import { isShared, levelOf, PackWriter } from './packs.ts';
+import { Pages } from './pages.ts';
+import type { StaleShard } from './row.ts';
+import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
+
+const MAX_CUTS = 3;
+const ROUND_MS = 5;
+const BETWEEN_CUTS_MS = 500;
+const VERIFY_ALL_MS = 7 * DAY_MS;
+
+export interface SeriesOptions extends LiveCluster {
+  readonly random: Random;
+  readonly ask: AskNodes;
+  readonly everyMs: number;
+  readonly keepMs: number;
+  /** Also copies the ranges that an archive lists. */
+  readonly copiesArchives: boolean;
+}
+
+export interface Taken {
+  readonly manifest: SnapshotManifest;
+  readonly stale: readonly StaleShard[];
+  /** By file, the bytes of it that the snapshot needs. */
+  readonly files: ReadonlyMap<string, number>;
+  /** Packs below this level are due for a merge. */
+  readonly level: number;
+}
+
+interface Copied {
+  readonly takenAt: number;
+  readonly topics: readonly TopicAtCut[];
+  readonly rows: readonly BlobRef[];
+}
+
+export class Series {
+  readonly inventory: Inventory;
+  /** The snapshot whose files the next one reuses. */
+  previous: SnapshotManifest | undefined;
+  readonly #options: SeriesOptions;
+  readonly #chunkWriter: PackWriter;
+  readonly #pageWriter: PackWriter;
+  readonly #pages: Pages;
+  /** Of the packs that this process has written. */
+  readonly #sizes = new Map<string, number>();
+  readonly #merging = { level: 0, packs: new Set<string>() };
+  #copies: ShardCopies = new Map();
+  /** Of the previous snapshot. */
+  #files: Taken['files'] = new Map();
+  #newBytes = 0;
+  #hasListed = false;
+
+  /** @param folder returns the folder in the store as it is open now */
+  constructor(options: SeriesOptions, folder: () => SnapshotFolder) {
+    const store = async (name: string, bytes: Uint8Array, contentBytes: number): Promise<void> => {
+      await folder().store.put(folder().path('packs', name), bytes);
+      this.#sizes.set(name, contentBytes);
+      this.#newBytes += bytes.length;
+    };
+    this.#options = options;
+    this.#chunkWriter = new PackWriter({ ...options, store });
+    this.#pageWriter = new PackWriter({ ...options, store });
+    this.#pages = new Pages(this.#pageWriter);
+    this.inventory = new Inventory(options);
+  }
+
+  /** @throws SNAPSHOT_UNKNOWN, SNAPSHOT_DAMAGED */
+  async continueFrom(folder: SnapshotFolder, name: string): Promise<void> {
+    const manifest = await folder.manifest(name);
+    this.#copies = await loadCopies(folder, manifest);
+    this.previous = manifest;
+  }
+
+  /** Stores everything but the manifest. */
+  async take(fields: Pick<SnapshotManifest, 'cluster' | 'server' | 'archives'>): Promise<Taken> {
+    const { clock, copiesArchives } = this.#options;
+    const { damaged, sequence } = this.inventory;
+    await this.#flush();
+    const scheduled = Math.max(sequence, this.previous?.scheduled ?? 0) + 1;
+    const level = dueLevel(scheduled, clock.wall(), this.previous?.takenAt ?? 0);
+    this.#chunkWriter.level = this.previous === undefined ? level : 0;
+    // pages hold users' keys, so none outlives its day
+    this.#pageWriter.level = Math.min(level, DAILY_LEVEL - 1);
+    this.#pages.begin(
+      (page) => this.#files.has(fileOf(page)) && levelOf(fileOf(page)) >= level && !damaged.has(fileOf(page)),
+    );
+    const leavesOut = (instance: string): boolean => !copiesArchives && Object.hasOwn(fields.archives ?? {}, instance);
+    const copier = new ShardCopier(this.#copies, { ...this.#options, writer: this.#chunkWriter, damaged, leavesOut });
+    let copied = await this.#cutAndCopy(copier);
+    for (let cuts = 1; cuts < MAX_CUTS && copier.isWorthRetrying; cuts++) {
+      await sleep(this.#options, BETWEEN_CUTS_MS);
+      copied = await this.#cutAndCopy(copier);
+    }
+    const { stale, files, ...lists } = await this.#putLists(copied);
+    await this.#flush();
+    const { takenAt, rows } = copied;
+    const counts = { newBytes: this.#newBytes, ...(stale.length > 0 && { staleShards: stale.length }) };
+    const manifest = { name: `auto-${nameAt(takenAt)}`, ...fields, takenAt, scheduled, rows, ...lists, ...counts };
+    this.#newBytes = 0;
+    return { manifest, stale, files, level };
+  }
+
+  /** Call it once Meta names the snapshot, because no later one can then need a file that it has dropped. */
+  async maintain(folder: SnapshotFolder, { manifest, files, level }: Taken, names: ReadonlySet<string>): Promise<void> {
+    const { clock, everyMs, keepMs } = this.#options;
+    const { inventory } = this;
+    this.#files = files;
+    const isDaily = level >= DAILY_LEVEL;
+    this.#merging.level = Math.max(this.#merging.level, level);
+    for (const file of this.#sizes.keys()) if (!files.has(file)) this.#sizes.delete(file);
+    // deleted records must not stay in a pack for as long as their neighbors
+    for (const [file, bytes] of files)
+      if (levelOf(file) < level || (isDaily && isShared(file) && bytes !== this.#sizes.get(file)))
+        this.#merging.packs.add(file);
+    inventory.add(manifest, files.keys());
+    await inventory.update(folder, names);
+    const known = inventory.damaged.size;
+    await this.#merge(folder);
+    await inventory.verify(folder, everyMs / VERIFY_ALL_MS);
+    // one missing file suggests more
+    if (isDaily || !this.#hasListed || inventory.damaged.size > known)
+      await inventory.compareWithListing(folder, manifest.takenAt);
+    this.#hasListed = true;
+    await inventory.prune(folder, manifest, Math.min(deletionTime(clock), manifest.takenAt), keepMs);
+  }
+
+  /** All pauses of a snapshot together take at most half of the interval, however long the copy takes. */
+  async #cutAndCopy(copier: ShardCopier): Promise<Copied> {
+    const { meta, clock, random, everyMs } = this.#options;
+    const briefMs = Math.min(PAUSE_LEASE_MS, everyMs / MAX_CUTS / 2);
+    const ask: AskNodes = (request) => this.#options.ask({ ...request, briefMs });
+    const holder = random.uuid();
+    const before = await readTopics(this.#options);
+    try {
+      await ask({ type: 'pause', holder, compaction: true });
+      await copier.prepare(before, newestEnds(await ask({ type: 'ends', holder, internalOnly: false })));
+      // the snapshot has all that was acknowledged before this time
+      const takenAt = Math.floor(clock.wall());
+      const cut = await cutLogs(ask, holder, () => sleep(this.#options, ROUND_MS));
+      const topics = await readTopics(this.#options, before);
+      const rows = await saveRows(meta, async (all) =>
+        this.#pages.putList<SavedRow>(await collect(all), ({ key }) => `row ${key}`),
+      );
+      await copier.copy(topics, cut, takenAt);
+      return { takenAt, topics, rows };
+    } finally {
+      await ask({ type: 'resume', holder }).catch(() => {});
+    }
+  }
+
+  async #putLists({
+    topics,
+    rows,
+  }: Copied): Promise<Pick<Taken, 'stale' | 'files'> & Pick<SnapshotManifest, 'topics' | 'topicCount' | 'bytes'>> {
+    const saved: SavedTopic[] = [];
+    const stale: StaleShard[] = [];
+    const files = new Map<string, number>();
+    const need = (refs: readonly BlobRef[]): void => {
+      for (const ref of refs) files.set(fileOf(ref), (files.get(fileOf(ref)) ?? 0) + ref.bytes);
+    };
+    const live: ShardCopies = new Map();
+    for (const topic of topics) {
+      const { name, id, overrides, settings, stored } = topic;
+      const copies = indexesOf(topic).flatMap((index) => this.#copies.get(shardKey(id, index)) ?? []);
+      if (copies.some(({ problem }) => problem) && (await this.#options.storage.isDeleted?.(id))) continue;
+      const shards = copies.map((copy, shard) => {
+        const { bounds, segments, savedAt, problem } = copy;
+        live.set(shardKey(id, shard), Object.assign(copy, { unused: undefined }));
+        for (const { chunks } of segments) need(chunks);
+        if (problem === undefined) return bounds;
+        stale.push({ topic: name, shard, savedAt, problem });
+        return { ...bounds, staleSince: savedAt };
+      });
+      // the last segment of a shard changes often, and the others rarely
+      const put = (from: number, to?: number): Promise<BlobRef[]> =>
+        this.#pages.putList(
+          copies.flatMap(({ segments }) => segments.slice(from, to)),
+          (segment) => segment.id,
+        );
+      saved.push({
+        name,
+        id,
+        overrides,
+        settings,
+        shards,
+        segments: [...(await put(0, -1)), ...(await put(-1))],
+        ...stored,
+      });
+    }
+    this.#copies = live;
+    const bytes = [...files.values()].reduce((sum, more) => sum + more, 0);
+    const pages = await this.#pages.putList(saved, ({ id }) => id);
+    need([...rows, ...pages, ...saved.flatMap(({ segments }) => segments)]);
+    return {
+      stale: stale.sort((a, b) => a.savedAt - b.savedAt),
+      files,
+      topics: pages,
+      topicCount: saved.length,
+      bytes,
+    };
+  }
+
+  /** Takes at most a quarter of the interval, and continues after the next snapshot. */
+  async #merge(folder: SnapshotFolder): Promise<void> {
+    const { clock, everyMs, signal } = this.#options;
+    const { level, packs } = this.#merging;
+    const until = clock.monotonic() + everyMs / 4;
+    const options = { folder, writer: this.#chunkWriter, packs, damaged: this.inventory.damaged };
+    this.#chunkWriter.level = level;
+    for (const copy of packs.size > 0 ? this.#copies.values() : []) {
+      if (signal.aborted || clock.monotonic() > until) return;
+      const merged: SavedSegment[] = [];
+      for (const segment of copy.segments) merged.push(await mergeChunks(segment, options));
+      copy.segments = merged;
+    }
+    packs.clear();
+    this.#merging.level = 0;
+  }
+
+  async #flush(): Promise<void> {
+    await this.#chunkWriter.flush();
+    await this.#pageWriter.flush();
+  }
+}

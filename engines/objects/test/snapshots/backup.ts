@@ -1,0 +1,113 @@
+/** Scheduled snapshots of a simulated cluster, into a store that counts its requests. */
+import { StorageError } from '@robustmq/core';
+import { newestSnapshot, SnapshotSchedule } from '@robustmq/core/internal/snapshot';
+import { foldersIn, restoreSnapshot, snapshotsIn } from '@robustmq/core/snapshot';
+import { readSchedule } from '../../../../core/src/snapshot/scheduled/row.ts';
+import { POLICY, type YearCluster } from '../year/cluster.ts';
+import { DAY, MINUTE } from '../year/skipping-clock.ts';
+
+export class Backup {
+  readonly cluster: YearCluster;
+  readonly id: string;
+  readonly files: Map<string, Uint8Array>;
+  readonly #schedules = new Map();
+  requests = 0;
+  bytesPut = 0;
+  /** Runs before each request, and may throw or wait. */
+  before = (_method, _name): unknown => undefined;
+
+  /** Must precede the start of the nodes. */
+  constructor(cluster: YearCluster, settings = {}, files = new Map()) {
+    this.cluster = cluster;
+    this.id = cluster.random.uuid();
+    this.files = files;
+    cluster.started = (node, world) => this.#start(node, world, settings);
+  }
+
+  store(pass = (): unknown => undefined) {
+    const { files } = this;
+    const request = (method, apply) => async (name, bytes?) => {
+      await pass();
+      await this.before(method, name);
+      this.requests++;
+      return apply(name, bytes);
+    };
+    return {
+      where: 'backup',
+      put: request('put', (name, bytes) => {
+        this.bytesPut += bytes.length;
+        files.set(name, Buffer.from(bytes));
+      }),
+      get: request('get', (name) => files.get(name)),
+      delete: request('delete', (name) => void files.delete(name)),
+      list: request('list', (folder) => {
+        const inside = [...files.keys()].filter((name) => name.startsWith(folder));
+        return [...new Set(inside.map((name) => name.slice(folder.length).split('/')[0]))];
+      }),
+      close: async () => {},
+    };
+  }
+
+  async row() {
+    return (await readSchedule(this.cluster.meta)).row;
+  }
+
+  async snapshots() {
+    return await snapshotsIn(await foldersIn(this.store()));
+  }
+
+  /** Restores a node from copies of all stores. It takes scheduled snapshots too. */
+  async restored({ until = Infinity, takesOver = true, attempt = (restore, _cluster) => restore() } = {}) {
+    const cluster = await this.cluster.withCopiedStores(this.cluster.random);
+    const { clock } = cluster;
+    const backup = new Backup(cluster, {}, new Map(this.files));
+    const chosen = newestSnapshot(await backup.snapshots(), until);
+    let unrestored = [];
+    const restore = async () => {
+      const report = (found) => {
+        unrestored = found;
+      };
+      const mode = { takesOver, isLatest: until === Infinity, hasAllTiers: true, report };
+      const continuation = { ...mode, tiers: await clock.run(cluster.tiers()) };
+      const openEngines = async () => (await cluster.openEngines(1, undefined, (opening) => opening)).node.engines;
+      const { signal } = new AbortController();
+      await clock
+        .run(restoreSnapshot({ ...cluster, ...chosen, policy: POLICY, signal, continuation, openEngines }))
+        .finally(() => cluster.nodes.get(1)?.process.kill());
+    };
+    await attempt(restore, cluster);
+    await cluster.start(1);
+    return { cluster, backup, unrestored, manifest: chosen.manifest };
+  }
+
+  #start({ id, storage, engines, process }, world, settings): void {
+    const peer = (other) => {
+      const found = this.cluster.running.find((node) => node.id === other);
+      if (found === undefined) throw new StorageError('NODE_DOWN', `node ${other} is down`);
+      return found;
+    };
+    const archives = [...this.cluster.stores.keys()].map((name) => [name, engines.get(name).engine.incarnation]);
+    const schedule = new SnapshotSchedule({
+      ...world,
+      storage,
+      node: id,
+      cluster: this.id,
+      server: 'test',
+      everyMs: MINUTE,
+      keepMs: 7 * DAY,
+      copiesArchives: false,
+      ...settings,
+      signal: new AbortController().signal,
+      engines: async () => ({ archives: Object.fromEntries(archives) }),
+      withStore: (run) => run(this.store(() => process.pass())),
+      isWorking: async (other) => this.#schedules.get(peer(other).id).isWorking,
+      async ask(request) {
+        await process.pass();
+        const ids = new Set([id, ...storage.nodes().map((node) => node.id)]);
+        return [...ids].map((other) => peer(other).storage.pauseForSnapshot(request));
+      },
+    });
+    this.#schedules.set(id, schedule);
+    void schedule.run();
+  }
+}

@@ -1,0 +1,57 @@
+import { openArchive, RobustError } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
+import type { ArchiveTier } from '@robustmq/core/internal/snapshot';
+import type { SnapshotManifest } from '@robustmq/core/snapshot';
+import type { Call } from '../../../cli/command.ts';
+import { refuseRunningOwner } from '../../archive/cli/archive-restore.ts';
+import { archiveIn, hasManifests } from '../../archive/cli/archive-store.ts';
+import { SYSTEM_DEPENDENCIES } from './store.ts';
+
+export interface OpenArchives {
+  readonly tiers: readonly ArchiveTier[];
+  /** By instance: why nobody can tell what its store has. */
+  readonly unread: Readonly<Record<string, string>>;
+}
+
+const STILL_RUNNING = 'Stop it first, or run a drill: leave out --old-cluster-is-gone';
+
+/**
+ * Opens the stores that the snapshot's cluster used.
+ * @param needed the instances that are known to have had records
+ * @throws INSTANCE_CHANGED if a takeover finds that cluster running
+ */
+export async function openArchives(
+  { io, flags }: Call,
+  config: Config,
+  { archives, cluster: clusterId }: SnapshotManifest,
+  { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: AsyncDisposableStack },
+): Promise<OpenArchives> {
+  const tiers: ArchiveTier[] = [];
+  const unread: Record<string, string> = {};
+  // up to release 0.1.1, a snapshot does not name them
+  const instances = new Set(
+    archives ? Object.keys(archives) : config.engines.filter(hasManifests).map(({ name }) => name),
+  );
+  const empty = new Map<string, string>();
+  // the loop also visits the instances that were added after the cut
+  for (const instance of instances)
+    try {
+      const engine = archiveIn(config, instance);
+      const cluster = archives?.[instance];
+      const context = { ...SYSTEM_DEPENDENCIES, config: engine.config, signal: io.signal, ...(cluster && { cluster }) };
+      const reader = readers.adopt(await openArchive(engine.definition, instance, context), (one) => one.close());
+      if (flags.has('old-cluster-is-gone')) await refuseRunningOwner({ instance, reader }, STILL_RUNNING);
+      const manifest = await manifestToRestore(reader, instance);
+      if (cluster === undefined && manifest.cluster !== clusterId)
+        unread[instance] = 'it has the archive of another cluster';
+      else tiers.push({ instance, reader, manifest });
+      for (const other of manifest.otherArchives ?? []) instances.add(other);
+    } catch (error) {
+      if (!(error instanceof RobustError) || error.code === 'INSTANCE_CHANGED') throw error;
+      if (error.code === 'ARCHIVE_EMPTY') empty.set(instance, error.message);
+      else unread[instance] = errorMessage(error);
+    }
+  for (const [instance, message] of empty) if (needed.has(instance)) unread[instance] = message;
+  return { tiers, unread };
+}

@@ -1,0 +1,189 @@
+import { type BlobStore, RobustError, StorageError, systemClock } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import {
+  type ChosenSnapshot,
+  type Continuation,
+  newestSnapshot,
+  type Unrestored,
+} from '@robustmq/core/internal/snapshot';
+import { folderOf, foldersIn, snapshotsIn, type TopicRestored } from '@robustmq/core/snapshot';
+import { type Call, type Command, printResult } from '../../../cli/command.ts';
+import { usage } from '../../../cli/parse.ts';
+import { roughSize, withProgress } from '../../../cli/progress.ts';
+import { table } from '../../../cli/table.ts';
+import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
+import type { SavedEngines } from '../../engines/rows.ts';
+import { parseTime } from '../../records/reset-target.ts';
+import { restoreData } from '../restore-data.ts';
+import { snapshotJson } from '../snapshot-routes.ts';
+import { openArchives } from './archives.ts';
+import { STORE_FLAGS, withStore } from './store.ts';
+
+const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
+  deleted: 'deleted from the archive since the snapshot',
+  lost: 'missing from the archive',
+  unread: 'the snapshot could not read the shard',
+};
+
+interface Findings {
+  unrestored: readonly Unrestored[];
+  /** By instance: why it cannot be read. */
+  readonly unread: Record<string, string>;
+}
+
+export const restore: Command = {
+  name: 'snapshot restore',
+  summary: 'Restore a snapshot into an empty data directory',
+  operands: '[NAME]',
+  flags: {
+    latest: { help: 'Restore the newest snapshot' },
+    at: { value: 'TIME', help: 'Restore the newest snapshot up to a time, such as 2030-01-31T08:00Z or "2h ago"' },
+    'old-cluster-is-gone': {
+      help: 'Take the archives over; with --latest, also their records from after the snapshot',
+    },
+    'accept-loss': { help: 'Restore the rest if records are missing' },
+    ...STORE_FLAGS,
+  },
+  notes: [
+    'Without --old-cluster-is-gone it is a drill: it copies what it needs, and changes nothing that the old cluster uses.',
+    'The result is a single node with a new cluster id. For a cluster, start it with `cluster init` and let others join.',
+  ],
+  run(call) {
+    const { flags, operands } = call;
+    if ([operands.length > 0, flags.has('latest'), flags.has('at')].filter(Boolean).length !== 1)
+      throw usage(restore, 'give one of NAME, --latest and --at', '`robust-server snapshot ls` lists the snapshots.');
+    const at = flags.get('at');
+    const until = at === undefined ? Number.POSITIVE_INFINITY : parseTime(at, systemClock.wall());
+    if (until === undefined)
+      throw usage(restore, `--at can't be ${JSON.stringify(at)}`, 'Use a time such as 2030-01-31T08:00Z, or "2h ago".');
+    return withStore(call, (store, config) => restoreAndPrint(call, config, store, until));
+  },
+};
+
+async function restoreAndPrint(call: Call, config: Config, store: BlobStore, until: number): Promise<number> {
+  const { io, flags, operands } = call;
+  const findings: Findings = { unrestored: [], unread: {} };
+  const { folder, manifest, damaged } = await choose(call, store, until);
+  await using readers = new AsyncDisposableStack();
+  const continues = manifest.scheduled !== undefined || operands.length === 0 || flags.has('old-cluster-is-gone');
+  const continuation = continues
+    ? await continuationOf(call, config, { folder, manifest }, findings, readers)
+    : undefined;
+  const topics = await withProgress(io, (showProgress) =>
+    restoreData(config, {
+      folder,
+      manifest,
+      continuation,
+      signal: io.signal,
+      progress: (bytes) =>
+        showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
+    }),
+  );
+  const snapshot = snapshotJson(manifest);
+  // the manifest's decoder has checked the shape
+  const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
+  return printResult(
+    call,
+    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged }) },
+    () =>
+      [
+        ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
+        `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
+        continuation === undefined ? '' : modeText(continuation) + findingsText(findings),
+        settingsText(topics),
+        `Start with: robust-server start --data ${config.data} and the same configuration\n`,
+        commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
+        ...commands.map((command) => `  ${command}\n`),
+      ].join(''),
+  );
+}
+
+async function choose(
+  { flags, operands: [name] }: Call,
+  store: BlobStore,
+  until: number,
+): Promise<ChosenSnapshot & { readonly damaged: readonly string[] }> {
+  if (name !== undefined) {
+    const folder = await folderOf(store, name, flags.get('cluster'));
+    return { folder, manifest: await folder.manifest(name), damaged: [] };
+  }
+  const listed = await snapshotsIn(await foldersIn(store, flags.get('cluster')));
+  const chosen = newestSnapshot(listed, until);
+  const unreadable = listed.filter(({ manifest }) => manifest instanceof RobustError);
+  for (const { manifest } of unreadable)
+    if (!chosen || ('code' in manifest && manifest.code === 'FORMAT_TOO_NEW')) throw manifest;
+  if (chosen !== undefined) return { ...chosen, damaged: unreadable.map((one) => one.name) };
+  throw new RobustError('SNAPSHOT_UNKNOWN', `${store.where} has no snapshot${flags.has('at') ? ' that old' : ''}`, {
+    hint: '`robust-server snapshot ls` lists the available snapshots',
+  });
+}
+
+async function continuationOf(
+  call: Call,
+  config: Config,
+  { folder, manifest }: ChosenSnapshot,
+  findings: Findings,
+  readers: AsyncDisposableStack,
+): Promise<Continuation> {
+  const { flags, io } = call;
+  const takesOver = flags.has('old-cluster-is-gone');
+  const needed = new Set<string>();
+  for await (const topic of folder.topics(manifest))
+    for (const { instance, archived, lost } of [...(await folder.segments(topic)).values()].flat())
+      if (archived || (takesOver && !lost)) needed.add(instance);
+  const { tiers, unread } =
+    takesOver || needed.size > 0
+      ? await openArchives(call, config, manifest, { needed, readers })
+      : { tiers: [], unread: {} };
+  Object.assign(findings.unread, unread);
+  const hasAllTiers = Object.keys(unread).length === 0;
+  const isLatest = takesOver && flags.has('latest');
+  for (const { instance, reader, manifest } of isLatest ? tiers : [])
+    if (await reader.appendedAfter?.(manifest.number))
+      findings.unread[instance] = 'some of its latest appends are unreadable';
+  return {
+    tiers,
+    hasAllTiers,
+    takesOver,
+    isLatest,
+    findsDamage: flags.has('accept-loss'),
+    report(unrestored) {
+      findings.unrestored = unrestored;
+      const isUnknown = takesOver && Object.keys(findings.unread).length > 0;
+      if (flags.has('accept-loss') || (!isUnknown && unrestored.every(({ cause }) => cause === 'deleted'))) return;
+      io.out(flags.has('json') ? `${JSON.stringify(findings)}\n` : findingsText(findings));
+      throw new StorageError(
+        'SEGMENT_LOST',
+        `snapshot ${manifest.name} was not restored, because records may be missing`,
+        {
+          hint: 'Make the stores readable, choose an earlier snapshot with --at, or restore the rest with --accept-loss',
+        },
+      );
+    },
+  };
+}
+
+function modeText({ takesOver, isLatest, tiers }: Continuation): string {
+  if (!takesOver)
+    return 'This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n';
+  const later = isLatest ? 'were restored, except those of transactions' : 'were not restored';
+  return tiers.map(({ instance }) => `Took over ${instance}. Its records from after the snapshot ${later}\n`).join('');
+}
+
+function findingsText({ unrestored, unread }: Findings): string {
+  const rows = unrestored.map(({ topic, shard, base, end, cause }) => {
+    return [topic, shard, end === undefined ? `from ${base}` : `${base}-${end - 1}`, CAUSES[cause]];
+  });
+  const stores = Object.entries(unread).map(([instance, why]) => `Could not tell what ${instance} holds: ${why}\n`);
+  return stores.join('') + (rows.length > 0 ? table(['TOPIC', 'SHARD', 'NOT RESTORED', 'WHY'], rows) : '');
+}
+
+function settingsText(topics: readonly TopicRestored[]): string {
+  const absent = new Set(topics.flatMap(({ formerEngine = [] }) => formerEngine));
+  const absentStores = new Set(topics.flatMap(({ formerTableStore = [] }) => formerTableStore));
+  return [
+    ...[...absent].map((engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`),
+    ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
+    changedText(topics.filter(({ internal }) => !internal)),
+  ].join('');
+}
