@@ -4,6 +4,7 @@ import type { AppendedSegment, ArchiveReader, SegmentReader } from '../engine.ts
 import { segmentId } from '../shard/chain.ts';
 import { type Range, readableRanges, unlessDamaged } from '../shard/readable.ts';
 import { batchesOf, replaySegment } from '../shard/recovery.ts';
+import { withReader } from '../shard/with-reader.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
 import { endingOf, firstOffsetOf } from '../transactions/control-batch.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
@@ -72,7 +73,7 @@ async function readParts(found: Found, range: Range): Promise<Part[]> {
   if (whole !== undefined) return [whole];
   const search = (reader: SegmentReader) => readableRanges([{ ...range, read: reader.read.bind(reader) }], range);
   const parts: Part[] = [];
-  for (const readable of await withReader(found, range, search)) {
+  for (const readable of await withReader(openRange(found, range), search)) {
     const part = await unlessDamaged(readPart(found, readable));
     if (part !== undefined) parts.push(part);
   }
@@ -81,7 +82,7 @@ async function readParts(found: Found, range: Range): Promise<Part[]> {
 
 /** Computes a manifest's entry from the batches. */
 function readPart(found: Found, { base, end }: Range): Promise<Part> {
-  return withReader(found, { base, end }, async (reader) => {
+  return withReader(openRange(found, { base, end }), async (reader) => {
     const { leaderEpoch } = readHeader((await reader.read(base, { maxBytes: 1 })).bytes, 0);
     const { stats, state } = await replaySegment(reader, found.id, { from: base, end }, found.appendedAt);
     const { linked, ...fields } = stats.fields();
@@ -103,7 +104,7 @@ function readPart(found: Found, { base, end }: Range): Promise<Part> {
 async function withLaterCommits(found: Found, parts: readonly Part[]): Promise<Part[]> {
   const commits: (Range & { readonly producerId: number })[] = [];
   for (const part of parts.slice(1))
-    await withReader(found, part, async (reader) => {
+    await withReader(openRange(found, part), async (reader) => {
       for await (const { header, bytes, at } of batchesOf(reader, { from: part.base, end: part.end })) {
         const base = isControl(header) && endingOf(bytes, at) === 'commit' ? firstOffsetOf(bytes, at) : undefined;
         if (base !== undefined && base < part.base)
@@ -119,7 +120,6 @@ async function withLaterCommits(found: Found, parts: readonly Part[]): Promise<P
   });
 }
 
-async function withReader<T>(found: Found, range: Range, use: (reader: SegmentReader) => Promise<T>): Promise<T> {
-  const reader = await found.reader.openReader(found.placeOf(range));
-  return await use(reader).finally(() => reader.close());
+function openRange(found: Found, range: Range): Promise<SegmentReader> {
+  return found.reader.openReader(found.placeOf(range));
 }
