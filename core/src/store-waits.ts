@@ -15,5 +15,5 @@ export const STORE_WAITS = {
 
 /** For all clients: an append that a disk or a replica has accepted ends after this long, with outcome `unknown`. */
 export const ACCEPTED_APPEND_TIMEOUT_MS = 30_000;
-/** The same for an object store, which has its own retries and may wait for a request budget. */
+/** The same for an object store or HDFS, which has its own retries and may wait for a request budget. */
 export const ACCEPTED_UPLOAD_TIMEOUT_MS = 300_000;

@@ -58,6 +58,6 @@ function isOnDisk(instance: EngineInstance): boolean {
   return instance.capabilities.durability !== 'none' && !isStore(instance);
 }
 
-function isStore({ capabilities, engine }: EngineInstance): boolean {
+export function isStore({ capabilities, engine }: EngineInstance): boolean {
   return capabilities.durability === 'object-store' || engine.shelf !== undefined;
 }
