@@ -272,8 +272,8 @@ class NodeStorage implements InternalStorage {
     if (options.validateOnly) return topic;
     // apply the change before returning, so that all later appends follow it
     await Promise.all(this.#shards.logsOf(topic.id).map((log) => log.updateTopic(topic)));
-    // unopened shards may have segments that now belong on another instance
-    this.#background.runFor('scan', topic.id);
+    // unopened shards may have segments that now belong on another instance; #topicChanged scans archived topics
+    if (!this.isArchived(topic)) this.#background.runFor('scan', topic.id);
     await this.#manifests.waitUntilListed(topic);
     return topic;
   }

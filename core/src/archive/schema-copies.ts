@@ -15,6 +15,13 @@ interface SchemaCopiesOptions {
   wake(instance: string): void;
 }
 
+interface Copy {
+  readonly bytes: Uint8Array;
+  readonly version: number;
+  /** Of the registry's head row, before the others were read. */
+  readonly revision: number | undefined;
+}
+
 /** Changes are collected for a second, and for a second more for each megabyte of the registry. */
 const MIN_DELAY_MS = 1000;
 const BYTES_PER_MS = 1000;
@@ -56,18 +63,13 @@ export class SchemaCopies {
     return [...table.all()].some(({ settings }) => instancesOf(settings).includes(instance));
   }
 
-  async write(instance: string): Promise<void> {
-    const { engines, meta, clock } = this.#options;
-    const version = this.#version;
-    const put = async (): Promise<void> => {
-      const bytes = await encodeSchemas(meta, clock.wall());
-      this.#bytes = bytes.length;
-      await engines.get(instance)?.engine.shelf?.putSchemas?.(bytes);
-    };
-    const before = await meta.get(SCHEMA_HEAD);
-    await put();
+  async write(instance: string, copy: Promise<Copy> = this.#encode()): Promise<void> {
+    const { engines, meta } = this.#options;
+    const shelf = engines.get(instance)?.engine.shelf;
+    const { bytes, version, revision } = await copy;
+    await shelf?.putSchemas?.(bytes);
     // a node that was frozen may have overwritten a newer copy, and writes no later one
-    if ((await meta.get(SCHEMA_HEAD))?.revision !== before?.revision) await put();
+    if ((await meta.get(SCHEMA_HEAD))?.revision !== revision) await shelf?.putSchemas?.((await this.#encode()).bytes);
     this.#stored.set(instance, version);
   }
 
@@ -78,7 +80,12 @@ export class SchemaCopies {
     const instances = [...used].filter((name) => engines.get(name)?.engine.shelf?.putSchemas);
     // the round repeats and reports a failed write
     let writes: Promise<unknown> | undefined;
-    await this.#allowance.waitFor(() => (writes = Promise.allSettled(instances.map((name) => this.write(name)))));
+    let copy: Promise<Copy> | undefined;
+    const write = (name: string): Promise<void> => {
+      copy ??= this.#encode();
+      return this.write(name, copy);
+    };
+    await this.#allowance.waitFor(() => (writes = Promise.allSettled(instances.map(write))));
     void writes?.then(() => (this.#allowance.isLate = false));
   }
 
@@ -88,5 +95,14 @@ export class SchemaCopies {
 
   stop(): void {
     this.#timer?.cancel();
+  }
+
+  async #encode(): Promise<Copy> {
+    const { meta, clock } = this.#options;
+    const version = this.#version;
+    const head = await meta.get(SCHEMA_HEAD);
+    const bytes = await encodeSchemas(meta, clock.wall());
+    this.#bytes = bytes.length;
+    return { bytes, version, revision: head?.revision };
   }
 }
