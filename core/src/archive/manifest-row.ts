@@ -25,6 +25,8 @@ export interface DurableManifest {
   readonly writtenAt: number;
   /** A hash of its contents, used to skip writing an identical manifest. */
   readonly digest: string;
+  /** It has the changes of topics up to this Meta revision. */
+  readonly topicsUpTo?: number;
 }
 
 export interface DurableAdditions {

@@ -129,7 +129,7 @@ export class ManifestUpdater {
     this.#forgetChanges();
     this.#additions.standBy();
     this.shards.unreadable.clear();
-    this.urgent.isAltered = false;
+    this.urgent.standBy();
     this.#listed = undefined;
     this.#newest = undefined;
   }
@@ -149,11 +149,9 @@ export class ManifestUpdater {
     this.#topicsChanged = true;
     const wasListed = event.type === 'deleted' && this.shards.drop((name) => name.startsWith(`${id}/`));
     if (event.type === 'deleted') this.#contents.others.forget(id);
-    if (!this.urgent.note(event, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
+    if (!this.urgent.note(event, revision, wasListed || instancesOf(settings).includes(this.#options.instance))) return;
     // the watch of the chains may lag behind that of the topics
     if (event.type === 'altered') for (const shard of shardNamesOf(event.topic)) this.touch(shard);
-    this.urgent.isAltered ||= event.type === 'altered';
-    this.urgent.revision = Math.max(this.urgent.revision, revision);
     this.#wakeWhenDue();
   }
 
@@ -271,7 +269,6 @@ export class ManifestUpdater {
     const { clock, intervalMs, released } = this.#options;
     const startedAt = clock.monotonic();
     const hadAppended = this.#hasAppended;
-    const { isAltered } = this.urgent;
     const touched = this.#touched;
     const topicsChanged = this.#topicsChanged;
     this.#touched = new Set();
@@ -285,7 +282,7 @@ export class ManifestUpdater {
       released?.();
     } catch (error) {
       this.#restorePending(touched, topicsChanged);
-      this.urgent.isAltered ||= isAltered;
+      this.urgent.failed();
       // the cause may be a segment of another topic, or the manifest's size
       if (this.#additions.shortestWithinMs() !== undefined) await this.#writeAdditions();
       throw error;
@@ -294,9 +291,7 @@ export class ManifestUpdater {
 
   async #write(ledger: ManifestLedger, touched: ReadonlySet<string> | 'all'): Promise<FullListing> {
     const writtenAt = Math.floor(this.#options.clock.wall());
-    const urgentUpTo = Math.max(this.urgent.revision, ledger.row.urgentUpTo ?? 0);
-    const isUrgent = this.urgent.isAltered || urgentUpTo > (ledger.row.urgentUpTo ?? 0);
-    this.urgent.isAltered = false;
+    const { isUrgent, urgentUpTo } = this.urgent.begin(ledger.row.urgentUpTo);
     const topicsUpTo = touched === 'all' ? await this.#contents.newestTopicRevision() : 0;
     const movesUpTo = await this.#additions.during(ledger, this.#readChains(touched));
     // readers ignore the additions with lower numbers than this manifest
@@ -319,7 +314,7 @@ export class ManifestUpdater {
     this.#newest = ledger.row.durable.at(-1);
     // a frequent urgent change must not postpone what it has deferred
     if (isUrgent && this.#isOutOfDate) this.#dueAt = dueAt;
-    if (isUrgent) this.urgent.writes.spend(1 + (this.#newest?.pages ?? 0));
+    if (isUrgent) this.urgent.written(1 + (this.#newest?.pages ?? 0));
     this.urgent.listed(urgentUpTo);
     const ids = idsOf(topics);
     this.#listed = ids;
@@ -343,7 +338,8 @@ export class ManifestUpdater {
       const bytes = encodeDocument({ ...head, kind: index === pages ? 'manifest' : 'page', number, topics: part });
       await this.#additions.during(ledger, shelf.putManifest(number, bytes));
     }
-    const durable = [...ledger.row.durable, { number: first + pages, pages, writtenAt, digest }].slice(-MANIFESTS_KEPT);
+    const newest = { number: first + pages, pages, writtenAt, digest, topicsUpTo: asOf.revision };
+    const durable = [...ledger.row.durable, newest].slice(-MANIFESTS_KEPT);
     const cleared = await this.#additions.during(ledger, this.#deleteOldManifests(ledger.row, durable));
     await ledger.change({
       durable,

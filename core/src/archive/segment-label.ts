@@ -2,10 +2,11 @@
 import type { Topic } from '../adapter.ts';
 import type { Meta } from '../meta/port.ts';
 import { headCodec, headKey, type SegmentRow } from '../shard/chain.ts';
+import { topicKey } from '../topics/table.ts';
 import type { Clock } from '../world.ts';
 import type { ArchivedTopic, MetaPosition } from './manifest.ts';
 import { describeTopic } from './manifest-contents.ts';
-import { manifestKey, manifestRowCodec } from './manifest-row.ts';
+import { manifestKey, manifestRowCodec, NEW_MANIFESTS } from './manifest-row.ts';
 
 export interface SegmentLabel {
   readonly cluster: string;
@@ -29,11 +30,15 @@ export async function segmentLabel(shard: LabeledShard, instance: string): Promi
   const { environment, topic, index, rows } = shard;
   const { meta, clock } = environment;
   const [head, manifests] = await Promise.all([meta.get(headKey(topic.id, index)), meta.get(manifestKey(instance))]);
-  const era = (manifests && manifestRowCodec.decode(manifests.value, manifests.key).era) ?? 0;
+  const { era = 0, durable } = manifests ? manifestRowCodec.decode(manifests.value, manifests.key) : NEW_MANIFESTS;
+  // a promotion has an offset for each shard, so labels leave it out once a manifest has it
+  const { promoted, ...described } = describeTopic(topic, clock.wall());
+  const row = promoted && (await meta.get(topicKey(topic.name)));
+  const isListed = row !== undefined && row.revision <= (durable.at(-1)?.topicsUpTo ?? 0);
   const gap = rows[rows.findLastIndex(({ state }) => state !== 'LOST') + 1];
   const label: SegmentLabel = {
     cluster: environment.clusterId ?? '',
-    topic: describeTopic(topic, clock.wall()),
+    topic: { ...described, ...(promoted && !isListed && { promoted }) },
     asOf: { era, revision: head?.revision ?? 0 },
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
     follows: gap?.base ?? shard.committed,
