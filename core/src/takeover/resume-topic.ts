@@ -4,6 +4,7 @@ import type { ArchivedTopic } from '../archive/manifest.ts';
 import { putTopic } from '../archive/restore.ts';
 import { FEATURES } from '../cluster/features.ts';
 import { changeUsedFeatures } from '../cluster/used-features.ts';
+import type { TopicMirror } from '../mirror/state.ts';
 import type { StorageOptions } from '../storage-options.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { type TopicRow, topicCodec, topicKey, topicOf } from '../topics/table.ts';
@@ -18,7 +19,7 @@ export async function resumeTopic(
   const key = topicKey(topic.name);
   const found = await meta.get(key);
   const row = found && topicCodec.decode(found.value, key);
-  if (row === undefined && topic.mirror !== undefined)
+  if (row === undefined && mirrorOf(topic) !== undefined)
     await changeUsedFeatures(options, (used) => ({ ...used, mirrors: FEATURES.mirrors.since }));
   if (row === undefined && instancesOf(topic.settings).every((name) => engines.has(name)))
     await putTopic(options, topic, false, (made) => withMirrorState(made, topic));
@@ -47,10 +48,20 @@ function staysPromoted({ promoted, shards }: ArchivedTopic): boolean {
   return surplus !== undefined && (surplus.some((count) => count > 0) || surplus.every((count) => count === 0));
 }
 
+/** Undefined unless the topic must follow its source. */
+function mirrorOf(topic: ArchivedTopic): TopicMirror | undefined {
+  if (topic.promoted === undefined) return topic.mirror;
+  if (staysPromoted(topic)) return undefined;
+  const { source, clusterId, topicId, hadOwnRetention: hasOwnRetention } = topic.promoted;
+  // the promotion has not recorded which other settings were the source's
+  const settings = hasOwnRetention ? {} : { retention: topic.settings.retention };
+  return { source, clusterId, topicId, settings, taken: settings, hasOwnRetention, state: 'following' };
+}
+
 function withMirrorState(row: TopicRow, archived: ArchivedTopic): TopicRow {
-  const { promoted } = archived;
-  if (archived.mirror === undefined || promoted !== undefined) return { ...row, mirror: undefined, promoted };
-  const { state: _, taken, hasOwnRetention, ...mirror } = archived.mirror;
+  const following = mirrorOf(archived);
+  if (following === undefined) return { ...row, mirror: undefined, promoted: archived.promoted };
+  const { state: _, taken, hasOwnRetention, ...mirror } = following;
   // these settings keep following the source
   const isOwn = ([name]: [string, unknown]): boolean => (name === 'retention' ? hasOwnRetention : !(name in taken));
   return { ...row, mirror, overrides: Object.fromEntries(Object.entries(row.overrides).filter(isOwn)) };
