@@ -166,7 +166,13 @@ export {
 export { tableStoreError, unsharedDirectoryError } from './tables/store.ts';
 export { resumeFromBackup } from './takeover/resume-from-backup.ts';
 export type { ResumedStore } from './takeover/resume-shard.ts';
-export { type ClusterAccess, inspectSegment, type SegmentQuery } from './takeover/stored-segments.ts';
+export {
+  type ChunkQuery,
+  type ClusterAccess,
+  inspectSegment,
+  readChunk,
+  type SegmentQuery,
+} from './takeover/stored-segments.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';

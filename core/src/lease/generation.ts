@@ -45,7 +45,7 @@ export interface LeaseRow {
   readonly resumed?: number | undefined;
   /** When the store was last taken from an owner that may have had newer metadata, as wall time in ms. */
   readonly seizedAt?: number;
-  /** The same, but only for a takeover that an operator asked for. */
+  /** The same, but only if this Meta may be a copy: in a takeover, or a move to another host after a crash. */
   readonly takenAt?: number;
 }
 

@@ -1,16 +1,24 @@
 /** A manifest may come from another copy of the chain. These checks keep it from overruling the chain's own records. */
 import type { ArchivedSegment } from '../archive/manifest.ts';
-import { isControl, readHeader } from '../batch/header.ts';
+import { sleep } from '../async/sleep.ts';
+import { isControl } from '../batch/header.ts';
 import type { ArchiveReader, SegmentReader } from '../engine.ts';
+import { isStorageError, StorageError } from '../errors.ts';
 import { liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { isSpareCopy } from '../shard/moved-segments.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import { batchesOf, replaySegment } from '../shard/recovery.ts';
+import { withReader } from '../shard/with-reader.ts';
 import { endingOf } from '../transactions/control-batch.ts';
 import { firstOverlap } from './fork.ts';
-import { readStored, replayed, type SegmentAccess } from './stored-segments.ts';
+import { type BatchSource, recordsDiffer } from './record-comparison.ts';
+import { type ClusterAccess, inspectRemote, RETRY_MS, readStored, replayed } from './stored-segments.ts';
 
-interface Access extends SegmentAccess {
+export interface Access extends ClusterAccess {
+  /** In monotonic ms. */
+  readonly retriesUntil: number;
+  /** The nodes that had not answered by then. They are not asked again. */
+  readonly absentNodes: Set<number>;
   tierOf(segment: ArchivedSegment): { readonly reader: ArchiveReader };
   hasManifest(instance: string): boolean;
 }
@@ -42,8 +50,10 @@ export async function needlessRewrites(access: Access, rows: Rows, listed: Liste
   const ownEnd = own.at(-1)?.end ?? 0;
   const rewrites = listed.filter(({ id, base }) => !ids.has(id) && base < ownEnd);
   if (rewrites.some(({ end }) => end > ownEnd)) return [];
-  for (const row of own.filter((one) => firstOverlap(rewrites, one) && isHere(access, one)))
-    if (!(await unlessDamaged(replayed(access, row)))) return [];
+  for (const row of own.filter((one) => firstOverlap(rewrites, one))) {
+    const replay = async () => await inspectRemote(access, { row, epoch: row.epoch });
+    if (!(await (isHere(access, row) ? unlessDamaged(replayed(access, row)) : askNode(access, row, replay)))) return [];
+  }
   return rewrites;
 }
 
@@ -72,16 +82,10 @@ export async function divergesFrom(access: Access, rows: Rows, listed: Listed): 
   for (const row of liveSegments(rows)) {
     const segment = firstOverlap(listed, row);
     if (segment === undefined || row.state === 'LOST' || row.end <= row.base) continue;
-    if (access.hasManifest(row.instance) || !isHere(access, row)) continue;
-    const firstBatch = async (reader: SegmentReader) => {
-      const { bytes } = await reader.read(Math.max(row.base, segment.base), { maxBytes: 1 });
-      return bytes.length > 0 ? readHeader(bytes, 0) : undefined;
-    };
-    const own = await unlessDamaged(readStored(access, row, firstBatch));
-    const theirs = await readListed(access, segment, firstBatch);
-    if (own === undefined || own.baseOffset !== theirs?.baseOffset) continue;
-    const isCompacted = [own, theirs].some(({ recordCount, lastOffsetDelta }) => recordCount <= lastOffsetDelta);
-    if (own.crc !== theirs.crc && !isCompacted && !segment.compacted) return row.base;
+    if (access.hasManifest(row.instance)) continue;
+    const range = { base: Math.max(row.base, segment.base), end: Math.min(row.end, segment.end) };
+    const differs = (theirs: SegmentReader) => readOwn(access, row, (own) => recordsDiffer(own, theirs, range));
+    if (await readListed(access, segment, differs)) return row.base;
   }
   return undefined;
 }
@@ -89,22 +93,50 @@ export async function divergesFrom(access: Access, rows: Rows, listed: Listed): 
 /** Such a backup also times out its open transactions. A last segment with only those markers counts as empty. */
 export async function withoutLastAborts(access: Access, rows: Rows, listed: Listed): Promise<Rows> {
   const last = liveSegments(rows).findLast(({ base }) => base >= 0);
-  if (
-    !last ||
-    last.end <= last.base ||
-    last.state === 'LOST' ||
-    access.hasManifest(last.instance) ||
-    !isHere(access, last)
-  )
-    return rows;
+  if (!last || last.end <= last.base || last.state === 'LOST' || access.hasManifest(last.instance)) return rows;
   if (!firstOverlap(listed, last) || (listed.at(-1)?.end ?? 0) < last.end) return rows;
-  const hasOnlyAborts = async (reader: SegmentReader): Promise<boolean> => {
+  const hasOnlyAborts = async (reader: BatchSource): Promise<boolean> => {
     for await (const { header, bytes, at } of batchesOf(reader, { from: last.base, end: last.end }))
       if (!isControl(header) || endingOf(bytes, at) !== 'abort') return false;
     return true;
   };
-  const isEmpty = await unlessDamaged(readStored(access, last, hasOnlyAborts));
+  const isEmpty = await readOwn(access, last, hasOnlyAborts);
   return isEmpty ? rows.with(rows.indexOf(last), { ...last, end: last.base }) : rows;
+}
+
+/** Reads a segment on any node's disk. @returns undefined if it is damaged, gone or out of reach */
+function readOwn<T>(access: Access, row: SegmentRow, use: (source: BatchSource) => Promise<T>): Promise<T | undefined> {
+  const { instance, id } = row;
+  const read: BatchSource['read'] = async (from, { maxBytes }) => {
+    const chunk = await askNode(
+      access,
+      row,
+      async (node) => await access.readOn?.(node, { row: { instance, id }, from, maxBytes }),
+    );
+    if (chunk === undefined) throw new StorageError('SEGMENT_LOST', 'no node can read the segment', { where: id });
+    return chunk;
+  };
+  return unlessDamaged(isHere(access, row) ? readStored(access, row, use) : use({ read }));
+}
+
+/** Waits for the other node that has the segment to start. */
+async function askNode<T>(access: Access, row: SegmentRow, ask: (node: number) => Promise<T>): Promise<T | undefined> {
+  const { nodeId, absentNodes, clock, logger } = access;
+  const { node = nodeId } = row;
+  while (node !== nodeId && !absentNodes.has(node)) {
+    try {
+      return await unlessDamaged(ask(node));
+    } catch (error) {
+      if (!isStorageError(error)) throw error;
+      if (!error.retryable || clock.monotonic() >= access.retriesUntil) {
+        if (error.retryable) absentNodes.add(node);
+        logger.warn({ node, segment: row.id, err: error }, "could not compare a node's records with the archive");
+        break;
+      }
+      await sleep(access, RETRY_MS);
+    }
+  }
+  return undefined;
 }
 
 function isHere({ engines }: Access, { instance, incarnation }: SegmentRow): boolean {
@@ -116,6 +148,5 @@ function readListed<T>(
   segment: ArchivedSegment,
   use: (reader: SegmentReader) => Promise<T>,
 ): Promise<T | undefined> {
-  const opened = tierOf(segment).reader.openReader(segment.place);
-  return unlessDamaged(opened.then((reader) => use(reader).finally(() => reader.close())));
+  return unlessDamaged(withReader(tierOf(segment).reader.openReader(segment.place), use));
 }

@@ -37,7 +37,15 @@ export async function resumeFromBackup(options: ResumeOptions): Promise<string[]
   const remaining = new Map(joinTiers(stores).map(({ topic }) => [topic.id, topic]));
   for (const topic of remaining.values()) await resumeTopic(options, topic);
   const keepsPositions = await hasSharedPositions(options, [...remaining.values()]);
-  const shared = { ...options, tierOf, hasManifest, hasLostNodes, keepsPositions, retriesUntil };
+  const shared = {
+    ...options,
+    tierOf,
+    hasManifest,
+    hasLostNodes,
+    keepsPositions,
+    retriesUntil,
+    absentNodes: new Set<number>(),
+  };
   const resumed: SkippedShard[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
     const row = topicCodec.decode(value, key);

@@ -22,11 +22,19 @@ import {
 import { instanceOf } from '../shard/environment.ts';
 import { readChain } from '../shard/read-chains.ts';
 import { unlessDamaged } from '../shard/readable.ts';
+import { withReader } from '../shard/with-reader.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import type { Random } from '../world.ts';
 import { type Fork, findFork, findHole, firstOverlap, isSameSegment } from './fork.ts';
 import { type Backup, hideNewerTransactions } from './newer-transactions.ts';
-import { deletedBelow, divergesFrom, needlessRewrites, unhidden, withoutLastAborts } from './own-records.ts';
+import {
+  type Access,
+  deletedBelow,
+  divergesFrom,
+  needlessRewrites,
+  unhidden,
+  withoutLastAborts,
+} from './own-records.ts';
 import { resumedChain } from './resumed-chain.ts';
 import {
   type ClusterAccess,
@@ -54,7 +62,7 @@ export interface ResumeOptions extends ClusterAccess {
   readonly members?: readonly number[] | undefined;
 }
 
-interface TopicOptions extends ResumeOptions {
+interface TopicOptions extends ResumeOptions, Access {
   readonly topicId: string;
   readonly engine: string;
   readonly name: string;
@@ -64,10 +72,12 @@ interface TopicOptions extends ResumeOptions {
   readonly isCompacted: boolean;
   readonly hasLostNodes: boolean;
   readonly keepsPositions: boolean;
-  /** In monotonic ms. */
-  readonly retriesUntil: number;
   tierOf(segment: ArchivedSegment): ResumedStore;
-  hasManifest(instance: string): boolean;
+}
+
+interface Chain {
+  readonly head: HeadRow;
+  readonly rows: readonly SegmentRow[];
 }
 
 export async function resumeShard(
@@ -75,18 +85,20 @@ export async function resumeShard(
   shard: number,
   archived: ArchivedShard | undefined,
 ): Promise<void> {
-  if (archived !== undefined && !options.isMirror) await removeLastGap(options, shard);
-  const backup = await readChain(options.meta, options.topicId, shard);
-  if (archived !== undefined) await resumeFromManifests(options, archived);
-  await resumeFromEngines(options, shard, backup.rows);
-  if (backup.rows.some((row) => isUnsealed(row) && options.hasManifest(row.instance)))
-    await sealInStores(options, shard);
+  const read = (): Promise<Chain> => readChain(options.meta, options.topicId, shard);
+  let backup = await read();
+  if (archived !== undefined && !options.isMirror && (await removeLastGap(options, shard, backup)))
+    backup = await read();
+  if (archived !== undefined) await resumeFromManifests(options, archived, backup);
+  let chain = archived === undefined ? backup : await read();
+  if (await resumeFromEngines(options, shard, chain, backup.rows)) chain = await read();
+  await sealInStores(options, shard, chain);
 }
 
 /** A restore ignores write-ahead objects from before a takeover, so the next manifest must list their segments. */
-async function sealInStores(options: TopicOptions, shard: number): Promise<void> {
-  const { head, rows } = await readChain(options.meta, options.topicId, shard);
+async function sealInStores(options: TopicOptions, shard: number, { head, rows }: Chain): Promise<void> {
   const open = rows.filter((row) => isUnsealed(row) && row.base >= 0 && options.hasManifest(row.instance));
+  if (open.length === 0) return;
   const ended = await Promise.all(open.map((row) => settled(options, row, head, [])));
   await putChain(options, options.topicId, shard, { head, rows: ended.filter(({ state }) => state === 'SEALED') });
 }
@@ -95,22 +107,30 @@ export function isOwnFolder({ reader, incarnation }: ResumedStore): boolean {
   return reader.cluster === incarnation;
 }
 
-/** `cluster recover` has skipped offsets that the store may have. The takeover skips the rest of them again. */
-async function removeLastGap({ meta, random, topicId }: TopicOptions, shard: number): Promise<void> {
-  const { head, rows } = await readChain(meta, topicId, shard);
+/**
+ * `cluster recover` has skipped offsets that the store may have. The takeover skips the rest of them again.
+ * @returns whether the chain has changed
+ */
+async function removeLastGap(
+  { meta, random, topicId }: TopicOptions,
+  shard: number,
+  { head, rows }: Chain,
+): Promise<boolean> {
   const live = liveSegments(rows);
   const last = live.findLastIndex(({ state }) => state !== 'LOST');
   // the gap hides these transactions
-  if (live[last]?.uncommitted?.length) return;
+  if (live[last]?.uncommitted?.length) return false;
   const deletes = live.slice(last + 1).map(({ seq }) => segmentKey(topicId, shard, seq));
   const isSkipped = last < 0 && head.logStart > 0 && head.logStart === head.reserved;
   const puts = isSkipped ? [{ key: headKey(topicId, shard), value: headCodec.encode({ ...head, logStart: 0 }) }] : [];
-  if (deletes.length + puts.length > 0) await meta.commit({ id: random.uuid(), deletes, puts });
+  if (deletes.length + puts.length === 0) return false;
+  await meta.commit({ id: random.uuid(), deletes, puts });
+  return true;
 }
 
-async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard): Promise<void> {
+async function resumeFromManifests(options: TopicOptions, archived: ArchivedShard, backup: Chain): Promise<void> {
   const { meta, topicId, tierOf } = options;
-  const { head, rows: stored } = await readChain(meta, topicId, archived.shard);
+  const { head, rows: stored } = backup;
   const { rows, segments, needless, fork } = await compare(options, head, stored, archived);
   const sealed = rows.filter((row, at) => row.state !== stored[at]?.state);
   let nextSeq = Math.max(head.nextSeq, archived.nextSeq);
@@ -124,8 +144,7 @@ async function resumeFromManifests(options: TopicOptions, archived: ArchivedShar
       listed.push(row);
     else {
       const { reader } = tierOf(segment);
-      const opened = await reader.openReader(segment.place);
-      const state = await opened.state().finally(() => opened.close());
+      const state = await withReader(reader.openReader(segment.place), (opened) => opened.state());
       const source = { state, batches: () => archivedBatches(reader, [segment], 0), tail: part?.tail, isWhole: !part };
       const name = { seq: nextSeq, id: segmentId(topicId, archived.shard, nextSeq++) };
       listed.push(await copySegment(options, { ...row, ...name, end: part?.end ?? row.end }, source));
@@ -216,10 +235,17 @@ function fencingEpoch({ takeovers }: TopicOptions, head: HeadRow): number {
   return head.epoch + takeovers * SKIPPED_EPOCHS;
 }
 
-/** A shared key-value store has no manifest, but knows its segments without Meta. */
-async function resumeFromEngines(options: TopicOptions, shard: number, stored: readonly SegmentRow[]): Promise<void> {
-  const { meta, topicId } = options;
-  const { head, rows } = await readChain(meta, topicId, shard);
+/**
+ * A shared key-value store has no manifest, but knows its segments without Meta.
+ * @returns whether the chain has changed
+ */
+async function resumeFromEngines(
+  options: TopicOptions,
+  shard: number,
+  { head, rows }: Chain,
+  stored: readonly SegmentRow[],
+): Promise<boolean> {
+  const { topicId } = options;
   const isOpen = (row: SegmentRow): boolean => isUnsealed(row) && isInKeyValueStore(options, row);
   const found = await findReplacements(options, rows);
   const ended = await Promise.all(
@@ -239,10 +265,11 @@ async function resumeFromEngines(options: TopicOptions, shard: number, stored: r
     const { aborted = [], uncommitted = [] } = outcomes.get(row.id) ?? row;
     return { ...row, aborted, uncommitted };
   });
-  if (listed.length === 0) return;
+  if (listed.length === 0) return false;
   const nextSeq = listed.reduce((next, { seq }) => Math.max(next, seq + 1), 0);
   const archived = { ...NEW_HEAD, shard, nextSeq, reserved: listed.at(-1)?.end ?? 0 };
   await putChain(options, topicId, shard, resumedChain(head, rows, { topicId, archived, listed, gone: new Set() }));
+  return true;
 }
 
 /** @param ended the rows of `stored`, with the ends that their engines report now */

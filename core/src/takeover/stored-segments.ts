@@ -3,11 +3,12 @@
 import { withoutReplaced } from '../archive/join-tiers.ts';
 import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
-import type { SegmentReader, SegmentState } from '../engine.ts';
+import type { SegmentRead, SegmentReader, SegmentState } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import { epochStarts, liveSegments, type SegmentRow } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { batchesOf, replaySegment, sealedRow } from '../shard/recovery.ts';
+import { withReader } from '../shard/with-reader.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { epochsOf, firstOverlap } from './fork.ts';
 
@@ -19,9 +20,17 @@ export interface SegmentQuery {
   readonly epoch: number;
 }
 
+export interface ChunkQuery {
+  readonly row: Pick<SegmentRow, 'instance' | 'id'>;
+  readonly from: number;
+  readonly maxBytes: number;
+}
+
 export interface ClusterAccess extends SegmentAccess {
   /** Calls {@link inspectSegment} on another node. */
   inspectOn?: ((node: number, query: SegmentQuery) => Promise<SegmentRow>) | undefined;
+  /** Calls {@link readChunk} on another node. */
+  readOn?: ((node: number, query: ChunkQuery) => Promise<SegmentRead>) | undefined;
 }
 
 interface Source {
@@ -32,12 +41,16 @@ interface Source {
   readonly tail: SegmentRow | undefined;
 }
 
-const RETRY_MS = 500;
+export const RETRY_MS = 500;
 const LIST_PAGE_SIZE = 1000;
 
 /** Answers the node that runs the takeover, about a segment on this node's disk. */
 export function inspectSegment(access: SegmentAccess, { row, epoch }: SegmentQuery): Promise<SegmentRow> {
   return row.end < 0 ? withEnd({ ...access, retriesUntil: 0 }, row, epoch) : replayed(access, row);
+}
+
+export function readChunk(access: SegmentAccess, { row, from, maxBytes }: ChunkQuery): Promise<SegmentRead> {
+  return readStored(access, row, (reader) => reader.read(from, { maxBytes }));
 }
 
 /** Undefined unless the segment is on another node. */
@@ -180,13 +193,8 @@ export async function replayed(access: SegmentAccess, given: SegmentRow): Promis
 
 export async function readStored<T>(
   access: SegmentAccess,
-  { instance, id }: SegmentRow,
+  { instance, id }: ChunkQuery['row'],
   use: (reader: SegmentReader) => T | Promise<T>,
 ): Promise<T> {
-  const reader = await instanceOf(access, instance).engine.openReader(id);
-  try {
-    return await use(reader);
-  } finally {
-    await reader.close();
-  }
+  return await withReader(instanceOf(access, instance).engine.openReader(id), use);
 }

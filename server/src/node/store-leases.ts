@@ -2,25 +2,22 @@
 import { hostname } from 'node:os';
 import { valueService } from '@robustmq/broker-common/internal';
 import {
-  type ArchiveManifest,
   type ArchiveReader,
   describeError,
-  isStorageError,
   type Meta,
-  manifestNumbers,
   openArchive,
-  RobustError,
-  readManifest,
+  type SegmentRead,
   type TopicPolicy,
 } from '@robustmq/core';
 import {
   AppendFences,
+  type ChunkQuery,
   type ClusterAccess,
   type InternalStorage,
   inspectSegment,
-  manifestToRestore,
   markHistory,
   type ResumedStore,
+  readChunk,
   resumeFromBackup,
   type SegmentQuery,
   StoreLeases,
@@ -29,6 +26,7 @@ import {
 import type { CommonContext } from './feature-steps.ts';
 import type { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
+import { findOwnFolder, manifestOf } from './own-folder.ts';
 import { placeOf } from './place.ts';
 
 type TakeOverContext = CommonContext & { readonly policy: TopicPolicy };
@@ -52,14 +50,17 @@ export async function takeOverStores(parts: NodeParts, common: TakeOverContext, 
   const { nodeId, clusterId, links } = parts;
   // the end of an open segment is known only to the nodes that store it
   const service = valueService<SegmentQuery, SegmentQuery['row']>(links?.nodes, 'takeover.segments');
+  const chunks = valueService<ChunkQuery, SegmentRead>(links?.nodes, 'takeover.chunks');
   const access = { ...common, nodeId, engines: engines.instances };
-  const inspectOn = links && service.call.bind(service);
+  const peers = links && { inspectOn: service.call.bind(service), readOn: chunks.call.bind(chunks) };
   const finish = async (): Promise<void> => {
     const members = (await parts.member?.status())?.members.map(({ id }) => id);
     const stopServing = service.serve((query) => inspectSegment(access, query));
+    const stopReading = chunks.serve((query) => readChunk(access, query));
     return leases
-      .finishTakeOver((takeovers) => resume({ ...access, inspectOn, clusterId, members, takeovers }, engines))
-      .finally(stopServing);
+      .finishTakeOver((takeovers) => resume({ ...access, ...peers, clusterId, members, takeovers }, engines))
+      .finally(stopServing)
+      .finally(stopReading);
   };
   await parts.steps.run(
     'the stores and nodes that node.takeOverStoresBefore waits for',
@@ -86,19 +87,25 @@ async function resume(
   for (const { name: instance, definition, config } of engines.all) {
     const incarnation = engines.instances.get(instance)?.engine.incarnation;
     if (definition.openArchive === undefined || incarnation === undefined) continue;
-    const open = async (cluster: string): Promise<ArchiveReader> =>
-      readers.adopt(await openArchive(definition, instance, { ...common, config, cluster }), (one) => one.close());
-    const reader = await open(incarnation);
+    const open = (cluster: string): Promise<ArchiveReader> =>
+      openArchive(definition, instance, { ...common, config, cluster });
+    const reader = readers.adopt(await open(incarnation), (one) => one.close());
     const manifest = await manifestOf(reader, instance);
-    let found = manifest && { reader, manifest };
-    // if the instance is newer than the backup, the original has used another folder
-    for (const cluster of (found ? undefined : await reader.clusters?.()) ?? []) {
-      const other = await open(cluster);
-      const theirs = await manifestOf(other, instance).catch((error: unknown) => skipUnlessOwn(other, error, common));
-      if (theirs?.instance !== instance || theirs.cluster !== common.clusterId) continue;
-      if (theirs.writtenAt > (found?.manifest.writtenAt ?? 0)) found = { reader: other, manifest: theirs };
+    if (manifest !== undefined) {
+      stores.push({ instance, incarnation, reader, manifest });
+      continue;
     }
-    if (found !== undefined) stores.push({ instance, incarnation, ...found });
+    // if the instance is newer than the backup, the original has used another folder
+    const found = await findOwnFolder((await reader.clusters?.()) ?? [], {
+      instance,
+      open,
+      isOwn: (theirs) => theirs.instance === instance && theirs.cluster === common.clusterId,
+      onUnidentified: (folder, err) =>
+        common.logger.warn({ folder, err }, 'this folder is skipped: no readable manifest names its cluster'),
+    });
+    if (found === undefined) continue;
+    readers.defer(() => found.reader.close());
+    stores.push({ instance, incarnation, ...found });
   }
   await markHistory(common.meta, common.random);
   const topics = await resumeFromBackup({ ...common, stores });
@@ -107,33 +114,4 @@ async function resume(
       { topics },
       'these archived topics are not restored: the backup lacks their engines, or has their names',
     );
-}
-
-async function manifestOf(reader: ArchiveReader, instance: string): Promise<ArchiveManifest | undefined> {
-  try {
-    return await manifestToRestore(reader, instance);
-  } catch (error) {
-    if (error instanceof RobustError && error.code === 'ARCHIVE_EMPTY') return undefined;
-    throw error;
-  }
-}
-
-/** Rethrows the error of a folder's newest manifest if an older one names this cluster, or if a retry may help. */
-async function skipUnlessOwn(
-  reader: ArchiveReader,
-  error: unknown,
-  { clusterId, logger }: TakeOverContext & { clusterId: string | undefined },
-): Promise<undefined> {
-  throwIfTransient(error);
-  for (const number of (await manifestNumbers(reader).catch(throwIfTransient)) ?? []) {
-    const older = await readManifest(reader, number).catch(throwIfTransient);
-    if (older === undefined) continue;
-    if (older.cluster === clusterId) throw error;
-    return;
-  }
-  logger.warn({ folder: reader.cluster, err: error }, 'this folder is skipped: no readable manifest names its cluster');
-}
-
-function throwIfTransient(error: unknown): undefined {
-  if (!(error instanceof RobustError) || (isStorageError(error) && error.retryable)) throw error;
 }

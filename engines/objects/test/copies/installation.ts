@@ -1,7 +1,8 @@
 /** One or three simulated nodes whose disks can be copied, with the startup steps that a server has for stores. */
 import { noopMetrics, sleep } from '@robustmq/core';
-import { resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
+import { inspectSegment, readChunk, resumeFromBackup, StoreLeases } from '@robustmq/core/internal';
 import memoryEngine from '@robustmq/engine-memory';
+import { segmentCodec } from '../../../../core/src/shard/chain.ts';
 import { POLICY, YearCluster } from '../year/cluster.ts';
 
 export class Installation extends YearCluster {
@@ -9,8 +10,10 @@ export class Installation extends YearCluster {
   /** The rule that is left out, to show that the simulation needs it. */
   without?: 'leases' | 'resume';
   readonly #place = this.random.uuid();
-  /** By segment id, the changes that rebuild it on a copy of the disk. */
   host = 'one';
+  /** If set, a node without the disk `hot` runs the takeover, and calls this before each request for that disk. */
+  beforeRemoteCall?: () => void;
+  /** By segment id, the changes that rebuild it on a copy of the disk. */
   readonly #history = new Map();
 
   async format(): Promise<void> {
@@ -61,12 +64,32 @@ export class Installation extends YearCluster {
         : { ...world, storeLeases: new StoreLeases({ ...world, node, place, host: this.host, takeOverBefore }) };
     const prepare = async ({ engines }, world) => {
       const resume = async (takeovers) => {
-        if (this.without !== 'resume')
-          await resumeFromBackup({ ...world, policy: POLICY, engines, takeovers, stores: await this.tiers() });
+        if (this.without === 'resume') return;
+        const access = { ...world, policy: POLICY, engines, takeovers, stores: await this.tiers() };
+        await resumeFromBackup(this.beforeRemoteCall ? await this.#fromOtherNode(access, node) : access);
       };
-      if (takeOverBefore && world.storeLeases) await this.clock.run(world.storeLeases.finishTakeOver(resume));
+      if (!takeOverBefore || !world.storeLeases) return;
+      const finished = world.storeLeases.finishTakeOver(resume);
+      // the wait for a node that is down is as long as the clock's limit for one call
+      if (this.beforeRemoteCall) await this.clock.run(Promise.race([finished, sleep(this, 120_000)]));
+      await this.clock.run(finished);
     };
     return super.start(node, { extend, prepare });
+  }
+
+  async #fromOtherNode(access, node: number) {
+    for (const { key, value } of await this.rows('chain/')) {
+      const row = { ...segmentCodec.decode(value, key), node };
+      if (row.instance === 'hot')
+        await this.meta.commit({ id: this.random.uuid(), puts: [{ key, value: segmentCodec.encode(row) }] });
+    }
+    const remote = (serve) => async (_node, query) => {
+      this.beforeRemoteCall();
+      return await serve({ ...access, nodeId: node }, query);
+    };
+    const hot = { ...access.engines.get('hot'), engine: { incarnation: 'another disk' } };
+    const engines = new Map(access.engines).set('hot', hot);
+    return { ...access, nodeId: node + 1, engines, inspectOn: remote(inspectSegment), readOn: remote(readChunk) };
   }
 
   async boot(takeOverBefore?: number): Promise<void> {

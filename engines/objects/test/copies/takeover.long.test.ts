@@ -1,4 +1,4 @@
-import { encodeBatch } from '@robustmq/core';
+import { encodeBatch, StorageError } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { skipAhead } from '../../../../core/src/cluster/lost-commits.ts';
@@ -10,14 +10,19 @@ import { HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Installation } from './installation.ts';
 
 const ARCHIVED = { engine: 'hot', archive: { to: 'warm', after: HOUR } };
+const COMPACTED = { ...ARCHIVED, cleanup: 'compact', maxCompactionLagMs: HOUR };
+const DISKS = [
+  ['this node', undefined],
+  ['another node', () => {}],
+];
 
 const storageOf = (site) => site.running[0].storage;
 const create = (site, name, more = {}) =>
   site.clock.run(storageOf(site).createTopic(name, { overrides: { engine: 'warm', ...more } }));
 
-function write(site, name, text) {
-  const key = Buffer.from(text);
-  return site.clock.run(site.shard(name, 0).shard.append([encodeBatch([{ timestamp: 1, key, value: key }])]));
+function write(site, name, ...texts) {
+  const records = texts.map((text) => ({ timestamp: 1, key: Buffer.from(text), value: Buffer.from(text) }));
+  return site.clock.run(site.shard(name, 0).shard.append([encodeBatch(records)]));
 }
 
 /** The length of the text numbers the producer's transactions. */
@@ -44,6 +49,15 @@ async function takeOver(site, from, waitMs = MINUTE) {
   onTestFinished(() => site.kill());
   await site.boot(site.clock.wall() + 1);
   await site.pass(waitMs);
+}
+
+async function bootWithoutStore(site, from, work) {
+  from.kill();
+  const store = site.stores.get('warm');
+  store.weather = { ...NO_FAULTS, lost: 1 };
+  await site.boot();
+  await work();
+  store.weather = NO_FAULTS;
 }
 
 describe.each(['objects', 'files'])('in a store of %s', (kind) => {
@@ -154,20 +168,88 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(await read(backup, 't')).toEqual([...before, 'after']);
   });
 
-  test('a backup keeps what it has acknowledged before it could reach the store', async () => {
+  describe.each(DISKS)('with the disk on %s', (_, beforeRemoteCall) => {
+    test.each([
+      ['whole', ARCHIVED, [['theirs'], ['more']]],
+      ['compacted in part', COMPACTED, [['a', 'b'], ['a']]],
+      ['compacted from the start', COMPACTED, [['a'], ['b'], ['a']]],
+    ])('a backup keeps what it has acknowledged without the store, whose records are %s', async (_, settings, sent) => {
+      const original = await open();
+      await create(original, 't', settings);
+      await original.pass(MINUTE);
+      const backup = Object.assign(await original.copy(), { beforeRemoteCall });
+      for (const texts of sent) await write(original, 't', ...texts);
+      await skip(original, 4);
+      await bootWithoutStore(backup, original, () => write(backup, 't', 'own', 'too'));
+      await takeOver(backup, backup);
+      expect(await read(backup, 't')).toEqual(['own', 'too']);
+    });
+
+    test.each([[['a']], [['a', 'b']]])('newer records follow after compaction has replaced %j', async (keys) => {
+      const original = await open();
+      await create(original, 't', COMPACTED);
+      await write(original, 't', 'a', 'b');
+      const backup = Object.assign(await original.copy(), { beforeRemoteCall });
+      await write(original, 't', ...keys, 'c');
+      await skip(original, 4);
+      await takeOver(backup, original);
+      expect((await read(backup, 't')).sort()).toEqual(['a', 'b', 'c']);
+    });
+  });
+
+  test.each(['has lost it', 'is down'])(
+    'a second takeover keeps the copy of a segment whose node %s',
+    async (state) => {
+      const original = await open();
+      await create(original, 't', COMPACTED);
+      await write(original, 't', 'kept');
+      await original.clock.run(original.shard('t', 0).shard.log.drain());
+      const [first, second] = [await original.copy(), await original.copy()];
+      original.kill();
+      await original.boot();
+      await skip(original, 4);
+      await takeOver(first, original);
+      for (const { id } of await second.segments()) await second.hot.delete(id);
+      second.beforeRemoteCall = () => {
+        if (state === 'is down') throw new StorageError('NODE_DOWN', 'no answer', { retryable: true });
+      };
+      await takeOver(second, first);
+      expect(await read(second, 't')).toEqual(['kept']);
+    },
+  );
+
+  test('a mirror that began and was promoted after the backup fetches what the store lacks', async () => {
     const original = await open();
-    await create(original, 't', ARCHIVED);
+    const { clock } = original;
     await original.pass(MINUTE);
     const backup = await original.copy();
-    for (const text of ['theirs', 'more']) await write(original, 't', text);
-    await skip(original, 4);
+    const { shard, promote } = await clock.run(mirrorOn(storageOf(original)));
+    await clock.run(storageOf(original).alterTopic('t', ARCHIVED));
+    await clock.run(shard.copy([copied(0, 'a')], { from: 0 }));
+    await clock.run(promote());
+    await takeOver(backup, original);
+    const resumed = backup.shard('t', 0).shard;
+    await clock.run(resumed.copy([copied(0, 'a')], { from: 0 }));
+    expect(await clock.run(readAll(resumed))).toEqual(['0:a']);
+    expect(resumed.topic.mirror).toMatchObject({ state: 'following', hasOwnRetention: false });
+  });
+
+  test.each([true, false])('labels have a promotion only until a manifest does (listed: %s)', async (isListed) => {
+    const original = await open();
+    const { clock } = original;
+    await create(original, 'neighbor');
+    await original.pass(MINUTE);
+    const backup = await original.copy();
+    await clock.run((await clock.run(mirrorOn(storageOf(original)))).promote());
+    const { promoted } = await clock.run(storageOf(original).alterTopic('t', { engine: 'warm' }));
+    if (isListed) await original.pass(3 * MINUTE);
+    await write(original, 't', 'own');
     original.kill();
-    const store = backup.stores.get('warm');
-    store.weather = { ...NO_FAULTS, lost: 1 };
-    await backup.boot();
-    await write(backup, 't', 'own');
-    store.weather = NO_FAULTS;
-    await takeOver(backup, backup);
+    const [{ reader }] = await clock.run(original.tiers());
+    const [{ label }] = await clock.run(reader.appendedSegments());
+    expect(JSON.parse(label).topic.promoted).toEqual(isListed ? undefined : promoted);
+    await takeOver(backup, original);
+    expect(storageOf(backup).topic('t').promoted).toEqual(promoted);
     expect(await read(backup, 't')).toEqual(['own']);
   });
 
@@ -210,12 +292,12 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     expect(await read(backup, 't')).toEqual(['a']);
   });
 
-  test('an abort marker that a backup has written before it could reach the store costs no records', async () => {
+  test.each(DISKS)('an abort marker written on %s without the store costs no records', async (_, beforeRemoteCall) => {
     const original = await open();
     await create(original, 't', ARCHIVED);
     await commit(original, 't', 'a', null);
     await original.pass(MINUTE);
-    const backup = await original.copy();
+    const backup = Object.assign(await original.copy(), { beforeRemoteCall });
     const end = (site, outcome) =>
       site.clock.run(
         site.shard('t', 0).shard.endTransaction({ producerId: 1, producerEpoch: 0, outcome, transaction: 1 }),
@@ -223,13 +305,10 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     await end(original, 'commit');
     await write(original, 't', 'later');
     await skip(original, 4);
-    original.kill();
-    const store = backup.stores.get('warm');
-    store.weather = { ...NO_FAULTS, lost: 1 };
-    await backup.boot();
-    await end(backup, 'abort');
-    await backup.clock.run(backup.shard('t', 0).shard.log.drain());
-    store.weather = NO_FAULTS;
+    await bootWithoutStore(backup, original, async () => {
+      await end(backup, 'abort');
+      await backup.clock.run(backup.shard('t', 0).shard.log.drain());
+    });
     await takeOver(backup, backup);
     expect(await read(backup, 't')).toEqual(['later']);
   });
