@@ -184,16 +184,61 @@ test('a restore has open segments, new topics and schemas, and only a dry run wo
     expect(await register(restored, 'int')).toBe(id);
   }));
 
+/** The lost node had the topic `young` in the store `late`, which no manifest names. */
+async function openLateSite(store) {
+  const { archive, start, node: first } = await openBucketSite(store, HOURLY);
+  await first.stop();
+  const late = lateEngine(store);
+  const node = await start('old', late);
+  await append(node, 'orders', ['open']);
+  await node.storage.createTopic('young', { overrides: { engine: 'late' } });
+  await append(node, 'young', ['open']);
+  await loseNode(store, node);
+  return { archive, start, late };
+}
+
+function lateEngine(store) {
+  return `engines.late=${JSON.stringify({ ...connectionTo(store), bucket: 'archive', prefix: 'late/' })}`;
+}
+
+function addDamagedManifest({ bucket: { objects } }, folder) {
+  const [key] = [...objects].find(([name]) => name.includes('/manifest/'));
+  const [, other] = [...objects].find(([name]) => name.includes('/seg/'));
+  objects.set(key.replace(/^[^/]+/, `late/${folder}`), other);
+}
+
+test('an unnamed store stops a restore if a listing fails or its own manifest is damaged', () =>
+  withStore(async (store) => {
+    const { archive, late } = await openLateSite(store);
+    const [, own] = store
+      .objects()
+      .find((key) => /^late.*\/log\//.test(key))
+      .split('/');
+    const { objects } = store.bucket;
+    objects.set(`late/${crypto.randomUUID()}/medium`, [...objects.values()][0]);
+    const refused = { code: 1, error: expect.stringContaining('--skip-tier late') };
+    for (const prefix of ['late/(&|$)', `late/${own}/manifest`]) {
+      store.failsOnce = new RegExp(`prefix=${prefix}`);
+      expect(await archive(`${RESTORE} --engine hot --set ${late}`), prefix).toMatchObject(refused);
+    }
+    addDamagedManifest(store, own);
+    expect(await archive(`${RESTORE} --engine hot --set ${late}`)).toMatchObject(refused);
+  }));
+
+test("an unnamed store does not stop a restore with another cluster's damaged manifest", () =>
+  withStore(async (store) => {
+    const { archive, start, node } = await openBucketSite(store, []);
+    await node.stop();
+    const folder = crypto.randomUUID();
+    addDamagedManifest(store, folder);
+    const restored = await archive(`${RESTORE} --engine hot --set ${lateEngine(store)}`);
+    expect(restored).toMatchObject({ code: 0, error: expect.stringContaining(folder) });
+    expect(await recordsOf(await start('new'), 'orders')).toEqual(['0 sealed']);
+  }));
+
 test.each(['hot', 'late'])('a restore from %s includes a store that no manifest names yet', (named) =>
   withStore(async (store) => {
-    const { archive, start, node: first } = await openBucketSite(store, HOURLY);
-    await first.stop();
-    const late = `engines.late=${JSON.stringify({ ...connectionTo(store), bucket: 'archive', prefix: 'late/' })}`;
-    const node = await start('old', late);
-    await append(node, 'orders', ['open']);
-    await node.storage.createTopic('young', { overrides: { engine: 'late' } });
-    await append(node, 'young', ['open']);
-    await loseNode(store, node);
+    const { archive, start, late } = await openLateSite(store);
     if (named === 'hot') {
       const unreadable = await archive(`${RESTORE} --engine hot --set ${late} --set engines.late.bucket=absent`);
       expect(unreadable).toMatchObject({ code: 1, error: expect.stringContaining('--skip-tier late') });

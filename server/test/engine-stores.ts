@@ -7,6 +7,8 @@ export interface TestStore {
   /** The access key ids that it accepts. */
   readonly keys: Set<string>;
   deniesListing: boolean;
+  /** The next request whose URL matches fails. */
+  failsOnce?: RegExp;
   /** Writes of keys with this text fail. */
   refuses?: string;
   /** The access key id of each request. */
@@ -30,6 +32,10 @@ export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promi
       if (!keys.has(keyOf(request))) return refuse(403, 'InvalidAccessKeyId');
       if (store.refuses && response.req.method === 'PUT' && response.req.url?.includes(store.refuses))
         return refuse(400, 'InvalidRequest');
+      if (store.failsOnce?.test(decodeURIComponent(response.req.url ?? ''))) {
+        store.failsOnce = undefined;
+        return refuse(400, 'InvalidRequest');
+      }
       if (store.deniesListing && response.req.url?.includes('list-type')) return refuse(403, 'AccessDenied');
       if (request.headers['x-amz-storage-class'] === 'GLACIER_IR') return refuse(400, 'InvalidStorageClass');
       return /^\/archive([/?]|$)/.test(response.req.url ?? '') ? false : refuse(404, 'NoSuchBucket');

@@ -1,6 +1,7 @@
 import {
   type ArchiveManifest,
   type ArchiveReader,
+  isStorageError,
   openArchive,
   RobustError,
   readManifest,
@@ -15,6 +16,7 @@ import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from '../
 import { configure } from '../../../cli/configure.ts';
 import { keepAlive } from '../../../cli/keep-alive.ts';
 import { integerFlag, usage } from '../../../cli/parse.ts';
+import { type Folder, findOwnFolder } from '../../../node/own-folder.ts';
 import { engineWith } from '../../../plugins/name-clashes.ts';
 import { additionsText, type LateAppends, missingText } from './restore-text.ts';
 
@@ -217,30 +219,48 @@ function storesInSettings({ config, manifest }: Store, topic: string | undefined
 async function openIfNew(call: Call, from: Store, instance: string, cluster?: string): Promise<Store | undefined> {
   const { number, asOf, writtenAt, otherArchives = [] } = from.manifest;
   if ((number > 0 && asOf === undefined) || otherArchives.includes(instance)) return undefined;
-  const open = (folder: string | undefined): Promise<Store | undefined> =>
-    openTier(call, from, instance, folder).catch((error: unknown) => {
-      // it is empty or another cluster's; after any other error, nobody knows what it holds
-      if (error instanceof RobustError && ['ARCHIVE_EMPTY', 'INVALID_ARGUMENT'].includes(error.code)) return undefined;
-      throw error;
-    });
-  let store: Store | undefined;
-  for (const folder of cluster ? [cluster] : await foldersIn(call, from, instance)) store ??= await open(folder);
-  if (store === undefined) return undefined;
-  const { manifest, reader } = store;
+  const found = await findFolder(call, from, instance, cluster).catch((cause: unknown) => {
+    throw tierError(instance, cause);
+  });
+  if (found === undefined) return undefined;
+  const { manifest, reader } = found;
   const isNewer = manifest.topics.length > 0 && (number === 0 || manifest.writtenAt > writtenAt);
-  if (isNewer || (await reader.appendedSegments?.())?.some(({ label }) => label)) return store;
+  if (isNewer || (await reader.appendedSegments?.())?.some(({ label }) => label))
+    return { config: from.config, instance, ...found };
   await reader.close();
   return undefined;
 }
 
-/** Gives one unnamed folder if the store cannot list them, so that opening it reports the cause. */
-async function foldersIn(call: Call, from: Store, instance: string): Promise<readonly (string | undefined)[]> {
-  try {
-    const reader = await openReader(call, archiveIn(from.config, instance), from.reader.cluster);
-    return await (reader.clusters?.() ?? Promise.resolve([undefined])).finally(() => reader.close());
-  } catch {
-    return [undefined];
+async function findFolder(call: Call, from: Store, instance: string, cluster?: string): Promise<Folder | undefined> {
+  const open = (folder?: string): Promise<ArchiveReader> => openReader(call, archiveIn(from.config, instance), folder);
+  return await findOwnFolder(cluster ? [cluster] : await foldersIn(open, from.reader.cluster), {
+    instance,
+    open,
+    isOwn: (manifest) => isSameCluster(from.manifest, manifest),
+    onUnidentified: (folder, error) => {
+      if (cluster || !isStorageError(error, 'CORRUPT', 'FORMAT_TOO_NEW')) throw error;
+      call.io.error(`The folder ${folder} of ${instance} is skipped: no readable manifest names its cluster.\n`);
+    },
+  });
+}
+
+async function foldersIn(
+  open: (folder?: string) => Promise<ArchiveReader>,
+  anyName: string,
+): Promise<readonly string[]> {
+  // a plug-in may refuse to open a folder that does not exist, and may be unable to list the others
+  for (const folder of [anyName, undefined]) {
+    const reader = await open(folder).catch((error: unknown) => {
+      if (!(error instanceof RobustError && ['ARCHIVE_EMPTY', 'INVALID_ARGUMENT'].includes(error.code))) throw error;
+    });
+    try {
+      if (reader?.clusters) return await reader.clusters();
+      if (reader && folder === undefined) return [reader.cluster];
+    } finally {
+      await reader?.close();
+    }
   }
+  return [];
 }
 
 /** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */
@@ -250,17 +270,25 @@ async function openTier(call: Call, from: Store, instance: string, cluster: stri
   try {
     reader = await openReader(call, archiveIn(config, instance), cluster);
     const manifest = await manifestToRestore(reader, instance);
-    // a restore changes the cluster's id, but not those of its topics
-    const ids = new Set(from.manifest.topics.map(({ id }) => id));
-    if (manifest.cluster !== from.manifest.cluster && !manifest.topics.some(({ id }) => ids.has(id)))
+    if (!isSameCluster(from.manifest, manifest))
       throw new StorageError('INVALID_ARGUMENT', 'its manifest belongs to another cluster');
     return { config, instance, reader, manifest };
   } catch (cause) {
     await reader?.close();
-    if (!(cause instanceof RobustError)) throw cause;
-    throw new RobustError(cause.code, `cannot read tier ${instance}: ${cause.message}`, {
-      cause,
-      hint: `Check engines.${instance} in the configuration; \`engines export\` prints it for an added instance. Select a cluster in its store with --tier-cluster ${instance}=ID, or leave its records out with --skip-tier ${instance}`,
-    });
+    throw tierError(instance, cause);
   }
+}
+
+/** A restore changes the cluster's id, but not those of its topics. */
+function isSameCluster(a: ArchiveManifest, b: ArchiveManifest): boolean {
+  const ids = new Set(a.topics.map(({ id }) => id));
+  return a.cluster === b.cluster || b.topics.some(({ id }) => ids.has(id));
+}
+
+function tierError(instance: string, cause: unknown): unknown {
+  if (!(cause instanceof RobustError)) return cause;
+  return new RobustError(cause.code, `cannot read tier ${instance}: ${cause.message}`, {
+    cause,
+    hint: `Check engines.${instance} in the configuration; \`engines export\` prints it for an added instance. Select a cluster in its store with --tier-cluster ${instance}=ID, or leave its records out with --skip-tier ${instance}`,
+  });
 }
