@@ -169,3 +169,6 @@ export function messageWithHint({ message, hint }: Omit<ErrorJson, 'code'> | Rob
 function hasBrand(value: unknown, brand: symbol): boolean {
   return typeof value === 'object' && value !== null && (value as Record<symbol, unknown>)[brand] === true;
 }
+
+/** The data of a sealed segment is missing or damaged, and not merely out of reach. */
+export const DAMAGE_CODES = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'SEGMENT_NOT_SEALED'] as const;

@@ -17,6 +17,8 @@ const REFRESH_MS = 6 * HOUR_MS;
 /** A link is kept for this long beyond the archive delays of its topics. */
 const KEEP_MS = 7 * 24 * HOUR_MS;
 const MAX_PRODUCERS = 10_000;
+/** A maintenance round asks for the group of each shard. */
+const CACHE_MS = 1000;
 
 interface Link {
   /** Wall time in ms. */
@@ -34,6 +36,7 @@ export class LinkedTopics {
   readonly #anchors = new Map<number, string>();
   readonly #writing = new Set<string>();
   #rows: FollowedRows<Link> | undefined;
+  #cached: { readonly at: number; readonly byId: Map<string, readonly Topic[]> } | undefined;
   #prunedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: LinkedTopicsOptions) {
@@ -42,7 +45,11 @@ export class LinkedTopics {
 
   async open(changed: () => void): Promise<void> {
     const codec = rowCodec<Link>('K', 1, ({ at }) => ({ at: Number(at) }));
-    this.#rows = await FollowedRows.open({ ...this.#options, prefix: PREFIX, codec, changed });
+    const took = (): void => {
+      this.#cached = undefined;
+    };
+    this.#rows = await FollowedRows.open({ ...this.#options, prefix: PREFIX, codec, changed, took });
+    took();
   }
 
   async close(): Promise<void> {
@@ -76,6 +83,14 @@ export class LinkedTopics {
       for (const topic of [large[0], ...small]) byTopic.set(topic, large);
     }
     return [...new Set(byTopic.values())];
+  }
+
+  /** The topic and all that are linked to it. */
+  groupOf(topicId: string): readonly Pick<Topic, 'id'>[] {
+    const at = this.#options.clock.monotonic();
+    if (this.#cached === undefined || at - this.#cached.at >= CACHE_MS)
+      this.#cached = { at, byId: new Map(this.groups().flatMap((group) => group.map(({ id }) => [id, group]))) };
+    return this.#cached.byId.get(topicId) ?? [{ id: topicId }];
   }
 
   /** For how long a restore may miss the topic's records according to its settings. Undefined without an archive. */

@@ -175,8 +175,7 @@ export class Manifests {
 
   /** The age of the oldest transaction in the topic that a restore may hide. */
   hiddenAgeMs(topicId: string): number {
-    const group = this.linked.groups().find((topics) => topics.some(({ id }) => id === topicId));
-    return this.#unlisted.ageMs(group ?? [{ id: topicId }]);
+    return this.#unlisted.ageMs(this.linked.groupOf(topicId));
   }
 
   /** The instances that have manifests. */

@@ -11,6 +11,6 @@ export { redactUrl } from '../config/redact-url.ts';
 export { didYouMean } from '../config/suggest.ts';
 export { decodeText } from '../config/text.ts';
 export { ambiguityHint, formatUnit, parseUnit } from '../config/units.ts';
-export { describeError, errorToJson, messageWithHint, RobustError } from '../errors.ts';
+export { DAMAGE_CODES, describeError, errorToJson, messageWithHint, RobustError } from '../errors.ts';
 export { openFile } from '../fs/open-file.ts';
 export { systemClock } from '../system.ts';

@@ -1,5 +1,5 @@
 import { errorMessage } from '../error-message.ts';
-import { isStorageError, StorageError } from '../errors.ts';
+import { DAMAGE_CODES, isStorageError, StorageError } from '../errors.ts';
 
 /** Converts any thrown value to a `StorageError`. */
 export function asStorageError(error: unknown, where: string): StorageError {
@@ -10,9 +10,8 @@ export function asStorageError(error: unknown, where: string): StorageError {
   });
 }
 
-/** Whether the data of a sealed segment is missing or damaged, and not merely out of reach. */
 export function isDamage(error: unknown): error is StorageError {
-  return isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'SEGMENT_NOT_SEALED');
+  return isStorageError(error, ...DAMAGE_CODES);
 }
 
 /** Whether a retry would fail in the same way. */

@@ -1,5 +1,5 @@
 import type { Amount, ManifestStatus, ShardArchiveStatus, UnlistedStatus } from '@robustmq/core';
-import { formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
+import { DAMAGE_CODES, formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { roughSize } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
@@ -8,7 +8,6 @@ import { fetchArchiveStatus, sumOf, WAIT_FLAG, waitForMoves } from './moves.ts';
 import { additionsText } from './restore-text.ts';
 
 const MAX_ROWS = 20;
-const DAMAGE = new Set(['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN']);
 
 export const archiveStatus: Command = {
   name: 'archive status',
@@ -60,7 +59,9 @@ function unlistedText(
   isAll: boolean,
 ): string {
   if (topics.length === 0) return '';
-  const damaged = new Set(shards.flatMap(({ topic, failed }) => (DAMAGE.has(failed?.code ?? '') ? topic : [])));
+  const damaged = new Set(
+    shards.flatMap(({ topic, failed }) => (DAMAGE_CODES.some((code) => code === failed?.code) ? topic : [])),
+  );
   const rows = topics
     .toSorted((a, b) => b.ageMs / b.withinMs - a.ageMs / a.withinMs)
     .slice(0, isAll ? undefined : MAX_ROWS)
