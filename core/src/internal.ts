@@ -5,6 +5,8 @@ export { dryRunRestore } from './archive/dry-run.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
+export { type RestoreCheck, RestoreChecks } from './archive/restore-checks.ts';
+export type { TopicForecast } from './archive/restore-forecast.ts';
 export { SchemaCopies } from './archive/schema-copies.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';

@@ -17,6 +17,7 @@ import type {
   TopicReplication,
 } from './adapter.ts';
 import { Manifests } from './archive/manifests.ts';
+import { RestoreChecks } from './archive/restore-checks.ts';
 import { SchemaCopies } from './archive/schema-copies.ts';
 import { type ArchiveStatus, archiveStatusOf } from './archive/status.ts';
 import { Pace } from './async/pace.ts';
@@ -159,6 +160,7 @@ class NodeStorage implements InternalStorage {
       released: () => this.#background.run('engines'),
       pause: () => sleep(this.#environment, 1000),
     });
+    this.services.set(RestoreChecks, this.#manifests.checks);
     this.services.set(SchemaCopies, this.#manifests.schemas);
     this.#changes = new TopicChanges(this.#environment, this.#table);
     this.services.set(Mirrors, new Mirrors(this.#environment, this.#table, this.#changes, this.#shards));

@@ -210,7 +210,7 @@ export const ERRORS: Explanations = {
   },
   ARCHIVE_OVERDUE: {
     means:
-      "A topic has records that are older than its archive.within and cannot be restored from the archive yet. They are only as durable as the topic's engine. Or its transactions also write to a topic with a longer archive delay, so that a restore would hide them.",
+      "A topic has records that are older than its archive.within and cannot be restored from the archive yet. They are only as durable as the topic's engine. Or its transactions also write to a topic with a longer archive delay, so that a restore would hide them. Or the daily check of the archive has failed.",
     todo: 'Run `archive status`, which shows failed moves and manifests. Otherwise look for a slow store, a shard whose node is down, or an open transaction. The warning ends when the archive has caught up.',
   },
   MAINTENANCE_BEHIND: {

@@ -22,5 +22,7 @@ test('a topic that exceeds archive.within is reported, but named only to those w
 
   await node.addUser('ann', 'describe cluster');
   expect((await node.requestAs('ann', 'archive')).unlisted).toEqual([]);
+  expect((await node.api('archive?check=true')).check.topics).toHaveLength(2);
+  expect((await node.requestAs('ann', 'archive?check=true')).check.topics).toEqual([]);
   expect(await textAs('ann', 'readyz')).toMatch(/ARCHIVE_OVERDUE.*\(hidden\)/);
 });

@@ -211,7 +211,7 @@ export class Group {
     await this.#node.start();
     // Query each topic to open its shard, because the status omits shards that have not been used since the node
     // started.
-    for (const { topic } of this.#runs) await this.#node.command('archive', 'status', topic);
+    for (const { topic } of this.#runs) await this.#node.command('archive', 'status', topic, '--skip-check');
   }
 
   async #pollStatus(): Promise<void> {
@@ -225,7 +225,7 @@ export class Group {
   }
 
   async #status(): Promise<Map<string, ShardStatus>> {
-    const { shards } = await this.#node.command<ArchiveStatus>('archive', 'status');
+    const { shards } = await this.#node.command<ArchiveStatus>('archive', 'status', '--skip-check');
     return new Map(shards.map((shard) => [shard.topic, shard]));
   }
 

@@ -156,7 +156,7 @@ class UploadFixture {
 
   /** The output of `archive status` for the topic. */
   async status(): Promise<object | undefined> {
-    const { out } = await command(['archive', 'status', TOPIC, '--json', '--admin', this.#admin]);
+    const { out } = await command(['archive', 'status', TOPIC, '--skip-check', '--json', '--admin', this.#admin]);
     return (JSON.parse(out) as { readonly shards: readonly object[] }).shards[0];
   }
 

@@ -16,6 +16,7 @@ import { shardNameOf } from './chains.ts';
 import { LinkedTopics } from './linked-topics.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
+import { RestoreChecks } from './restore-checks.ts';
 import { SchemaCopies } from './schema-copies.ts';
 import { overdueWarnings, UnlistedRecords } from './unlisted-records.ts';
 import type { UnlistedStatus } from './unlisted-status.ts';
@@ -44,6 +45,7 @@ const MAX_DRAIN_ATTEMPTS = 3;
 
 export class Manifests {
   readonly linked: LinkedTopics;
+  readonly checks: RestoreChecks;
   readonly schemas: SchemaCopies;
   readonly #options: ManifestsOptions;
   readonly #updaters = new Map<string, ManifestUpdater>();
@@ -58,6 +60,12 @@ export class Manifests {
   constructor(options: ManifestsOptions) {
     this.#options = options;
     this.linked = new LinkedTopics(options);
+    this.checks = new RestoreChecks({ ...options, linked: this.linked });
+    options.metrics.gauge(
+      'robust_archive_incomplete_topics',
+      'Topics with records that their store has lost, according to the last check of a restore',
+      () => this.checks.lostAgesMs().size,
+    );
     this.schemas = new SchemaCopies(options);
     this.#unlisted = new UnlistedRecords(options.meta, options.clock);
     this.enginesChanged();
@@ -219,7 +227,7 @@ export class Manifests {
       const detail = `a restore would miss records of ${listOfTopics([...new Set(names)])} that cannot be read. Put their objects back, or run topic recover`;
       return names.length > 0 ? [{ code: 'SEGMENT_LOST', where, detail }] : [];
     });
-    return [...this.linked.warnings(), ...overdueWarnings(this.unlisted()), ...unreadable];
+    return [...this.linked.warnings(), ...overdueWarnings(this.unlisted()), ...unreadable, ...this.checks.warnings()];
   }
 
   status(): ManifestStatus[] {
@@ -228,7 +236,11 @@ export class Manifests {
 
   /** The topics with `archive.within` in the whole cluster. */
   unlisted(): UnlistedStatus[] {
-    return this.#unlisted.status(this.linked.groups()).filter(({ to }) => this.#updaters.has(to));
+    const lost = this.checks.lostAgesMs();
+    return this.#unlisted
+      .status(this.linked.groups())
+      .filter(({ to }) => this.#updaters.has(to))
+      .map((one) => ({ ...one, ageMs: Math.max(one.ageMs, lost.get(one.topic) ?? 0) }));
   }
 
   #trackAll(signal: AbortSignal): void {

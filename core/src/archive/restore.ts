@@ -75,6 +75,8 @@ export interface RestoreOptions {
   readonly missing?: (ranges: readonly MissingRange[]) => void;
   /** Leaves out the records that were appended to a store after its manifest. */
   readonly isManifestOnly?: boolean;
+  /** @internal For a dry run: takes these segments to have no partial transactions, without reading them. */
+  readonly skipsScan?: (segment: ArchivedSegment) => boolean;
   /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;
 }
@@ -164,7 +166,7 @@ async function restoreManifests(options: RestoreOptions): Promise<RestoreReport>
   options.missing?.(missingRanges(tiers, lost));
   const tierOf = tierLookup(tiers);
   const joined = joinTiers(tiers, ({ id }) => !lost.has(id));
-  const scanner = new SegmentScanner((segment) => tierOf(segment).reader);
+  const scanner = new SegmentScanner((segment) => tierOf(segment).reader, options.skipsScan);
   const archived = joined.map(({ topic }) => topic);
   const hidden = await hidePartialTransactions(archived, scanner, options.clock);
   if (scanner.damaged.size > 0) options.missing?.(missingRanges(tiers, new Set([...lost, ...scanner.damaged])));

@@ -15,8 +15,10 @@ export class SegmentScanner {
   /** Those of them that are corrupt. */
   readonly damaged: Set<string> = new Set();
   readonly #readerOf: (segment: ArchivedSegment) => Reader;
+  readonly #skips: ((segment: ArchivedSegment) => boolean) | undefined;
 
-  constructor(readerOf: (segment: ArchivedSegment) => Reader) {
+  constructor(readerOf: (segment: ArchivedSegment) => Reader, skips?: (segment: ArchivedSegment) => boolean) {
+    this.#skips = skips;
     this.#readerOf = readerOf;
   }
 
@@ -45,6 +47,7 @@ export class SegmentScanner {
   }
 
   async #unlessUnreadable(segment: ArchivedSegment, read: (reader: Reader) => Promise<boolean>): Promise<boolean> {
+    if (this.#skips?.(segment)) return true;
     try {
       return await read(this.#readerOf(segment));
     } catch (error) {

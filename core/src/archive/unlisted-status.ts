@@ -3,6 +3,6 @@ export interface UnlistedStatus {
   readonly topic: string;
   readonly to: string;
   readonly withinMs: number;
-  /** The age of the oldest record that no manifest lists, here or in a topic of the same transactions, or 0. */
+  /** The age of the oldest record that is lost, or that no manifest lists here or in a linked topic, or 0. */
   readonly ageMs: number;
 }

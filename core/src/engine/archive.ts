@@ -89,7 +89,12 @@ export interface ArchiveReader {
    * Manifest numbers above `after`, in ascending order. The newest must be included even if the store's listing lags.
    * Numbers increase by one, but those of failed writes are permanently missing.
    */
-  manifests(options: { readonly after?: number; readonly limit: number }): Promise<number[]>;
+  manifests(options: {
+    readonly after?: number;
+    readonly limit: number;
+    /** @internal The newest number according to Meta. Higher ones may be left out. */
+    readonly newest?: number;
+  }): Promise<number[]>;
   /** @throws CORRUPT, IO_ERROR */
   readManifest(number: number): Promise<Uint8Array>;
   /** The bytes of the last `putSchemas`, if there was one. */

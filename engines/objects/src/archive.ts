@@ -116,7 +116,12 @@ class ObjectArchive implements ArchiveReader {
     return (await clustersIn(this.#store, this.#settings.prefix)).clusters;
   }
 
-  async manifests({ after = 0, limit }: { readonly after?: number; readonly limit: number }): Promise<number[]> {
+  async manifests(options: {
+    readonly after?: number;
+    readonly limit: number;
+    readonly newest?: number;
+  }): Promise<number[]> {
+    const { after = 0, limit, newest = Number.POSITIVE_INFINITY } = options;
     const prefix = this.#names.keyOf(MANIFEST_PREFIX);
     const numbers: number[] = [];
     for await (const { key } of this.#list(prefix, this.#names.keyOf(manifestObject(after)))) {
@@ -124,7 +129,7 @@ class ObjectArchive implements ArchiveReader {
       if (Number.isSafeInteger(number)) numbers.push(number);
       if (numbers.length >= limit) return numbers;
     }
-    for await (const number of this.#manifestsAbove(numbers.at(-1) ?? after)) {
+    for await (const number of this.#manifestsAbove(numbers.at(-1) ?? after, newest)) {
       numbers.push(number);
       if (numbers.length >= limit) break;
     }
@@ -316,9 +321,13 @@ class ObjectArchive implements ArchiveReader {
     };
   }
 
-  async *#manifestsAbove(from: number): AsyncGenerator<number> {
-    if (!(await this.#reportsMissingObjects(from + 1))) return;
-    for (let next = from + 1, highest = from; next <= highest + MAX_MANIFEST_GAP; next += PROBE_CONCURRENCY) {
+  async *#manifestsAbove(from: number, newest: number): AsyncGenerator<number> {
+    if (from >= newest || !(await this.#reportsMissingObjects(from + 1))) return;
+    for (
+      let next = from + 1, highest = from;
+      next <= Math.min(newest, highest + MAX_MANIFEST_GAP);
+      next += PROBE_CONCURRENCY
+    ) {
       const numbers = Array.from({ length: PROBE_CONCURRENCY }, (_, i) => next + i);
       const found = await Promise.all(numbers.map((number) => this.#headManifest(number)));
       for (const number of numbers.filter((_, i) => found[i] !== undefined)) {

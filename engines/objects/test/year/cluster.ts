@@ -4,12 +4,13 @@ import {
   ENGINE_API_VERSION,
   foundCluster,
   noopMetrics,
+  openArchive,
   openInstance,
   openStorage,
   restoreArchive,
   silentLogger,
 } from '@robustmq/core';
-import { manifestToRestore } from '@robustmq/core/internal';
+import { manifestToRestore, RestoreChecks } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { CORE_SCHEMA } from '../../../../core/src/config/schema.ts';
@@ -68,6 +69,8 @@ export class YearCluster {
   readonly nodes = new Map();
   logger = silentLogger;
   hot;
+  /** Of the restore that created this cluster. */
+  report;
 
   constructor(random, kinds: Readonly<Record<string, StoreKind>>, clock = new SkippingClock(random)) {
     this.random = random;
@@ -169,11 +172,24 @@ export class YearCluster {
     const tiers = await clock.run(copy.tiers());
     const [first, ...otherTiers] = random.next() < 0.5 ? tiers : tiers.toReversed();
     const engines = new Set(['hot', ...this.stores.keys()]);
-    await clock.run(
+    copy.report = await clock.run(
       restoreArchive({ ...first, ...options, otherTiers, meta, clock, random, engines, defaultEngine: 'hot' }),
     );
     await copy.start(1);
     return copy;
+  }
+
+  /** Runs a method of the first node's `RestoreChecks`. */
+  check(method = 'request') {
+    const { clock, random } = this;
+    const open = async (name, signal) => {
+      const ctx = { config: settingsOf(), clock, random, logger: silentLogger, signal };
+      const cluster = this.running[0].engines.get(name).engine.incarnation;
+      const reader = await openArchive(objectEngine(this.#backend(name, new Process())), name, { ...ctx, cluster });
+      signal.addEventListener('abort', () => reader.close());
+      return reader;
+    };
+    return this.running[0].storage.services.get(RestoreChecks)[method](open);
   }
 
   async tiers() {
@@ -217,6 +233,7 @@ function objectEngine(backend) {
     capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
     configSchema: { type: 'object', additionalProperties: false, properties: OBJECT_PROPERTIES },
     open: (ctx) => openObjects(ctx, backend),
+    openArchive: (ctx) => openObjectArchive(ctx, backend),
   });
 }
 

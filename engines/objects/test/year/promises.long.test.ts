@@ -77,6 +77,8 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
   }
 
   async function check() {
+    const forecast = await clock.run(cluster.check());
+    expect(forecast.error).toBeUndefined();
     const { unlisted } = await clock.run(storage().archiveStatus());
     const warnings = storage()
       .status()
@@ -104,6 +106,15 @@ test.each(SEEDS)('a restore lacks only what was reported (seed %i)', { timeout: 
       if (!warnings.some(({ detail }) => detail.includes(name))) expect(olderThan(promisedMs), name).toEqual([]);
       const reportedMs = unlisted.find(({ topic }) => topic === name)?.ageMs ?? Infinity;
       expect(olderThan(reportedMs + 1), `status of ${name}`).toEqual([]);
+      const { missing, hidden, isBehind, unknown } = forecast.topics.find(({ topic }) => topic === name);
+      const { shards } = restored.report.topics.find((one) => one.name === name);
+      expect({ missing, hidden, unknown }, `check of ${name}`).toEqual({
+        missing: [],
+        hidden: shards.flatMap(({ shard, hiddenFrom }) =>
+          hiddenFrom === undefined ? [] : { shard, from: hiddenFrom },
+        ),
+      });
+      if (!isBehind && hidden.length === 0) expect(olderThan(0), `check of ${name}`).toEqual([]);
     }
     expect((await register(restored, restoredRegistry)).id).toBeGreaterThan(schemas.at(-1)?.id ?? 0);
     restored.running[0].process.kill();

@@ -1,9 +1,10 @@
-import type { Amount, ManifestStatus, ShardArchiveStatus, UnlistedStatus } from '@robustmq/core';
-import { DAMAGE_CODES, formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
+import type { Amount, ManifestStatus, ShardArchiveStatus } from '@robustmq/core';
+import { formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { roughSize } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import type { ArchiveJson } from '../archive-routes.ts';
+import { forecastText } from './forecast-text.ts';
 import { fetchArchiveStatus, sumOf, WAIT_FLAG, waitForMoves } from './moves.ts';
 import { additionsText } from './restore-text.ts';
 
@@ -16,22 +17,24 @@ export const archiveStatus: Command = {
   flags: {
     ...ADMIN_FLAG,
     all: { help: `Show every shard instead of at most ${MAX_ROWS}` },
+    'skip-check': { help: 'Do not read the stores; for scripts that poll' },
     wait: WAIT_FLAG,
     json: JSON_FLAG,
   },
   notes: [
     'Without TOPIC, shows the shards that have been used or had archive work since the node started.',
-    'It does not read the store. For that, run archive restore --dry-run.',
+    'The cluster also runs a dry run of a restore, for which the command waits up to 10 s. It reads only recent records; archive verify reads all.',
   ],
   async run(call) {
     if (call.flags.has('wait')) await waitForMoves(call);
-    const status = await fetchArchiveStatus(call);
-    return printResult(call, status, () => describeStatus(status, call.flags.has('all')));
+    const status = await fetchArchiveStatus(call, !call.flags.has('skip-check'));
+    const { check = { topics: [], error: { message: 'the stores were not checked' } } } = status;
+    return printResult(call, status, () => describeStatus({ ...status, check }, call.flags.has('all')));
   },
 };
 
 export function describeStatus(status: ArchiveJson, isAll: boolean): string {
-  const { shards, shardsNotOpen, manifests, unlisted = [], silent = [] } = status;
+  const { shards, shardsNotOpen, manifests, silent = [] } = status;
   const shown = isAll || shards.length <= MAX_ROWS ? shards : shards.toSorted(worstFirst).slice(0, MAX_ROWS);
   const rows = shown.map((shard) => [
     shard.topic,
@@ -49,30 +52,8 @@ export function describeStatus(status: ArchiveJson, isAll: boolean): string {
   const missing = silent.map((node) => `Node ${node} did not respond: its shards are missing.\n`).join('');
   const head = ['TOPIC', 'SHARD', 'TO', 'WAITING', 'LATE BY', 'MOVING', 'ARCHIVED', 'COPIES', 'FAILED'];
   const idle = shardsNotOpen === 0 ? '' : `${shardsNotOpen} shards have not been used since startup.\n`;
-  const written = manifests.map(manifestText).join('') + unlistedText(unlisted, shards, isAll);
+  const written = manifests.map(manifestText).join('') + forecastText(status, isAll ? Infinity : MAX_ROWS);
   return `${rows.length === 0 ? 'No shard in use is archived.\n' : table(head, rows)}${hidden}${missing}${idle}${written}`;
-}
-
-function unlistedText(
-  topics: readonly UnlistedStatus[],
-  shards: readonly ShardArchiveStatus[],
-  isAll: boolean,
-): string {
-  if (topics.length === 0) return '';
-  const damaged = new Set(
-    shards.flatMap(({ topic, failed }) => (DAMAGE_CODES.some((code) => code === failed?.code) ? topic : [])),
-  );
-  const rows = topics
-    .toSorted((a, b) => b.ageMs / b.withinMs - a.ageMs / a.withinMs)
-    .slice(0, isAll ? undefined : MAX_ROWS)
-    .map(({ topic, withinMs, ageMs }) => {
-      if (damaged.has(topic)) return [topic, formatUnit('ms', withinMs), 'unknown: a segment cannot be read'];
-      const missed = ageMs === 0 ? 'nothing' : `the last ${formatUnit('ms', Math.ceil(ageMs / 1000) * 1000)}`;
-      return [topic, formatUnit('ms', withinMs), ageMs > withinMs ? `${missed} (overdue)` : missed];
-    });
-  const hidden =
-    rows.length < topics.length ? `The ${MAX_ROWS} topics furthest behind are shown; --all shows each.\n` : '';
-  return `\n${table(['TOPIC', 'WITHIN', 'A RESTORE WOULD MISS'], rows)}${hidden}`;
 }
 
 function worstFirst(a: ShardArchiveStatus, b: ShardArchiveStatus): number {

@@ -19,10 +19,10 @@ const POLL_INTERVAL_MS = 500;
 const IDLE_POLLS = 3;
 
 /** Fetches the archive status of the topic in the first operand, or of all topics. */
-export function fetchArchiveStatus(call: Call): Promise<ArchiveJson> {
+export function fetchArchiveStatus(call: Call, checksStores = false): Promise<ArchiveJson> {
   const [topic] = call.operands;
-  const query = topic === undefined ? '' : `?topic=${encodeURIComponent(topic)}`;
-  return new AdminClient(call).get<ArchiveJson>(`${ARCHIVE}${query}`);
+  const query = new URLSearchParams({ ...(topic !== undefined && { topic }), ...(checksStores && { check: 'true' }) });
+  return new AdminClient(call).get<ArchiveJson>(query.size === 0 ? ARCHIVE : `${ARCHIVE}?${query}`);
 }
 
 /**

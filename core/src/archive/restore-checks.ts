@@ -1,0 +1,141 @@
+/** Runs one forecast of a restore at a time, and keeps the last result for metrics and warnings. */
+import { sleep } from '../async/sleep.ts';
+import { settlesWithin } from '../async/timeout.ts';
+import type { ArchiveReader } from '../engine.ts';
+import { errorMessage } from '../error-message.ts';
+import { isStorageError } from '../errors.ts';
+import type { StorageProblem } from '../storage-options.ts';
+import { listOfTopics } from '../topics/policy-risks.ts';
+import type { MissingRange } from './missing-ranges.ts';
+import { type ForecastOptions, forecastRestore, type TopicForecast } from './restore-forecast.ts';
+
+export interface RestoreCheck {
+  /** The wall time at which the last successful check began. */
+  readonly checkedAt?: number;
+  readonly topics: readonly TopicForecast[];
+  /** Why there is no newer result. */
+  readonly error?: { readonly message: string };
+}
+
+/** Opens a store, and closes it when the signal aborts. */
+type Open = (instance: string, signal: AbortSignal) => Promise<ArchiveReader>;
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+const WAIT_MS = 10_000;
+const TIMEOUT_MS = 600_000;
+/** How long the result of a check that outlasted its caller answers later ones. */
+const REUSE_MS = 300_000;
+const RETRY_MS = 1000;
+const MAX_ATTEMPTS = 4;
+
+export class RestoreChecks {
+  readonly #options: ForecastOptions;
+  #last: RestoreCheck = { topics: [] };
+  #running: Promise<void> | undefined;
+  #reusedUntil = Number.NEGATIVE_INFINITY;
+  #roundAt = Number.NEGATIVE_INFINITY;
+  /** Consecutive background checks that failed or found a loss. */
+  #badRounds = 0;
+
+  constructor(options: ForecastOptions) {
+    this.#options = options;
+  }
+
+  /** Starts or joins a check, which continues if it takes too long for the caller. */
+  async request(open: Open): Promise<RestoreCheck> {
+    const { clock } = this.#options;
+    if (clock.monotonic() < this.#reusedUntil || (await settlesWithin(clock, WAIT_MS, this.#run(open))))
+      return this.#last;
+    return { ...this.#last, error: { message: 'the check of the stores is still running; ask again later' } };
+  }
+
+  /** Call it hourly. It checks once a day, and sooner after a loss or a failure. */
+  async round(open: Open): Promise<void> {
+    const now = this.#options.clock.monotonic();
+    if (now - this.#roundAt < Math.min(DAY_MS, this.#isBad ? HOUR_MS * 2 ** (this.#badRounds - 1) : DAY_MS)) return;
+    this.#roundAt = now;
+    await this.#run(open);
+    if (this.#isBad) this.#badRounds++;
+  }
+
+  /** Call instead of {@link round} while another node runs the checks. */
+  standBy(): void {
+    this.#last = { topics: [] };
+    this.#reusedUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  /** By topic name: the age of the oldest record that its store has lost. */
+  lostAgesMs(): Map<string, number> {
+    const { clock, table } = this.#options;
+    const ages = new Map<string, number>();
+    for (const { id, topic, missing } of this.#last.topics)
+      for (const { lostSince } of missing)
+        if (lostSince !== undefined && table.byId(id))
+          ages.set(topic, Math.max(ages.get(topic) ?? 0, Math.floor(clock.wall() - lostSince)));
+    return ages;
+  }
+
+  warnings(): StorageProblem[] {
+    const names = [...this.lostAgesMs().keys()];
+    if (names.length > 0) {
+      const detail = `a restore would miss records of ${listOfTopics(names)} that their store has lost. Run archive status`;
+      return [{ code: 'SEGMENT_LOST', where: 'archive', detail }];
+    }
+    if (this.#last.error === undefined || this.#badRounds === 0) return [];
+    const detail = `could not tell what a restore would miss: ${this.#last.error.message}`;
+    return [{ code: 'ARCHIVE_OVERDUE', where: 'archive', detail }];
+  }
+
+  get #isBad(): boolean {
+    return this.#last.error !== undefined || this.lostAgesMs().size > 0;
+  }
+
+  #run(open: Open): Promise<void> {
+    this.#running ??= this.#check(open).finally(() => {
+      this.#running = undefined;
+    });
+    return this.#running;
+  }
+
+  async #check(open: Open): Promise<void> {
+    const { clock } = this.#options;
+    const checkedAt = Math.floor(clock.wall());
+    const stop = new AbortController();
+    try {
+      const topics = this.#confirmed(open, stop.signal);
+      if (!(await settlesWithin(clock, TIMEOUT_MS, topics))) throw new Error('the check of the stores timed out');
+      this.#last = { checkedAt, topics: await topics };
+      if (clock.wall() - checkedAt > WAIT_MS) this.#reusedUntil = clock.monotonic() + REUSE_MS;
+      if (!this.#isBad) this.#badRounds = 0;
+    } catch (error) {
+      this.#last = { ...this.#last, error: { message: errorMessage(error) } };
+    } finally {
+      stop.abort();
+    }
+  }
+
+  /** The cluster replaces objects while they are read, so a range counts only if two forecasts lack it. */
+  async #confirmed(open: Open, signal: AbortSignal): Promise<TopicForecast[]> {
+    const keyOf = ({ topic, shard, base, lostFrom }: MissingRange) => [topic, shard, base, lostFrom?.object].join();
+    let seen: Set<string> | undefined;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const topics = await this.#forecast(open, signal);
+        const keys = topics.flatMap(({ missing }) => missing.map(keyOf));
+        if (seen !== undefined || keys.length === 0)
+          return topics.map((one) => ({ ...one, missing: one.missing.filter((range) => seen?.has(keyOf(range))) }));
+        seen = new Set(keys);
+      } catch (error) {
+        if (attempt >= MAX_ATTEMPTS || !isStorageError(error, 'SEGMENT_LOST')) throw error;
+      }
+      await sleep({ clock: this.#options.clock, signal }, RETRY_MS);
+    }
+  }
+
+  async #forecast(open: Open, stopped: AbortSignal): Promise<TopicForecast[]> {
+    const done = new AbortController();
+    const signal = AbortSignal.any([stopped, done.signal]);
+    return await forecastRestore(this.#options, (instance) => open(instance, signal)).finally(() => done.abort());
+  }
+}

@@ -1,0 +1,110 @@
+import { sleep } from '@robustmq/core';
+import { expect, test } from 'vitest';
+import { NO_FAULTS } from '../support/fault-profile.ts';
+import { lakeWorld } from './lake-world.ts';
+import { HOUR, MINUTE } from './skipping-clock.ts';
+
+const ARCHIVED = { archive: { to: 'lake', within: MINUTE, keepLocal: 0 } };
+const INTACT = { checkedAt: expect.any(Number), topics: [expect.objectContaining({ missing: [], isBehind: false })] };
+
+async function archivedWorld(overrides: object = ARCHIVED) {
+  const world = await lakeWorld();
+  await world.create('t', overrides);
+  for (const value of ['value-a', 'value-b', 'value-c']) {
+    await world.write('t', [value]);
+    await world.run(sleep(world.cluster, 2 * MINUTE));
+  }
+  return {
+    ...world,
+    store: world.cluster.stores.get('lake'),
+    check: (method?) => world.run(world.cluster.check(method)),
+    warnings: () =>
+      world
+        .storage()
+        .status()
+        .warnings.map(({ code }) => code),
+    manifests: () => [...world.bucket.objects.keys()].filter((key) => key.includes('/manifest')).sort(),
+  };
+}
+
+test.each([ARCHIVED, { engine: 'lake' }])('a deleted object is reported until it is back: %j', async (overrides) => {
+  const world = await archivedWorld(overrides);
+  const putBack = world.lose('value-b');
+  // the first two archived segments have been merged
+  const base = overrides === ARCHIVED ? 0 : 1;
+  expect((await world.check()).topics).toMatchObject([{ missing: [{ base, end: 2 }] }]);
+  expect(world.warnings()).toContain('SEGMENT_LOST');
+  expect(await (await world.restore()).read('t')).toEqual(['0:value-a', '2:value-c'].slice(1 - base));
+  putBack();
+  expect(await world.check()).toEqual(INTACT);
+  expect(world.warnings()).toEqual([]);
+});
+
+test('the loss of the newest manifests is reported, although a restore cannot notice it', async () => {
+  const world = await archivedWorld();
+  const older = world.manifests().length;
+  await world.write('t', ['value-d']);
+  await world.run(sleep(world.cluster, 3 * MINUTE));
+  for (const key of world.manifests().slice(older)) world.bucket.objects.delete(key);
+  expect((await world.check()).topics).toMatchObject([{ missing: [{ base: 3, end: 4 }] }]);
+  expect(world.warnings()).toEqual(['ARCHIVE_OVERDUE', 'SEGMENT_LOST']);
+  expect(await (await world.restore()).read('t')).toHaveLength(3);
+});
+
+test('a hung store gives no answer, and does not clear a known loss', async () => {
+  const world = await archivedWorld();
+  world.lose('value-b');
+  const known = await world.check();
+  world.store.weather = { ...NO_FAULTS, delayMs: 24 * HOUR };
+  const startedAt = world.cluster.clock.monotonic();
+  expect(await world.check()).toEqual({ ...known, error: { message: expect.stringContaining('still running') } });
+  expect(world.cluster.clock.monotonic() - startedAt).toBeLessThan(11_000);
+  await world.check('round');
+  expect(world.warnings()).toContain('SEGMENT_LOST');
+});
+
+test('a background check that fails warns until one passes', async () => {
+  const world = await archivedWorld();
+  world.bucket.trouble = 'denied';
+  await world.check('round');
+  expect(world.warnings()).toContain('ARCHIVE_OVERDUE');
+  world.bucket.trouble = undefined;
+  await world.skip(HOUR + MINUTE);
+  await world.check('round');
+  expect(world.warnings()).toEqual([]);
+});
+
+test('callers share one check, which changes nothing, reads no old segment, and repeats daily', async () => {
+  const { cluster, bucket, store, ...world } = await archivedWorld();
+  const requestsOf = async (...methods) => {
+    const before = store.requests;
+    await world.run(Promise.all(methods.map((method) => cluster.check(method))));
+    return store.requests - before;
+  };
+  world.flip('value-c');
+  const objects = new Map(bucket.objects);
+  expect(await requestsOf('round', 'request', 'request')).toBeLessThan(15);
+  expect(await world.check()).toEqual(INTACT);
+  expect(bucket.objects).toEqual(objects);
+  await world.skip(23 * HOUR);
+  expect(await requestsOf('round')).toBe(0);
+  await world.skip(2 * HOUR);
+  expect(await requestsOf('round')).toBeGreaterThan(0);
+});
+
+test('uploads, merges and retention beside slow checks raise no alarm', { timeout: 2 * MINUTE }, async () => {
+  const { cluster, run, create, write } = await lakeWorld('objects', 3);
+  const retention = { ms: 8 * MINUTE };
+  await create('moved', { retention, archive: { to: 'lake', within: 5000, keepLocal: 0 } });
+  await create('direct', { retention, engine: 'lake', segment: { ms: 10_000 } });
+  cluster.stores.get('lake').weather = { ...NO_FAULTS, delayMs: 150 };
+  const checks = [];
+  for (let step = 0; step < 300; step++) {
+    if (step % 3 === 0) checks.push(cluster.check());
+    for (const name of ['moved', 'direct']) await write(name, [`${step}`]);
+    await run(sleep(cluster, 3000));
+  }
+  const results = await run(Promise.all(checks));
+  expect(results.flatMap(({ topics }) => topics.flatMap(({ missing }) => missing))).toEqual([]);
+  expect(new Set(results.map(({ checkedAt }) => checkedAt)).size).toBeGreaterThan(20);
+});
