@@ -5,6 +5,8 @@ export { dryRunRestore } from './archive/dry-run.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
 export { refuseHalfRestored } from './archive/restore.ts';
+export { type RestoreCheck, RestoreChecks } from './archive/restore-checks.ts';
+export type { TopicForecast } from './archive/restore-forecast.ts';
 export { SchemaCopies } from './archive/schema-copies.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
@@ -166,7 +168,13 @@ export {
 export { tableStoreError, unsharedDirectoryError } from './tables/store.ts';
 export { resumeFromBackup } from './takeover/resume-from-backup.ts';
 export type { ResumedStore } from './takeover/resume-shard.ts';
-export { type ClusterAccess, inspectSegment, type SegmentQuery } from './takeover/stored-segments.ts';
+export {
+  type ChunkQuery,
+  type ClusterAccess,
+  inspectSegment,
+  readChunk,
+  type SegmentQuery,
+} from './takeover/stored-segments.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';
