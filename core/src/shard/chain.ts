@@ -60,6 +60,8 @@ export interface SegmentRow {
   readonly appendMinTs?: number;
   /** With `archive.within`, until the segment is archived: when it was opened, which no append precedes. */
   readonly firstAppendTs?: number;
+  /** With an archive, until the segment is archived: the same time, for a takeover. */
+  readonly openedAt?: number;
   readonly crc: number;
   /** Wall time from which a DELETING segment may be deleted. */
   readonly deleteAfter?: number;

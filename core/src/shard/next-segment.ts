@@ -2,7 +2,9 @@
  * Opens the segment for the next appends: its row is stored in Meta, the engine creates it, and then it is marked as
  * open in Meta.
  */
+
 import { isDeepStrictEqual } from 'node:util';
+import { NO_ARCHIVE } from '../adapter.ts';
 import { type LabeledShard, segmentLabel } from '../archive/segment-label.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { SegmentWriter } from '../engine.ts';
@@ -45,6 +47,7 @@ export async function openNextSegment(
     base: host.committed,
     epoch: host.epoch,
     ...(topic.settings.archive.within !== undefined && { firstAppendTs: Math.floor(environment.clock.wall()) }),
+    ...(topic.settings.archive.to !== NO_ARCHIVE && { openedAt: Math.floor(deletionTime(environment.clock)) }),
   };
   const isShared = environment.cluster !== undefined && instance.capabilities.placement === 'cluster';
   // another owner may have looked for the segment before it existed, and would then never find what is appended to it

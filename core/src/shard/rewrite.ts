@@ -336,6 +336,7 @@ function replacement(
     appendMaxTs: Math.max(...rows.map((row) => row.appendMaxTs)),
     appendMinTs: made.appendMinTs,
     ...(first.firstAppendTs !== undefined && !made.archived && { firstAppendTs: first.firstAppendTs }),
+    ...(first.openedAt !== undefined && !made.archived && { openedAt: first.openedAt }),
     ...(aborted.length > 0 ? { aborted } : {}),
     ...(uncommitted.length > 0 ? { uncommitted } : {}),
     ...(made.erasedTo === undefined ? {} : { erasedTo: made.erasedTo }),

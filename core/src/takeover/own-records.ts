@@ -23,6 +23,8 @@ export interface Access extends ClusterAccess {
   hasManifest(instance: string): boolean;
 }
 
+const CLOCK_STEP_MS = 5000;
+
 type Rows = readonly SegmentRow[];
 type Listed = readonly ArchivedSegment[];
 
@@ -85,7 +87,9 @@ export async function divergesFrom(access: Access, rows: Rows, listed: Listed): 
     if (access.hasManifest(row.instance)) continue;
     const range = { base: Math.max(row.base, segment.base), end: Math.min(row.end, segment.end) };
     const differs = (theirs: SegmentReader) => readOwn(access, row, (own) => recordsDiffer(own, theirs, range));
-    if (await readListed(access, segment, differs)) return row.base;
+    // compaction may have left nothing to compare, or the node may be down
+    const isYounger = (row.openedAt ?? 0) > segment.appendMaxTs + CLOCK_STEP_MS;
+    if ((await readListed(access, segment, differs)) ?? isYounger) return row.base;
   }
   return undefined;
 }

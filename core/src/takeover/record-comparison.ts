@@ -6,8 +6,12 @@ import type { Range } from '../shard/readable.ts';
 
 export type BatchSource = Pick<SegmentReader, 'read'>;
 
-/** Compares the first batch of which compaction has left the same offset in both segments. False if there is none. */
-export async function recordsDiffer(a: BatchSource, b: BatchSource, { base, end }: Range): Promise<boolean> {
+/** Compares the first batch with an offset that compaction has left in both segments. Undefined if there is none. */
+export async function recordsDiffer(
+  a: BatchSource,
+  b: BatchSource,
+  { base, end }: Range,
+): Promise<boolean | undefined> {
   for (let at = base; at < end; ) {
     const [one, other] = [await a.read(at, { maxBytes: 1 }), await b.read(at, { maxBytes: 1 })];
     const starts = [one, other].map(({ bytes, next }) => (bytes.length > 0 ? readHeader(bytes).baseOffset : next));
@@ -17,7 +21,7 @@ export async function recordsDiffer(a: BatchSource, b: BatchSource, { base, end 
     if (next <= at) break;
     at = next;
   }
-  return false;
+  return undefined;
 }
 
 /** Compaction keeps a batch's base offset and producer. @returns undefined if there is nothing to compare */

@@ -172,6 +172,7 @@ describe.each(['objects', 'files'])('in a store of %s', (kind) => {
     test.each([
       ['whole', ARCHIVED, [['theirs'], ['more']]],
       ['compacted in part', COMPACTED, [['a', 'b'], ['a']]],
+      ['compacted away', COMPACTED, [['a'], ['a'], ['a']]],
       ['compacted from the start', COMPACTED, [['a'], ['b'], ['a']]],
     ])('a backup keeps what it has acknowledged without the store, whose records are %s', async (_, settings, sent) => {
       const original = await open();
