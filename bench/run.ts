@@ -87,6 +87,10 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   features: { what: 'each protocol with and without TLS, rules, a schema and more', file: 'features/features.ts' },
   checks: { what: 'Produce with and without decoding each record', file: 'protocols/checks.ts' },
   filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },
+  'backup-cost': {
+    what: 'requests and processor time of scheduled snapshots, over a simulated month',
+    file: 'storage/backup-cost.ts',
+  },
   snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
   schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
   tables: { what: "Iceberg tables: writing Parquet, producers' latency, memory, freshness", file: 'tables/tables.ts' },

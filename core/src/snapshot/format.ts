@@ -1,4 +1,4 @@
-/** The snapshot format, as described in docs/snapshots.md. This file does no I/O. */
+/** The snapshot format, as described in README.md. This file does no I/O. */
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { RobustError, StorageError } from '../errors.ts';

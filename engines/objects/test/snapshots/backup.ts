@@ -16,6 +16,9 @@ export class Backup {
   /** Runs before each request, and may throw or wait. */
   before = (_method, _name): unknown => undefined;
 
+  /** Wraps each snapshot with its upkeep. */
+  around = (run) => run();
+
   /** Must precede the start of the nodes. */
   constructor(cluster: YearCluster, settings = {}, files = new Map()) {
     this.cluster = cluster;
@@ -99,7 +102,7 @@ export class Backup {
       ...settings,
       signal: new AbortController().signal,
       engines: async () => ({ archives: Object.fromEntries(archives) }),
-      withStore: (run) => run(this.store(() => process.pass())),
+      withStore: (run) => this.around(() => run(this.store(() => process.pass()))),
       isWorking: async (other) => this.#schedules.get(peer(other).id).isWorking,
       async ask(request) {
         await process.pass();

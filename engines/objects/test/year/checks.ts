@@ -9,6 +9,8 @@ import { STEP_MS } from './workload.ts';
 const { eraseWithinMs: ERASE_WITHIN_MS = DAY } = DEFAULTS.storage;
 /** Every `after` and `within` is shorter than a step. Sealing, moving and listing can each wait for the next one. */
 const ARCHIVED_AFTER_MS = 4 * STEP_MS;
+/** A day until the next merge of packs, and a week of `keep`. */
+const IN_SNAPSHOTS_MS = ERASE_WITHIN_MS + 8 * DAY;
 const TOLERANCE = 0.1;
 /** The first weeks fill the retention, and set the level that no later week may exceed by more than this factor. */
 const BASELINE_WEEKS = 2;
@@ -24,12 +26,14 @@ export class Checks {
   readonly #ledger: Ledger;
   readonly #workload;
   readonly #faults;
+  readonly #backup;
   /** By object, how many records it had an hour ago. Files grow. */
   #recordCounts = new Map<string, number>();
   #samples = [];
   #requestsBefore = 0;
 
-  constructor({ cluster, ledger, workload, faults }) {
+  constructor({ cluster, backup, ledger, workload, faults }) {
+    this.#backup = backup;
     this.#cluster = cluster;
     this.#ledger = ledger;
     this.#workload = workload;
@@ -48,7 +52,7 @@ export class Checks {
     for (const shard of this.#workload.shards)
       if (shard.topic.settings.cleanup === 'compact' && this.#faults.isCalm) await this.#checkRead(shard);
     const [segments, rows] = [(await this.#cluster.segments()).length, (await this.#cluster.rows()).length];
-    this.#samples.push({ objects: this.#objects().length, segments, rows });
+    this.#samples.push({ objects: this.#objects().length, segments, rows, files: this.#backup?.files.size ?? 0 });
   }
 
   /** Needs a cluster without faults. `archived` are the segments that the manifests have had time to list. */
@@ -57,9 +61,10 @@ export class Checks {
     await this.hourly();
     const bytes = await this.#checkBytes();
     await this.#checkRestore(archived).catch((error) => this.#violation('restore', 'fails', error.stack));
+    if (this.#backup) await this.#checkSnapshots().catch((error) => this.#violation('snapshot', 'fails', error.stack));
     for (const shard of this.#workload.shards) await this.#checkRead(shard);
     const mean = (name: string) => Math.round(sum(this.#samples.map((one) => one[name])) / this.#samples.length);
-    const levels = { objects: mean('objects'), segments: mean('segments'), rows: mean('rows') };
+    const levels = { objects: mean('objects'), segments: mean('segments'), rows: mean('rows'), files: mean('files') };
     this.weeks.push({ ...levels, requestsPerDay: Math.round(requests / 7), ...bytes });
     this.#checkLevels();
     this.#samples = [];
@@ -162,6 +167,25 @@ export class Checks {
     process.kill();
   }
 
+  /** Nothing was written since the last snapshot, so a restore must have every record. */
+  async #checkSnapshots(): Promise<void> {
+    const { cluster: copy } = await this.#backup.restored({ takesOver: this.weeks.length % 2 === 0 });
+    for (const shard of this.#workload.shards) {
+      const found = await this.#read(copy, shard, 'snapshot');
+      const missing = retained(shard).find((entry) => found?.has(entry) === false);
+      if (missing !== undefined) this.#violation('snapshot', 'missing', `${shard.name} at ${missing.offset}`);
+    }
+    copy.running[0].process.kill();
+    for (const [name, bytes] of this.#backup.files)
+      for (const { shard, offset, deletedAt = this.#now } of this.#ledger.entriesIn({ bytes }))
+        if (this.#uptimeSince(deletedAt) > IN_SNAPSHOTS_MS)
+          this.#violation(
+            'snapshot',
+            'erasure',
+            `${shard.name} at ${offset}, deleted on ${day(deletedAt)}, is in ${name}`,
+          );
+  }
+
   async #read(cluster, ledger: ShardLedger, check: string) {
     try {
       const found = new Set();
@@ -208,7 +232,7 @@ export class Checks {
 
   #checkLevels(): void {
     if (this.weeks.length <= BASELINE_WEEKS) return;
-    for (const name of ['objects', 'segments', 'rows', 'requestsPerDay']) {
+    for (const name of ['objects', 'segments', 'rows', 'files', 'requestsPerDay']) {
       const values = this.weeks.map((week) => week[name]);
       if (values.at(-1) > MAX_GROWTH * Math.max(...values.slice(0, BASELINE_WEEKS)))
         this.#violation('levels', name, `by week: ${values.join(', ')}`);

@@ -1,5 +1,6 @@
 /** Weeks of three nodes with three tiers. The same seed gives the same run. */
 import { SeededRandom } from '@robustmq/core/testing';
+import { Backup } from '../snapshots/backup.ts';
 import { Checks, day } from './checks.ts';
 import { YearCluster } from './cluster.ts';
 import { Faults } from './faults.ts';
@@ -12,7 +13,8 @@ const WEEK = 7 * DAY;
 const NO_FAULTS_MS = 4 * HOUR;
 const NO_WRITES_MS = 2 * HOUR;
 
-export async function simulate(seed: number, weeks: number, trace: (line: string) => void = () => {}) {
+/** Snapshots open every shard, so the upkeep of unopened shards is tested only without them. */
+export async function simulate(seed: number, weeks: number, trace = (_line: string) => {}, hasSnapshots = false) {
   const kinds =
     seed % 2 === 0 ? ({ warm: 'files', cold: 'objects' } as const) : ({ warm: 'objects', cold: 'files' } as const);
   const cluster = new YearCluster(new SeededRandom(seed), kinds);
@@ -21,7 +23,8 @@ export async function simulate(seed: number, weeks: number, trace: (line: string
   const ledger = new Ledger();
   const workload = new Workload(cluster, ledger, say);
   const faults = new Faults(cluster, say);
-  const checks = new Checks({ cluster, ledger, workload, faults });
+  const backup = hasSnapshots ? new Backup(cluster) : undefined;
+  const checks = new Checks({ cluster, backup, ledger, workload, faults });
   await cluster.found(3);
   await workload.start();
   let archived = [];
