@@ -9,7 +9,7 @@ import { sleep } from '../../async/sleep.ts';
 import { deletionTime } from '../../deletion-clock.ts';
 import type { BlobStore } from '../../engine.ts';
 import { errorMessage } from '../../error-message.ts';
-import { RobustError } from '../../errors.ts';
+import { messageWithHint, RobustError } from '../../errors.ts';
 import type { Logger } from '../../world.ts';
 import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
@@ -90,7 +90,7 @@ export class SnapshotSchedule {
       if (signal.aborted) return;
       this.#dueAt = clock.monotonic() + Math.min(everyMs / 4, 1000 * 2 ** this.#failures++);
       if (this.#failures === 1) logger.warn({ err: error }, 'a scheduled snapshot was not taken');
-      await this.#record({ error: errorMessage(error) });
+      await this.#record({ error: error instanceof RobustError ? messageWithHint(error) : errorMessage(error) });
     } finally {
       this.#folder = undefined;
     }

@@ -13,7 +13,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { JSON_CODEC, registeredNodes, Service } from '@robustmq/core/internal';
+import { JSON_CODEC, registeredNodes, Service, type StoreLeases } from '@robustmq/core/internal';
 import type { SnapshotSchedule } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
 import { VERSION } from '../../version.ts';
@@ -82,12 +82,13 @@ export class NodeSnapshots {
   }
 
   /** @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it. */
-  async startSchedule(signal: AbortSignal): Promise<void> {
+  async startSchedule(signal: AbortSignal, leases: StoreLeases): Promise<void> {
     const { config, node, nodes, clock, random, logger } = this.#options;
     const { every: everyMs, keep: keepMs = DEFAULT_KEEP_MS, copyArchives = false } = config.snapshots ?? {};
     if (everyMs === undefined) return;
     const { SnapshotSchedule } = await import('@robustmq/core/internal/snapshot');
-    const { withSnapshotStore } = await import('./open-store.ts');
+    const { directoryLease, withSnapshotStore } = await import('./open-store.ts');
+    const lease = await directoryLease(config, { leases, random, clusterId: node.clusterId });
     const service = new Service<null, boolean>(nodes, SCHEDULE_SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
     const schedule = new SnapshotSchedule({
       ...this.#options,
@@ -100,7 +101,10 @@ export class NodeSnapshots {
       signal,
       ask: (request) => this.#callAll(request),
       engines: () => this.#engines(),
-      withStore: (run) => withSnapshotStore(config, { clock, random, logger, signal }, run),
+      async withStore(run) {
+        await lease?.confirm();
+        await withSnapshotStore(config, { clock, random, logger, signal }, run);
+      },
       isWorking: (other) => service.call(other, null, { timeoutMs: TIMEOUT_MS }),
     });
     service.serve(() => schedule.isWorking);

@@ -1,5 +1,7 @@
-import { type ArchiveContext, type BlobStore, RobustError } from '@robustmq/core';
+import { type ArchiveContext, type BlobStore, type Random, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import type { StoreLease, StoreLeases } from '@robustmq/core/internal';
+import { leaseFiles } from '../../node/directory-lease.ts';
 import { engineWith } from '../../plugins/name-clashes.ts';
 import { directoryStore } from './directory-store.ts';
 
@@ -27,4 +29,13 @@ export async function withSnapshotStore<T>(
   } finally {
     await store.close();
   }
+}
+
+/** Keeps a copy of the cluster from adding scheduled snapshots to `snapshots.dir`. An engine has its own lease. */
+export async function directoryLease(
+  { snapshots: { dir } = {} }: Pick<Config, 'snapshots'>,
+  { leases, random, clusterId }: { leases: StoreLeases; random: Random; clusterId: string },
+): Promise<StoreLease | undefined> {
+  if (dir === undefined) return undefined;
+  return await leases.open({ id: 'snapshots', where: dir, ...leaseFiles(directoryStore(dir, random), clusterId) });
 }

@@ -49,9 +49,10 @@ export const feature: NodeFeature = (app, context, parts) => {
       if (parts.config.snapshots?.every === undefined) return;
       const stopping = new AbortController();
       parts.shutdown.addStorageClient('scheduled snapshots', async () => stopping.abort());
+      const leases = parts.services.get(StoreLeases);
       // the snapshots of a copy would pass for those of the original
-      parts.services.get(StoreLeases).onLateRefusal(() => stopping.abort());
-      await parts.services.get(NodeSnapshots).startSchedule(AbortSignal.any([stopping.signal, context.signal]));
+      leases.onLateRefusal(() => stopping.abort());
+      await parts.services.get(NodeSnapshots).startSchedule(AbortSignal.any([stopping.signal, context.signal]), leases);
     },
   });
 };

@@ -9,11 +9,10 @@ import {
   unsharedDirectoryError,
 } from '@robustmq/core/internal';
 import type { TableStore, TableStores } from '@robustmq/tables';
+import { leaseFiles } from '../../node/directory-lease.ts';
 import type { NodeEngines } from '../../node/node-engines.ts';
 import { listTableFolder } from './list-access.ts';
 import { TableDirectory } from './table-directory.ts';
-
-const MAX_LEASE_BYTES = 4096;
 
 export interface TableStoresOptions {
   readonly config: Pick<Config, 'data' | 'tables'>;
@@ -49,8 +48,7 @@ async function withLease(
     id: 'tables',
     where: url,
     lost: onDirectoryLost,
-    get: (name) => directory.get(`.lease-${clusterId}-${name}`, MAX_LEASE_BYTES),
-    put: (name, value) => directory.put(`.lease-${clusterId}-${name}`, value),
+    ...leaseFiles(directory, clusterId),
   });
   // every node holds it, so that a failover does not wait; the next change reports a failure
   lease.acquire().catch(() => {});

@@ -1,0 +1,15 @@
+import type { BlobStore } from '@robustmq/core';
+import type { LeasedStore } from '@robustmq/core/internal';
+
+const MAX_LEASE_BYTES = 4096;
+
+/** Keeps a cluster's lease in a directory that other clusters may use too. */
+export function leaseFiles(
+  directory: Pick<BlobStore, 'get' | 'put'>,
+  clusterId: string,
+): Pick<LeasedStore, 'get' | 'put'> {
+  return {
+    get: (name) => directory.get(`.lease-${clusterId}-${name}`, MAX_LEASE_BYTES),
+    put: (name, value) => directory.put(`.lease-${clusterId}-${name}`, value),
+  };
+}
