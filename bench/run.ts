@@ -87,6 +87,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   features: { what: 'each protocol with and without TLS, rules, a schema and more', file: 'features/features.ts' },
   checks: { what: 'Produce with and without decoding each record', file: 'protocols/checks.ts' },
   filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },
+  backup: {
+    what: 'produce and commit latency with scheduled snapshots; restore time with ten times the archive',
+    file: 'storage/backup.ts',
+    needs: ['s3-servers minio'],
+  },
   'backup-cost': {
     what: 'requests and processor time of scheduled snapshots, over a simulated month',
     file: 'storage/backup-cost.ts',

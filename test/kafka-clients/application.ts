@@ -10,8 +10,9 @@ const COMMIT_MS = 2000;
 const METADATA_MS = 30_000;
 
 /** A Kafka Streams word count from topic `lines` to topic `counts`, exactly once. */
-export function wordCount(folder: string, broker: string): Daemon {
+export function wordCount(folder: string, broker: string, login: Readonly<Record<string, string>> = {}): Daemon {
   return application('WordCount', folder, {
+...login,
     'bootstrap.servers': broker,
     'metadata.max.age.ms': METADATA_MS,
     'application.id': 'words',

@@ -18,6 +18,8 @@ export interface ClusterOptions {
   readonly sets: readonly string[];
   /** Further settings for one node. */
   readonly setsOf?: (id: number) => readonly string[];
+  /** `USER:PASSWORD` for requests to the Admin API. */
+  readonly login?: string;
   /** Also enables AMQP. */
   readonly amqp?: boolean;
   readonly rocketmq?: boolean;
@@ -260,10 +262,12 @@ export class ClusterNodes {
 
   /** @param path relative to `/api/v1/`, unless it begins with `/` */
   async admin(id: number, method: string, path: string, body?: object): Promise<string> {
+    const { login } = this.#options;
     const answer = await fetch(new URL(path, `http://127.0.0.1:${this.portsOf(id).admin}/api/v1/`), {
       method,
       signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-      ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
+      headers: { ...(login && { authorization: `Basic ${btoa(login)}` }), ...(body && { 'content-type': 'application/json' }) },
+...(body && { body: JSON.stringify(body) }),
     });
     const text = await answer.text();
     if (!answer.ok) throw new Error(`${method} ${path} at node ${id}: ${answer.status} ${text}`);

@@ -364,6 +364,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['commands kcat', 's3-servers minio'],
     run: 'vitest run --project native test/native/disaster.test.ts',
   },
+  backup: {
+    what: 'clients of all protocols continue after three nodes are lost and restored from scheduled snapshots, twice',
+    needs: ['kafka-clients', 's3-servers minio', 'table-readers'],
+    inputs: [...NODE, ...amqp, ...rocketmq, ...s3, 'tables', 'test/backup', 'test/kafka-clients', 'test/tables'],
+    run: 'node test/backup/run.ts',
+  },
   containers: {
     what: 'MinIO, versitygw, Azurite, HDFS and PostgreSQL in containers',
     needs: ['s3-servers', 'hdfs'],
