@@ -28,11 +28,24 @@ const REASONS: readonly Omit<SkippedOffsets, 'count'>[] = [
   { reason: 'unrecorded', description: 'Skipped or expired by an earlier release, which recorded no reason' },
 ];
 
+const AFTER_RESTORE: Partial<Record<SkippedOffsets['reason'], string>> = {
+  beforeTable: 'Skipped by a restore, or left the log before the table began',
+  compacted: 'Transactions that a restore left out, or removed by log compaction',
+  unrecorded: 'Skipped or expired before a restore',
+};
+
 export function accountOf(head: TableHead): { offsets: number; skipped: SkippedOffsets[] } {
   const offsets = total(head.next);
   const recorded = { ...head.skipped, missed: head.missed };
-  const counts = { ...recorded, unrecorded: offsets - head.totals.rows - total(recorded) };
-  const all = REASONS.map((each) => ({ ...each, count: counts[each.reason] ?? 0 }));
+  const isRestored = head.restoreGaps !== undefined;
+  const rest = offsets - head.totals.rows - total(recorded);
+  // the restored table of a deleted topic can have rows beyond its positions
+  const counts = { ...recorded, unrecorded: isRestored ? Math.max(0, rest) : rest };
+  const all = REASONS.map((each) => ({
+    ...each,
+    description: (isRestored && AFTER_RESTORE[each.reason]) || each.description,
+    count: counts[each.reason] ?? 0,
+  }));
   return { offsets, skipped: all.filter(({ count }) => count !== 0) };
 }
 
@@ -54,7 +67,7 @@ export function withExpired(base: TableRow, row: TableRow): TableRow {
 }
 
 /** Counts the offsets between the table's positions and the ends of `ranges` as missed. */
-export function withRestMissed<Row extends Pick<TableHead, 'next' | 'skipped' | 'missed'>>(
+export function withRestMissed<Row extends Pick<TableHead, 'next' | 'skipped' | 'missed' | 'restoreGaps'>>(
   row: Row,
   ranges: ShardRanges,
 ): Row {
@@ -67,9 +80,38 @@ export function withRestMissed<Row extends Pick<TableHead, 'next' | 'skipped' | 
     if (next[shard] === undefined) addSkipped(skipped, 'beforeTable', start);
     const from = next[shard] ?? start;
     next[shard] = Math.max(from, end);
-    missed += next[shard] - from;
+    const unused = skippedByRestores(row, shard, from, end);
+    addSkipped(skipped, 'beforeTable', unused);
+    missed += next[shard] - from - unused;
   }
   return { ...row, next, skipped, missed };
+}
+
+/** For a table that now has `rows` rows, and continues at `ends`. */
+export function countsAfterRewind(
+  saved: TableHead,
+  ends: readonly number[],
+  rows: number,
+): Pick<TableHead, 'next' | 'skipped' | 'missed'> {
+  const next = Object.fromEntries([...ends.entries()].filter(([shard, end]) => end > 0 || shard in saved.next));
+  const passed = withRestMissed(
+    saved,
+    ends.map((end) => [0, end]),
+  );
+  const missed = Math.max(saved.missed, passed.missed - Math.max(0, rows - saved.totals.rows));
+  // offsets that are copied again would be counted twice
+  return { next, missed, skipped: total(next) < total(passed.next) ? {} : { ...passed.skipped } };
+}
+
+/** How many offsets in [from, to) a restore has left unused. */
+export function skippedByRestores(
+  { restoreGaps = [] }: Pick<TableHead, 'restoreGaps'>,
+  shard: number,
+  from: number,
+  to: number,
+): number {
+  const own = restoreGaps.filter(([index]) => index === shard);
+  return own.reduce((sum, [, base, end]) => sum + Math.max(0, Math.min(end, to) - Math.max(base, from)), 0);
 }
 
 export function addSkipped(counts: SkipCounts, reason: keyof SkipCounts, count: number): void {

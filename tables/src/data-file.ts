@@ -96,5 +96,7 @@ export interface FileEncoder {
   split(shards: readonly ShardBatches[]): Promise<SplitResult>;
   /** Rewrites files of one day as one file. They may have been written with earlier columns. */
   merge(files: readonly Uint8Array[], columns: TableColumns): Promise<EncodedFile>;
+  /** Keeps the rows below their shard's end. Undefined if there are none. */
+  truncate(file: Uint8Array, columns: TableColumns, ends: readonly number[]): Promise<EncodedFile | undefined>;
   close(): Promise<void>;
 }

@@ -6,6 +6,7 @@
  *     metadata/<version>-<uuid>.avro          manifests and manifest lists
  *     metadata/<version>-<uuid>-<role>.avro   see FileRole
  *     metadata/<version>-<uuid>.spill         records that a running commit is sorting
+ *     metadata/rewind-<version>.json          the positions to which a restore has rewound the table
  *     metadata/v<version>.metadata.json       this and the hint are for readers without a catalog
  *     metadata/version-hint.text
  *

@@ -9,7 +9,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import { addSkipped } from './accounting.ts';
+import { addSkipped, skippedByRestores } from './accounting.ts';
 import { type LogEnds, lostBetween, readLogEnds } from './backlog.ts';
 import { type BatchSpan, ChunkTally } from './chunk-tally.ts';
 import type { TableContext } from './context.ts';
@@ -120,6 +120,7 @@ export class LogCopy {
       inForce: await this.#settledVersion(),
       next: this.#next,
       oldGapsEnd: this.#oldGapsEnd,
+      restoreGaps: base.restoreGaps?.filter(([shard, , end]) => end > (this.#next[shard] ?? 0)),
       undecoded: base.undecoded + this.#undecoded,
       ambiguous: (base.ambiguous ?? 0) + this.#ambiguous,
       missed: base.missed + this.#missed,
@@ -203,9 +204,13 @@ export class LogCopy {
       const stoppedAt = stop?.shard === range.shard ? stop.offset : undefined;
       const to = stoppedAt ?? next;
       const lost = lostBetween(ends, range.shard, from, to);
-      const newlyLost = lostBetween(ends, range.shard, Math.max(from, this.#oldGapsEnd[range.shard] ?? 0), to);
-      this.#missed += from - range.from + newlyLost;
-      addSkipped(this.#skipped, 'beforeTable', lost - newlyLost);
+      const trimmed = from - range.from;
+      const newFrom = Math.max(from, this.#oldGapsEnd[range.shard] ?? 0);
+      const unused = (base: number, end: number): number => skippedByRestores(this.#draft.base, range.shard, base, end);
+      const newlyLost = Math.max(0, lostBetween(ends, range.shard, newFrom, to) - unused(newFrom, to));
+      const missed = trimmed - unused(range.from, from) + newlyLost;
+      this.#missed += missed;
+      addSkipped(this.#skipped, 'beforeTable', trimmed + lost - missed);
       tally.addRange(spans, { from, to, lost });
       range.from = to;
       this.#next[range.shard] = range.from;

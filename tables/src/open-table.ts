@@ -5,6 +5,7 @@ import { Draft } from './draft.ts';
 import { metadataPath, TableFolder, VERSION_HINT } from './folder.ts';
 import { readHistory, recentSnapshots } from './history.ts';
 import { tableMetadata } from './iceberg/metadata.ts';
+import { newestInFolder, rewind } from './rewind.ts';
 import { BASE_COLUMNS } from './schema.ts';
 import { closedVersion, closeFolder, reopenFolder } from './superseded.ts';
 import { type Horizon, keyOf, type TableRow } from './table-row.ts';
@@ -28,6 +29,12 @@ export class OpenTable {
   static async open(context: TableContext, stored: StoredTable): Promise<OpenTable> {
     const { row } = stored;
     const store = await context.stores(row.store, row.topic);
+    if (row.rewind !== undefined) {
+      const folder = new TableFolder(store, row, context.signal);
+      const table = new OpenTable(context, { ...stored, row: await newestInFolder(folder, row) }, folder);
+      await table.change((draft) => rewind(context, draft, row));
+      return table;
+    }
     if (row.version > 0) return new OpenTable(context, stored, new TableFolder(store, row, context.signal));
     const folder = await TableFolder.claim(store, row, context.signal);
     const isStandard = (await context.format.pass()) || undefined;
@@ -134,7 +141,7 @@ export class OpenTable {
     counters.undecoded.value += after.undecoded - before.undecoded;
     counters.ambiguous.value += (after.ambiguous ?? 0) - (before.ambiguous ?? 0);
     for (const [reason, counter] of counters.skipped)
-      counter.value += (after.skipped?.[reason] ?? 0) - (before.skipped?.[reason] ?? 0);
+      counter.value += Math.max(0, (after.skipped?.[reason] ?? 0) - (before.skipped?.[reason] ?? 0));
     counters.missed.value += missed;
     if (missed > 0) logger.warn({ topic: after.topic, missed }, 'offsets left the log before the table had them');
     if (before.skipped?.tooOld === undefined && after.skipped?.tooOld !== undefined)

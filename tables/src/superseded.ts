@@ -9,8 +9,9 @@ import type { TableHead } from './table-row.ts';
 import type { StoredTable } from './table-rows.ts';
 
 export const KEPT_METADATA = 'metadata/kept.metadata.json';
+export const TOMBSTONE_VERSION = 999_999_999;
 /** Without a hint, some readers take the highest version in the folder. They find this file, which is no table. */
-const TOMBSTONE = metadataPath(999_999_999);
+const TOMBSTONE = metadataPath(TOMBSTONE_VERSION);
 
 /** What the row's `isSuperseded` should be. It stays set when the new topic is deleted too. */
 export function supersededFlag(storage: StorageAdapter, head: TableHead): true | undefined {

@@ -28,6 +28,13 @@ export interface TableHead {
   readonly skipped?: Readonly<SkipCounts>;
   /** By shard, the end of the last gap that its log had when the table began. Those gaps do not count as missed. */
   readonly oldGapsEnd?: Readonly<Record<number, number>>;
+  /** Offsets that restores have skipped, and that the table has yet to pass. Absent if it was never restored. */
+  readonly restoreGaps?: readonly (readonly [shard: number, base: number, end: number])[] | undefined;
+  /**
+   * Set by a restore, until the folder matches the row again. By shard, the rows below `keepBelow` stay even if they are
+   * beyond `next`, because the log lacks them. The table of a deleted topic keeps all its rows.
+   */
+  readonly rewind?: { readonly keepBelow?: readonly number[] } | undefined;
   /** Stored before a topic is deleted with records that its table lacks, so that a crash does not lose their count. */
   readonly rangesAtDeletion?: ShardRanges | undefined;
   readonly committedAt?: number;

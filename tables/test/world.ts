@@ -105,6 +105,10 @@ export function jsonEncoder(maxRows = Number.POSITIVE_INFINITY, maxDays = 32) {
     },
     split: async (shards) => splitIntoRuns(recordsOf(shards), 50 * maxRows),
     merge: async (files) => fileOf(files.flatMap((file) => JSON.parse(file))),
+    async truncate(file, _columns, ends) {
+      const rows = JSON.parse(file).filter(({ shard, offset }) => offset < ends[shard]);
+      return rows.length > 0 ? fileOf(rows) : undefined;
+    },
     close: async () => {},
   };
 }

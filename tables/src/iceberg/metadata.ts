@@ -1,5 +1,6 @@
 import { pathWithRole } from '../folder.ts';
 import type { History } from '../history.ts';
+import type { IcebergSchema } from '../schema.ts';
 import type { Snapshot, TableRow } from '../table-row.ts';
 import { uriOf } from './location.ts';
 import { PARTITION_FIELDS } from './manifest.ts';
@@ -54,6 +55,19 @@ export function tableMetadata(row: TableRow, { schemas, snapshots }: History): R
     })),
     'snapshot-log': snapshots.map((snapshot) => ({ 'snapshot-id': snapshot.id, 'timestamp-ms': snapshot.at })),
   };
+}
+
+/** Reads the columns and the current snapshot from a file of {@link tableMetadata}. */
+export function currentStateOf(file: Buffer): Pick<TableRow, 'columns' | 'totals' | 'snapshots'> {
+  const metadata = JSON.parse(`${file}`);
+  const schema = metadata.schemas.find((one: IcebergSchema) => one['schema-id'] === metadata['current-schema-id']);
+  const current = metadata.snapshots.at(-1);
+  const { 'snapshot-id': id, 'sequence-number': version, 'timestamp-ms': at, summary } = current;
+  const list = current['manifest-list'].slice(metadata.location.length + 1).replace('-changes.avro', '.avro');
+  const total = (name: string): number => Number(summary[`total-${name}`]);
+  const totals = { rows: total('records'), files: total('data-files'), bytes: total('files-size') };
+  const snapshots = [{ id, version, at, operation: summary.operation, list, ...totals }];
+  return { columns: { schema, lastColumnId: metadata['last-column-id'] }, totals, snapshots };
 }
 
 /** Like Iceberg's libraries, omits counts that are zero. */

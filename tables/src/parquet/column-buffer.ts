@@ -1,5 +1,5 @@
 import { GrowingBuffer } from './growing-buffer.ts';
-import type { Leaf } from './layout.ts';
+import type { Leaf, PhysicalType } from './layout.ts';
 
 /** A timestamp is in microseconds, and a decimal is unscaled. */
 export type Scalar = boolean | number | bigint | string | Uint8Array;
@@ -38,6 +38,26 @@ export class ColumnBuffer {
     return values.length - at;
   }
 
+  /** Appends some rows of another buffer of the same column, and clears that one. */
+  takeRows(source: ColumnBuffer, isKept: readonly boolean[]): this {
+    const { type, definition: present } = this.leaf;
+    const [definitions, repetitions, values] = [
+      source.definitions.bytes,
+      source.repetitions.bytes,
+      source.values.bytes,
+    ];
+    for (let at = 0, row = -1, end = 0; at < source.count; at++) {
+      const [definition, repetition, start] = [definitions[at] ?? 0, repetitions[at] ?? 0, end];
+      if (repetition === 0) row++;
+      if (definition === present) end += type === 'BYTE_ARRAY' ? 4 + values.readInt32LE(start) : widthOf(type);
+      if (!isKept[row]) continue;
+      this.addLevels(definition, repetition);
+      this.values.append(values.subarray(start, end));
+    }
+    source.clear();
+    return this;
+  }
+
   clear(): void {
     this.count = 0;
     for (const part of [this.definitions, this.repetitions, this.values]) part.clear();
@@ -60,7 +80,7 @@ export class ColumnBuffer {
 
   #addNumber(value: number | bigint): void {
     const { type } = this.leaf;
-    const at = this.values.extend(type === 'INT32' || type === 'FLOAT' ? 4 : type === 'FIXED_LEN_BYTE_ARRAY' ? 16 : 8);
+    const at = this.values.extend(widthOf(type));
     const { view } = this.values;
     if (type === 'INT32') view.setInt32(at, Number(value), true);
     else if (type === 'FLOAT') view.setFloat32(at, Number(value), true);
@@ -74,6 +94,11 @@ export class ColumnBuffer {
       view.setInt32(at + 4, Math.floor(value / 2 ** 32), true);
     }
   }
+}
+
+function widthOf(type: PhysicalType): number {
+  if (type === 'INT32' || type === 'FLOAT') return 4;
+  return type === 'FIXED_LEN_BYTE_ARRAY' ? 16 : type === 'BOOLEAN' ? 1 : 8;
 }
 
 function writeText(buffer: Buffer, text: string, start: number): number {

@@ -73,6 +73,14 @@ export class ParquetEncoder implements FileEncoder {
     return this.#turns.run(async () => this.#run({ kind: 'split', ...(await this.#batchInput(shards)) }));
   }
 
+  /** @throws CLOSED, TIMEOUT, IO_ERROR */
+  truncate(file: Uint8Array, columns: TableColumns, ends: readonly number[]): Promise<EncodedFile | undefined> {
+    return this.#turns.run(async () => {
+      const { files } = await this.#run({ kind: 'truncate', ...(await this.#fileInput([file])), columns, ends });
+      return files[0];
+    });
+  }
+
   close(): Promise<void> {
     return this.#thread.close();
   }

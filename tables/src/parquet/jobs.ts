@@ -45,12 +45,19 @@ export interface MergeJob extends FileInput {
   readonly columns: TableColumns;
 }
 
-export type Job = EncodeJob | SplitJob | MergeJob;
+export interface TruncateJob extends FileInput {
+  readonly kind: 'truncate';
+  readonly columns: TableColumns;
+  readonly ends: readonly number[];
+}
+
+export type Job = EncodeJob | SplitJob | MergeJob | TruncateJob;
 
 export interface Results {
   readonly encode: EncodeResult;
   readonly split: SplitResult;
   readonly merge: EncodedFile;
+  readonly truncate: Pick<EncodeResult, 'files'>;
 }
 
 export function partsOf({ input, lengths }: FileInput): Uint8Array[] {

@@ -34,6 +34,28 @@ export function appendFile(writer: FileWriter, file: Uint8Array, groupBytes: num
   }
 }
 
+/** Appends the rows whose offset is below their shard's end. @returns whether there were any */
+export function appendRowsBelow(writer: FileWriter, file: Uint8Array, ends: readonly number[]): boolean {
+  const { layout } = writer;
+  let hasRows = false;
+  for (const chunks of rowGroupsOf(file, layout)) {
+    const origins = originsOf(layout, layout.root, chunks);
+    const read = (index: number): ColumnBuffer => {
+      const [leaf, origin] = [layout.leaves[index], origins[index]];
+      return leaf && origin ? fill(new ColumnBuffer(leaf), origin) : fail('it has none of the columns');
+    };
+    const [shards, offsets] = [read(0).values.bytes, read(1).values.bytes];
+    const isKept = Array.from(
+      { length: shards.length / 4 },
+      (_, row) => offsets.readBigInt64LE(8 * row) < (ends[shards.readInt32LE(4 * row)] ?? 0),
+    );
+    if (!isKept.includes(true)) continue;
+    hasRows = true;
+    writer.addGroup((column, index) => takeChunk(column.takeRows(read(index), isKept)));
+  }
+  return hasRows;
+}
+
 /** The chunks of each row group, by field id. */
 function* rowGroupsOf(file: Uint8Array, layout: Layout): Generator<Map<number, Chunk>> {
   const { schema, row_groups } = parquetMetadata(file, { parsers: RAW_STATISTICS });

@@ -7,10 +7,18 @@ import type { ValueDecoder } from '../values/value-decoder.ts';
 import { encode } from './encode.ts';
 import { FileWriter } from './file-writer.ts';
 import { free } from './growing-buffer.ts';
-import { type EncodeJob, type Job, type MergeJob, partsOf, type Results, type WorkerData } from './jobs.ts';
+import {
+  type EncodeJob,
+  type Job,
+  type MergeJob,
+  partsOf,
+  type Results,
+  type TruncateJob,
+  type WorkerData,
+} from './jobs.ts';
 import { layoutOf } from './layout.ts';
 import { recordsOf } from './log-records.ts';
-import { appendFile } from './merge.ts';
+import { appendFile, appendRowsBelow } from './merge.ts';
 import { splitIntoRuns } from './runs.ts';
 
 /** On a saturated core, this leaves the thread about a quarter of the time. */
@@ -48,6 +56,7 @@ async function serve({ id, job }: JobRequest<Job>): Promise<void> {
 
 async function run(id: number, job: Job): Promise<Results[Job['kind']]> {
   if (job.kind === 'split') return splitIntoRuns(recordsOf(job), data.limits.outputBytes);
+  if (job.kind === 'truncate') return truncate(job);
   return job.kind === 'merge' ? merge(job) : await encode(job, data, await decoderFor(id, job));
 }
 
@@ -55,6 +64,11 @@ function merge(job: MergeJob): EncodedFile {
   const writer = new FileWriter(layoutOf(job.columns.schema.fields));
   for (const file of partsOf(job)) appendFile(writer, file, data.limits.groupBytes);
   return writer.finish();
+}
+
+function truncate({ input, columns, ends }: TruncateJob): Results['truncate'] {
+  const writer = new FileWriter(layoutOf(columns.schema.fields));
+  return { files: appendRowsBelow(writer, input, ends) ? [writer.finish()] : [] };
 }
 
 async function decoderFor(id: number, { subject, columns, inForce }: EncodeJob): Promise<ValueDecoder | undefined> {

@@ -93,3 +93,22 @@ test('refuses a small file whose values are damaged', async () => {
   file.write('broken', file.indexOf('intact'));
   await expect(encoder.merge([file], BASE_COLUMNS)).rejects.toMatchObject({ code: 'IO_ERROR' });
 });
+
+test.each([1, 2, 3, 4])(
+  'truncating keeps exactly the rows below the end, also with newer columns, seed %i',
+  async (seed) => {
+    const [random, events] = [new RandomValues(seed), table('AVRO')];
+    const written = [];
+    for (let version = 0, schema = random.record(); version < 3; version++, schema = random.evolve(schema)) {
+      const [id, samples] = [await events.register(schema), random.samples(schema, 15)];
+      await events.write(...samples.map(({ bytes }) => framed(id, bytes)));
+      written.push(samples.slice(0, 7).map(({ value }) => withoutNulls(value)));
+    }
+    const truncated = async (file) =>
+      asNumbers((await rowsOf(await encoder.truncate(file, events.columns, [7]))).map(({ data }) => data));
+    const { content } = await encoder.merge(events.files, events.columns);
+    expect(await truncated(content)).toEqual(written.flat());
+    expect(await truncated(events.files[0])).toEqual(written[0]);
+    expect(await encoder.truncate(content, events.columns, [])).toBeUndefined();
+  },
+);
