@@ -14,7 +14,7 @@ import type { BlobRef, SavedRow } from './format.ts';
 const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   ...['cluster', 'member', 'node', 'beat', 'controller', 'owner', 'move', 'drop', 'config'],
   ...['topic', 'live', 'deleting', 'shard', 'chain', 'copy', 'engines', 'instances', 'manifests', 'restore'],
-  // a restored cluster uses offsets again, so it must begin new Iceberg tables
+  // saved separately, because they change all the time and only a takeover restores them
   'table',
 ]);
 /** What shared subscriptions have consumed. Read after the cut, it could cover offsets that a restore uses again. */

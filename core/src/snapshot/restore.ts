@@ -16,7 +16,7 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { restoredMirror } from '../mirror/restored.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentIdPrefix, segmentKey } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { tableSettingsOf } from '../tables/settings.ts';
+import { TABLE_ROWS, tableSettingsOf } from '../tables/settings.ts';
 import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
 import { policyFor, type TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
@@ -24,13 +24,14 @@ import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { ROW_SHAPE, type SavedTopic, type SnapshotManifest } from './format.ts';
+import { ROW_SHAPE, type SavedRow, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
 import { originRow } from './origin.ts';
 import { type Continuation, type PlannedShard, RestoreArchives, type Unrestored } from './restore-archives.ts';
 import { type Amend, restoreShard } from './restore-shard.ts';
 import { durableEngine, restoredOverrides } from './restored-settings.ts';
+import { restoredTableRows, type TableRestore } from './table-rows.ts';
 
 /** Headroom for producer ids that the old cluster may have issued since, to producers that are still running. */
 const PRODUCER_GAP = 10 ** 9;
@@ -54,6 +55,8 @@ export interface RestoreSnapshotOptions {
   readonly amend?: ReadonlyMap<string, Amend>;
   /** @internal */
   readonly continuation?: Continuation | undefined;
+  /** @internal */
+  readonly tables?: TableRestore | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly signal: AbortSignal;
@@ -115,8 +118,11 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
     topics[at] = await restoreTopic(topic, { ...parts, signal });
   });
   const rows = async function* (): AsyncGenerator<Put> {
+    const tables: SavedRow[] = [];
     for await (const { key, value } of folder.list(manifest.rows, ROW_SHAPE))
       if (isSavedRow(key)) yield { key, value: Buffer.from(value, 'base64') };
+      else if (continuation?.takesOver && key.startsWith(TABLE_ROWS)) tables.push({ key, value });
+    if (continuation !== undefined) yield* restoredTableRows(tables, saved, options);
   };
   await putAll(options, rows());
   // the gaps grow with time, so that two restores of one snapshot do not share ids either

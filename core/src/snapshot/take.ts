@@ -24,6 +24,7 @@ import { saveRows } from './meta-rows.ts';
 import { readOrigin } from './origin.ts';
 import { PausedNodes } from './paused-nodes.ts';
 import { type ShardInSnapshot, saveShard } from './save-shard.ts';
+import { readTableRows } from './table-rows.ts';
 
 const OPEN_CONCURRENCY = 64;
 /** Each copy holds a chunk twice in memory, plus one read. */
@@ -177,11 +178,13 @@ class SnapshotAttempt {
     const { meta, clock, signal, nodes, blobs } = this.#parts;
     const before = await readTopics(this.#parts);
     await this.#openShards(before);
+    const tables = await readTableRows(meta);
     const cut = await cutLogs(nodes.ask, nodes.holder, () => sleep({ clock, signal }, ROUND_MS));
     const takenAt = Math.floor(clock.wall());
     // read after the cut, so that everything its records refer to exists
     const topics = await readTopics(this.#parts, before);
     const rows = await saveRows(meta, (all) => blobs.putList(all));
+    rows.push(...(await blobs.putList(tables)));
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
     await this.#copy(topics.filter(isCompacted), cut);
     // a failure is harmless, since the request is repeated every second

@@ -16,6 +16,7 @@ import {
 import { indexesOf, type LiveCluster, readTopics, type TopicAtCut } from '../live-topics.ts';
 import { saveRows } from '../meta-rows.ts';
 import { PAUSE_LEASE_MS } from '../pause.ts';
+import { readTableRows } from '../table-rows.ts';
 import { Inventory } from './inventory.ts';
 import { DAILY_LEVEL, DAY_MS, dueLevel, mergeChunks } from './merge.ts';
 import { isShared, levelOf, PackWriter } from './packs.ts';
@@ -153,6 +154,7 @@ export class Series {
     try {
       await ask({ type: 'pause', holder, compaction: true });
       await copier.prepare(before, newestEnds(await ask({ type: 'ends', holder, internalOnly: false })));
+      const tables = await readTableRows(meta);
       // the snapshot has all that was acknowledged before this time
       const takenAt = Math.floor(clock.wall());
       const cut = await cutLogs(ask, holder, () => sleep(this.#options, ROUND_MS));
@@ -160,6 +162,7 @@ export class Series {
       const rows = await saveRows(meta, async (all) =>
         this.#pages.putList<SavedRow>(await collect(all), ({ key }) => `row ${key}`),
       );
+      rows.push(...(await this.#pages.putList(tables, ({ key }) => `row ${key}`)));
       await copier.copy(topics, cut, takenAt);
       return { takenAt, topics, rows };
     } finally {

@@ -4,6 +4,7 @@ import {
   type ChosenSnapshot,
   type Continuation,
   newestSnapshot,
+  type TableRestored,
   type Unrestored,
 } from '@robustmq/core/internal/snapshot';
 import { folderOf, foldersIn, snapshotsIn, type TopicRestored } from '@robustmq/core/snapshot';
@@ -23,6 +24,12 @@ const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   deleted: 'deleted from the archive since the snapshot',
   lost: 'missing from the archive',
   unread: 'the snapshot could not read the shard',
+};
+
+const TABLE_OUTCOMES: Readonly<Record<TableRestored['outcome'], string>> = {
+  continued: 'continues in its folder; rows from after the snapshot stay only if their records were restored',
+  lost: 'its files are gone; a new table has only the records of the restored log',
+  new: 'a new table has only the records of the restored log; the old folder is left unchanged',
 };
 
 interface Findings {
@@ -69,11 +76,13 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const continuation = continues
     ? await continuationOf(call, config, { folder, manifest }, findings, readers)
     : undefined;
+  const tables: TableRestored[] = [];
   const topics = await withProgress(io, (showProgress) =>
     restoreData(config, {
       folder,
       manifest,
       continuation,
+      reportTable: (one) => tables.push(one),
       signal: io.signal,
       progress: (bytes) =>
         showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
@@ -84,12 +93,13 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
   return printResult(
     call,
-    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged }) },
+    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables }) },
     () =>
       [
         ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
         continuation === undefined ? '' : modeText(continuation) + findingsText(findings),
+        ...tables.map(({ topic, store, outcome }) => `Table ${topic} in ${store}: ${TABLE_OUTCOMES[outcome]}\n`),
         settingsText(topics),
         `Start with: robust-server start --data ${config.data} and the same configuration\n`,
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
