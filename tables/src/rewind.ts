@@ -1,6 +1,6 @@
 /**
- * Continues a table whose row comes from a cluster's snapshot. The old cluster may since have merged and swept the files
- * that the row names, so this starts from the newest version in the folder, and removes the rows beyond the saved
+ * Continues a table whose row comes from a cluster's snapshot. The old cluster may since have merged and swept the
+ * files that the row names, so this starts from the newest version in the folder, and removes the rows beyond the saved
  * positions. The next copy adds those again that the restored log has.
  */
 import { countsAfterRewind } from './accounting.ts';

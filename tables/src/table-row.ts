@@ -31,8 +31,8 @@ export interface TableHead {
   /** Offsets that restores have skipped, and that the table has yet to pass. Absent if it was never restored. */
   readonly restoreGaps?: readonly (readonly [shard: number, base: number, end: number])[] | undefined;
   /**
-   * Set by a restore, until the folder matches the row again. By shard, the rows below `keepBelow` stay even if they are
-   * beyond `next`, because the log lacks them. The table of a deleted topic keeps all its rows.
+   * Set by a restore, until the folder matches the row again. By shard, the rows below `keepBelow` stay even if they
+   * are beyond `next`, because the log lacks them. The table of a deleted topic keeps all its rows.
    */
   readonly rewind?: { readonly keepBelow?: readonly number[] } | undefined;
   /** Stored before a topic is deleted with records that its table lacks, so that a crash does not lose their count. */

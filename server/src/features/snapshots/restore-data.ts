@@ -1,7 +1,6 @@
 /** Restores a snapshot into the data directory and the engines of a configuration, as those of a single node. */
 
-import { access, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir } from 'node:fs/promises';
 import {
   noopMetrics,
   type OpenEngineInstance,
@@ -11,8 +10,8 @@ import {
   TopicUsage,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { type FormatBarrierContext, TABLE_DIRECTORY } from '@robustmq/core/internal';
-import type { Continuation, TableRestore } from '@robustmq/core/internal/snapshot';
+import type { FormatBarrierContext } from '@robustmq/core/internal';
+import type { Continuation } from '@robustmq/core/internal/snapshot';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../../node/data-directory.ts';
@@ -25,14 +24,14 @@ const RAISED_BARRIER: FormatBarrierContext = { formatBarrier: { isRaised: true, 
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
-const MAX_MARK_BYTES = 4096;
 
 /** @throws DATA_NOT_EMPTY, and as `openDataDirectory` and `restoreSnapshot` */
 export async function restoreData(
   config: Config,
   options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> & {
     readonly continuation?: Continuation | undefined;
-    readonly reportTable?: TableRestore['report'];
+    /** Other features' options for `restoreSnapshot`. The map is filled when the engines open. */
+    readonly featureOptions?: (engines: ReadonlyMap<string, OpenEngineInstance>) => object;
   },
 ): Promise<TopicRestored[]> {
   if ((await namesIn(config.data)).some((name) => NODE_MARKERS.includes(name)))
@@ -49,13 +48,9 @@ export async function restoreData(
     try {
       const common = { ...world, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
       const usage = new TopicUsage(noopMetrics, () => []);
-      const tables: TableRestore = {
-        isMissing: (store, file) => lacksTableFile(config, engines, store, file),
-        report: (table) => options.reportTable?.(table),
-      };
-      const withInternal = { ...options, tables };
       return await restoreSnapshot({
-        ...withInternal,
+        ...options,
+        ...options.featureOptions?.(engines),
         ...world,
         meta,
         policy: config.policy,
@@ -81,22 +76,6 @@ export async function restoreData(
   } finally {
     await data.release();
   }
-}
-
-/** False if the store cannot tell or is not configured yet. The table then waits for it. */
-async function lacksTableFile(
-  { tables, data }: Config,
-  engines: ReadonlyMap<string, OpenEngineInstance>,
-  store: string,
-  file: string,
-): Promise<boolean> {
-  if (store === TABLE_DIRECTORY)
-    return await access(join(tables?.dir ?? join(data, 'tables'), file)).then(
-      () => false,
-      ({ code }) => code === 'ENOENT',
-    );
-  const files = engines.get(store)?.engine.tableFiles?.('');
-  return files !== undefined && (await files.get(file, MAX_MARK_BYTES).catch(() => null)) === undefined;
 }
 
 /**

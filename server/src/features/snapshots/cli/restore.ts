@@ -15,6 +15,7 @@ import { table } from '../../../cli/table.ts';
 import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
 import { parseTime } from '../../records/reset-target.ts';
+import { restoredTableText, tableRestore } from '../../tables/restore.ts';
 import { restoreData } from '../restore-data.ts';
 import { snapshotJson } from '../snapshot-routes.ts';
 import { openArchives } from './archives.ts';
@@ -24,12 +25,6 @@ const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   deleted: 'deleted from the archive since the snapshot',
   lost: 'missing from the archive',
   unread: 'the snapshot could not read the shard',
-};
-
-const TABLE_OUTCOMES: Readonly<Record<TableRestored['outcome'], string>> = {
-  continued: 'continues in its folder; rows from after the snapshot stay only if their records were restored',
-  lost: 'its files are gone; a new table has only the records of the restored log',
-  new: 'a new table has only the records of the restored log; the old folder is left unchanged',
 };
 
 interface Findings {
@@ -82,7 +77,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
       folder,
       manifest,
       continuation,
-      reportTable: (one) => tables.push(one),
+      featureOptions: (engines) => ({ tables: tableRestore(config, engines, tables) }),
       signal: io.signal,
       progress: (bytes) =>
         showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
@@ -99,7 +94,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
         continuation === undefined ? '' : modeText(continuation) + findingsText(findings),
-        ...tables.map(({ topic, store, outcome }) => `Table ${topic} in ${store}: ${TABLE_OUTCOMES[outcome]}\n`),
+        ...tables.map(restoredTableText),
         settingsText(topics),
         `Start with: robust-server start --data ${config.data} and the same configuration\n`,
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
