@@ -30,6 +30,8 @@ export async function restoreData(
   config: Config,
   options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'> & {
     readonly continuation?: Continuation | undefined;
+    /** Other features' options for `restoreSnapshot`. The map is filled when the engines open. */
+    readonly featureOptions?: (engines: ReadonlyMap<string, OpenEngineInstance>) => object;
   },
 ): Promise<TopicRestored[]> {
   if ((await namesIn(config.data)).some((name) => NODE_MARKERS.includes(name)))
@@ -48,6 +50,7 @@ export async function restoreData(
       const usage = new TopicUsage(noopMetrics, () => []);
       return await restoreSnapshot({
         ...options,
+        ...options.featureOptions?.(engines),
         ...world,
         meta,
         policy: config.policy,

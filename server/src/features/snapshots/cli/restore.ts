@@ -4,6 +4,7 @@ import {
   type ChosenSnapshot,
   type Continuation,
   newestSnapshot,
+  type TableRestored,
   type Unrestored,
 } from '@robustmq/core/internal/snapshot';
 import { folderOf, foldersIn, snapshotsIn, type TopicRestored } from '@robustmq/core/snapshot';
@@ -14,6 +15,7 @@ import { table } from '../../../cli/table.ts';
 import { changedText, engineCommands } from '../../archive/cli/restore-text.ts';
 import type { SavedEngines } from '../../engines/rows.ts';
 import { parseTime } from '../../records/reset-target.ts';
+import { restoredTableText, tableRestore } from '../../tables/restore.ts';
 import { restoreData } from '../restore-data.ts';
 import { snapshotJson } from '../snapshot-routes.ts';
 import { openArchives } from './archives.ts';
@@ -69,11 +71,13 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const continuation = continues
     ? await continuationOf(call, config, { folder, manifest }, findings, readers)
     : undefined;
+  const tables: TableRestored[] = [];
   const topics = await withProgress(io, (showProgress) =>
     restoreData(config, {
       folder,
       manifest,
       continuation,
+      featureOptions: (engines) => ({ tables: tableRestore(config, engines, tables) }),
       signal: io.signal,
       progress: (bytes) =>
         showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
@@ -84,12 +88,13 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
   return printResult(
     call,
-    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged }) },
+    { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables }) },
     () =>
       [
         ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
         continuation === undefined ? '' : modeText(continuation) + findingsText(findings),
+        ...tables.map(restoredTableText),
         settingsText(topics),
         `Start with: robust-server start --data ${config.data} and the same configuration\n`,
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
