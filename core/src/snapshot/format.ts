@@ -87,6 +87,8 @@ export interface SavedShard {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
+  /** @internal The first offset of the oldest open transaction, if any. */
+  readonly openFrom?: number | undefined;
   /** @internal The shard could not be read, and is saved as of this wall time; 0: not at all. */
   readonly staleSince?: number;
 }

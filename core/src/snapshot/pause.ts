@@ -39,6 +39,8 @@ export interface ShardEnd {
   readonly logStart: number;
   readonly end: number;
   readonly epoch: number;
+  /** @internal The first offset of the oldest open transaction, if any. */
+  readonly openFrom?: number | undefined;
   /** @internal Changes when a segment is sealed, replaced or listed. Absent up to release 0.1.1. */
   readonly chain?: string;
 }
@@ -49,6 +51,7 @@ interface PausedShard {
   readonly index: number;
   readonly logStart: number;
   readonly committed: number;
+  readonly lastStable: number;
   readonly rows: readonly SegmentRow[];
   readonly deleting: readonly SegmentRow[];
   readonly epoch: number;
@@ -125,8 +128,16 @@ export class SnapshotPause {
   }
 }
 
-function endOf({ topic, index, logStart, committed, epoch, rows, deleting }: PausedShard): ShardEnd {
+function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, deleting }: PausedShard): ShardEnd {
   const seqs = rows.reduce((sum, { seq, state }) => (state === 'LOST' ? sum : sum + seq), 0);
   const chain = `${rows.length} ${seqs} ${deleting.filter(({ movedTo }) => movedTo !== undefined).length}`;
-  return { topicId: topic.id, shard: index, logStart, end: committed, epoch, chain };
+  return {
+    topicId: topic.id,
+    shard: index,
+    logStart,
+    end: committed,
+    epoch,
+    chain,
+    ...(lastStable < committed && { openFrom: lastStable }),
+  };
 }

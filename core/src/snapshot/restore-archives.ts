@@ -160,7 +160,7 @@ export class RestoreArchives {
   }
 
   /**
-   * Makes the engines own a shard's segments. Those with records that the restore leaves out stay in the store unlisted.
+   * Makes the engines own a shard's segments. Those with records that the restore leaves out stay unlisted.
    * @returns the rows of those that were copied, which are deleted once a manifest lists the copies
    */
   async adopt({ meta }: Target, topic: SavedTopic, { bounds, parts, listed }: PlannedShard): Promise<SegmentRow[]> {

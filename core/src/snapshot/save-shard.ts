@@ -25,7 +25,7 @@ export interface SaveShardOptions {
   readonly earlier: readonly SavedSegment[];
   /** For a compacted topic: the shard's segments as listed before the snapshot's end offsets were fixed (the cut). */
   readonly beforeCut: readonly Extent[] | undefined;
-  /** For a scheduled snapshot, whose `earlier` is known to come from this log, and whose chunks are not shared by hash. */
+  /** For a scheduled snapshot: `earlier` is known to come from this log, and chunks are not shared by hash. */
   readonly scheduled?: {
     /** Whether to leave out the segments that the instance's manifest lists. */
     leavesOut(instance: string): boolean;

@@ -23,7 +23,6 @@ export interface TableRestore {
 
 interface Options {
   readonly meta: Meta;
-  readonly amend?: ReadonlyMap<string, unknown>;
   readonly tables?: TableRestore | undefined;
 }
 
@@ -53,15 +52,13 @@ export async function* restoredTableRows(
 ): AsyncGenerator<{ key: string; value: Uint8Array }> {
   const { meta, tables } = options;
   const byId = new Map(topics.map((topic) => [topic.id, topic]));
-  const hasAborts = await abortsTransactions(topics, options);
   const reported = new Set<string>();
   for (const saved of rows) {
     const row = decode(saved);
     if (!row?.folder) continue;
     const { id, topic, topicId, store, folder } = row;
     const isLost = await tables?.isMissing(store, `${folder}/robust-${id}`);
-    if (!isLost)
-      yield { key: saved.key, value: codec.encode(await withRewind(meta, row, byId.get(topicId), hasAborts)) };
+    if (!isLost) yield { key: saved.key, value: codec.encode(await withRewind(meta, row, byId.get(topicId))) };
     if (row.isDropping) continue;
     reported.add(`${topicId}/${store}`);
     tables?.report({ topic, store, outcome: isLost ? 'lost' : 'continued' });
@@ -70,13 +67,6 @@ export async function* restoredTableRows(
     const store = tableSettingsOf(settings)?.to;
     if (store !== undefined && !reported.has(`${id}/${store}`)) tables?.report({ topic: name, store, outcome: 'new' });
   }
-}
-
-/** The restore aborts a transaction by appending an amendment to its coordinator's log. */
-async function abortsTransactions(topics: readonly SavedTopic[], { meta, amend }: Options): Promise<boolean> {
-  for (const { id, shards } of topics.filter(({ name }) => amend?.has(name)))
-    for (const [shard, { end }] of shards.entries()) if ((await headOf(meta, id, shard)).reserved > end) return true;
-  return false;
 }
 
 function decode({ key, value }: SavedRow): Row | undefined {
@@ -88,12 +78,12 @@ function decode({ key, value }: SavedRow): Row | undefined {
   }
 }
 
-async function withRewind(meta: Meta, row: Row, topic: SavedTopic | undefined, hasAborts: boolean): Promise<Row> {
+async function withRewind(meta: Meta, row: Row, topic: SavedTopic | undefined): Promise<Row> {
   const keepBelow: number[] = [];
   const gaps = new Map(row.restoreGaps?.map((gap) => [`${gap[0]}/${gap[2]}`, gap]));
-  for (const shard of topic?.shards.keys() ?? []) {
+  for (const [shard, { end: cut, openFrom = cut }] of topic?.shards.entries() ?? []) {
     // without their records, the rows of an aborted transaction cannot be told from others
-    keepBelow.push(hasAborts ? 0 : (await headOf(meta, row.topicId, shard)).logStart);
+    keepBelow.push(Math.min(openFrom, (await headOf(meta, row.topicId, shard)).logStart));
     for await (const { key, value } of rowsOf(meta, chainPrefix(row.topicId, shard))) {
       const { skipped, base, end } = segmentCodec.decode(value, key);
       if (skipped && !gaps.has(`${shard}/${end}`)) gaps.set(`${shard}/${end}`, [shard, base, end]);

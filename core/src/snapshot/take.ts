@@ -235,11 +235,11 @@ class SnapshotAttempt {
     if (found === undefined && this.#beforeCut.has(key))
       throw snapshotDisturbedError(`${topic.name}/${index} changed its owner`);
     // a shard that was created during the attempt and was not open at the cut had no records then
-    const { logStart = 0, end = 0, epoch = 0 } = found ?? {};
+    const { logStart = 0, end = 0, epoch = 0, openFrom } = found ?? {};
     copy.earlier ??= this.#earlierSegments(topic.id);
     return saveShard(
       storage.shard(topic, index),
-      { logStart, end, epoch },
+      { logStart, end, epoch, openFrom },
       {
         blobs,
         signal,

@@ -106,14 +106,14 @@ export class ShardCopier {
 
   async #save({ topic, index, key, copy }: Job, found: ShardEnd, signal: AbortSignal): Promise<void> {
     const { storage, writer, leavesOut } = this.#options;
-    const { logStart, end, epoch } = found;
+    const { logStart, end, epoch, openFrom } = found;
     const unchanged = (): Extent[] =>
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
     const saved = await saveShard(
       storage.shard(topic, index),
-      { logStart, end, epoch },
+      { logStart, end, epoch, openFrom },
       {
         blobs: { put, hasAll: (chunks) => this.#areIntact(chunks) },
         earlier: copy.unused ?? copy.segments,

@@ -157,7 +157,7 @@ async function restoreAndPrint(
       transactionsText(topics, unchecked),
       snapshot === undefined
         ? ''
-        : `Snapshot ${snapshot} also has the positions, users, queues, sessions and tables. To get them with these records, use a new data directory and: robust-server snapshot restore --latest --old-cluster-is-gone\n`,
+        : `Snapshot ${snapshot} also has the positions, users, queues and sessions. To get them with these records, use a new data directory and: robust-server snapshot restore --latest --old-cluster-is-gone\n`,
       flags.has('dry-run')
         ? 'This was a dry run: nothing was changed.\n'
         : `Start with: robust-server start --data ${config.data} and the same configuration\n`,
