@@ -100,8 +100,9 @@ async function addVersions(
   const theirs = subjectCodec.decode(archived, key).subject;
   const isAhead = !theirs.versions.some(({ id }) => id === versions.at(-1)?.id);
   const mayBeErased = isAhead || (subject.erased ?? 0) > (theirs.erased ?? 0);
-  for (const one of theirs.versions)
-    if (!known.has(one.id) && (one.id > lastId || !mayBeErased))
+  const sharedTo = theirs.versions.findLastIndex(({ id }) => known.has(id));
+  for (const [at, one] of theirs.versions.entries())
+    if (!known.has(one.id) && (one.id > lastId || (!mayBeErased && at > sharedTo)))
       versions.push({ ...one, version: Math.max(one.version, (versions.at(-1)?.version ?? 0) + 1) });
   if (versions.length === subject.versions.length) return;
   await meta.commit({

@@ -12,6 +12,7 @@ test.each([
   ['does not get back an erased version', [1, 3], 1, [1, 3]],
   ['does not get back its erased last version', [1, 2], 1, [1, 2]],
   ['that was deleted and registered again stays as it is', [4], 0, [4]],
+  ['that was registered again gets no older version from a regretted takeover', [3], 0, [3]],
 ])('in a takeover, a subject %s', async (_, own, erased, expected) => {
   const meta = new MemoryMeta();
   const puts = [
