@@ -46,22 +46,23 @@ async function eachFeature() {
     end: ({ run }) => run('acl add deny * read topic __robust.mqtt.presence'),
   };
   for (const [feature, use] of Object.entries({ ...USES, 'mqtt-presence': presence })) {
-    let server = await start(feature, BIN, use.sets);
+    const data = `uses-${feature}`;
+    let server = await start(data, BIN, use.sets);
     const end = await use.begin(driverOf(server));
     await end?.();
     await server.kill();
-    await assert.rejects(start(feature, OLDER), /FORMAT_TOO_NEW/, feature);
+    await assert.rejects(start(data, OLDER), /FORMAT_TOO_NEW/, feature);
     const used = [feature, ...Object.keys(use.implies ?? {})];
     const lacking = Object.keys(RELEASED).filter((one) => used.some((name) => !releaseHas(one, FEATURES[name].since)));
-    for (const release of lacking) await assert.rejects(start(feature, RELEASED[release]), /FORMAT_TOO_NEW/, feature);
-    server = await start(feature, BIN);
+    for (const release of lacking) await assert.rejects(start(data, RELEASED[release]), /FORMAT_TOO_NEW/, feature);
+    server = await start(data, BIN);
     await use.end?.(driverOf(server));
     await driverOf(server).run('rollback check 015ad3f6 --clear');
     await server.stop();
-    await (await start(feature, OLDER)).stop();
+    await (await start(data, OLDER)).stop();
     console.log(`ok: 015ad3f6 refuses a node that has used ${feature}, and starts once that is cleared`);
     for (const release of lacking) {
-      await (await start(feature, RELEASED[release])).stop();
+      await (await start(data, RELEASED[release])).stop();
       console.log(`ok: so does ${release}`);
     }
   }
