@@ -15,17 +15,21 @@ const SETS = [
 const HAS_SUBSCRIPTION = 4;
 const POLL_OPTIONS = { timeout: 20_000 };
 
-/** Archives two messages in the topic `jobs`, which `prepare` creates, and restores them without the node's disk. */
-async function restoredAfter(prepare) {
-  const site = await Site.open(SETS);
+/**
+ * Archives two messages in the topic `jobs`, which `prepare` creates, and restores them without the node's disk.
+ * `bySnapshot` uses a snapshot that is older than the topic.
+ */
+async function restoredAfter(prepare, { bySnapshot = false } = {}) {
+  const site = await Site.open(bySnapshot ? [...SETS, 'snapshots.dir=./snapshots'] : SETS);
   const lake = `engines.lake=${JSON.stringify({ use: DIRECTORY_ENGINE, path: join(site.cwd, 'lake') })}`;
   const archive = (line) => command(['archive', ...line.split(' '), '--engine', 'lake', '--set', lake], site);
   const old = await site.start('old', [lake]);
+  if (bySnapshot) await site.create(old);
   await prepare(old);
   await append(old, 'jobs', ['a', 'b']);
   await expect.poll(async () => (await archive('cat jobs')).out, POLL_OPTIONS).toBe('a\nb\n');
   await old.stop();
-  const { out, error } = await archive('restore --data new --old-cluster-is-gone');
+  const { out, error } = await (bySnapshot ? site.run('restore', '--latest', '--data', 'new', '--old-cluster-is-gone', '--set', lake) : archive('restore --data new --old-cluster-is-gone'));
   expect(error).toBe('');
   return { out, start: (...sets) => site.start('new', [lake, ...sets]) };
 }
@@ -141,4 +145,14 @@ test('a queue without a start of its own reads a restored shard from the beginni
   // nothing was restored in this shard, but its producers may return before its consumers
   await append(node, 'jobs', ['early'], 1);
   expect(await receive(node, 'last', 20_000)).toEqual(['early']);
+});
+
+test('a queue reads the restored records of a topic that is newer than the snapshot', async () => {
+  const { start } = await restoredAfter((old) => old.storage.createTopic('jobs'), { bySnapshot: true });
+  expect(await backlogOf(await start(), 'default')).toEqual(['a', 'b']);
+});
+
+test('an AMQP queue that is newer than the snapshot delivers its restored messages', async () => {
+  const { start } = await restoredAfter(withQueue, { bySnapshot: true });
+  expect(await drain(await start(), 'c')).toEqual(['a', 'b', 'c']);
 });

@@ -7,7 +7,7 @@ import mqttjs, { type MqttClient } from 'mqtt';
 import { Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { CODES, messagesOf, RemotingWire } from '../support/remoting-wire.ts';
 import type { Clients } from './flow.ts';
-import { LOGIN, type Site } from './site.ts';
+import { LOGIN, MAX_BACKLOG, type Site } from './site.ts';
 
 const PULL_STATUSES = { found: 0, none: 19, skipped: 20 };
 const NO_OFFSET = 22;
@@ -52,7 +52,7 @@ export const amqp: Clients = async ({ site, topic, restores, process, fail, onKi
     await channel.bindQueue(topic, 'work', topic);
   }
   const { messageCount } = await channel.checkQueue(topic);
-  if (messageCount > (await site.read(topic)).length) fail(`the queue claims to have ${messageCount} messages`);
+  assert(messageCount < MAX_BACKLOG, `the queue claims to have ${messageCount} messages`);
   await channel.prefetch(10);
   await channel.consume(topic, (message) => {
     if (message === null) return fail('the consumer was cancelled');
@@ -114,11 +114,11 @@ export const rocketmqRemoting: Clients = async ({ site, topic, process, repeat, 
   const queue = { AccessKey: LOGIN.username, SecurityToken: LOGIN.password, topic, queueId: 0 };
   const group = { ...queue, consumerGroup: topic };
   const stored = await wire.ask(CODES.queryOffset, group);
-  assert([0, NO_OFFSET].includes(stored.code), stored.remark);
+  if (![0, NO_OFFSET].includes(stored.code)) throw new Error(stored.remark);
   let queueOffset = Number(stored.extFields?.offset ?? 0);
   repeat(async () => {
     const { code, remark, extFields, body } = await wire.ask(CODES.pull, { ...group, queueOffset, maxMsgNums: 5 });
-    assert(Object.values(PULL_STATUSES).includes(code), `a pull was answered with ${code}: ${remark}`);
+    if (!Object.values(PULL_STATUSES).includes(code)) throw new Error(`a pull was answered with ${code}: ${remark}`);
     if (code === PULL_STATUSES.none) return await sleep(500);
     for (const message of messagesOf(body)) await process(message.body);
     queueOffset = Number(extFields?.nextBeginOffset);

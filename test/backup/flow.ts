@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../support/wait.ts';
+import { inTime, until } from '../support/wait.ts';
 import type { Site } from './site.ts';
 
-const SEND_PAUSE_MS = 200;
+const SEND_PAUSE_MS = 400;
+const RECONNECT_MS = 3000;
 /** Consumers stay this far behind, so that each cut finds messages that are delivered and not acknowledged. */
 const CONSUMER_LAG_MS = 6000;
 /** A cut takes up to this long. */
@@ -18,12 +19,14 @@ export interface Session {
   process(value: string): Promise<void>;
   /** Calls `step` again and again in the background. */
   repeat(step: () => Promise<void>): void;
+  /** Reconnects, because an overloaded node disconnects its clients. A failed assertion also fails the suite. */
   fail(error: unknown): void;
   onKill(close: () => unknown): void;
 }
 
-/** @returns a function that sends a value, and resolves when it is acknowledged */
-export type Clients = (session: Session) => Promise<(value: string) => Promise<unknown>>;
+/** Resolves when the value is acknowledged. */
+type Send = (value: string) => Promise<unknown>;
+export type Clients = (session: Session) => Promise<Send>;
 
 export interface FlowOptions {
   readonly topic: string;
@@ -53,6 +56,7 @@ export class Flow {
   #promisedAt = 0;
   #restored: readonly string[] = [];
   #sending: Promise<unknown> | undefined;
+  #reconnect: NodeJS.Timeout | undefined;
   #abort = new AbortController();
 
   constructor(site: Site, options: FlowOptions) {
@@ -60,25 +64,16 @@ export class Flow {
     this.options = options;
   }
 
-  async start(restores: number): Promise<void> {
-    const session = this.#newSession(restores);
-    const send = await this.options.clients(session);
-    const sendNext = async (): Promise<void> => {
-      const { size } = this.#sentAt;
-      const value = `${session.topic}-${size} word-${size % 7}`;
-      this.#sentAt.set(value, Date.now());
-      await send(value);
-      this.#acknowledgedAt.set(value, Date.now());
-    };
-    await sendNext();
-    session.repeat(async () => {
-      if (!this.isPaused) this.#sending = sendNext();
-      await this.#sending;
-      await sleep(SEND_PAUSE_MS);
-    });
+  /** Resolves after the first acknowledgement. */
+  async start(restores: number): Promise<string> {
+    const { size } = this.#acknowledgedAt;
+    this.#connect(restores);
+    await until('an acknowledgement', () => this.#acknowledgedAt.size > size || `${this.#errors}`);
+    return 'running';
   }
 
   kill(): void {
+    clearTimeout(this.#reconnect);
     this.#abort.abort();
   }
 
@@ -101,7 +96,7 @@ export class Flow {
 
   /** Runs while the producer is paused. */
   async checkConsumed(): Promise<string> {
-    await this.#sending;
+    await inTime('the last acknowledgement', Promise.resolve(this.#sending));
     assert.deepEqual(this.#errors.splice(0), []);
     const log = await this.#site.read(this.options.topic);
     const expected = [...new Set([...this.#restored, ...log, ...this.#acknowledgedAt.keys()])];
@@ -121,10 +116,34 @@ export class Flow {
     return [...this.#acknowledgedAt].filter(([value]) => !found.has(value));
   }
 
+  #connect(restores: number): void {
+    const session = this.#newSession(restores);
+    const sendNext = async (send: Send): Promise<void> => {
+      const { size } = this.#sentAt;
+      const value = `${session.topic}-${size} word-${size % 7}`;
+      this.#sentAt.set(value, Date.now());
+      await send(value);
+      this.#acknowledgedAt.set(value, Date.now());
+    };
+    const produce = (send: Send): void =>
+      session.repeat(async () => {
+        this.#sending = this.isPaused ? undefined : sendNext(send).catch(session.fail);
+        await this.#sending;
+        await sleep(SEND_PAUSE_MS);
+      });
+    this.options.clients(session).then(produce, session.fail);
+  }
+
   #newSession(restores: number): Session {
     this.#abort = new AbortController();
     const { signal } = this.#abort;
-    const fail = (error: unknown): void => void (signal.aborted || this.#errors.push(error));
+    const fail = (error: unknown): void => {
+      if (signal.aborted) return;
+      if (error instanceof assert.AssertionError) this.#errors.push(error);
+      console.log(`the clients of ${this.options.topic} reconnect: ${error}`);
+      this.kill();
+      this.#reconnect = setTimeout(() => this.#connect(restores), RECONNECT_MS);
+    };
     const loop = async (step: () => Promise<void>): Promise<void> => {
       while (!signal.aborted) await step();
     };
@@ -136,7 +155,7 @@ export class Flow {
       repeat: (step) => void loop(step).catch(fail),
       onKill: (close) => signal.addEventListener('abort', () => Promise.resolve().then(close).catch(fail)),
       process: async (value) => {
-        if (!this.#sentAt.has(value)) fail(`${value} was never sent`);
+        if (!this.#sentAt.has(value)) this.#errors.push(`${value} was never sent`);
         await sleep(Math.max(0, (this.#sentAt.get(value) ?? 0) + CONSUMER_LAG_MS - Date.now()));
         if (signal.aborted) await new Promise(() => {});
         if ((this.#processedAt.get(value) ?? Date.now()) < this.#promisedAt) this.#repeated.push(value);

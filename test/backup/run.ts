@@ -9,16 +9,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { startMinio } from '../support/servers/s3-server.ts';
-import { eventually, inTime, until } from '../support/wait.ts';
+import { eventually } from '../support/wait.ts';
 import { amqp, kafka, mqtt, rocketmqGrpc, rocketmqRemoting } from './clients.ts';
 import { type Disaster, Flow } from './flow.ts';
 import { checkMqttState, leaveMqttState } from './mqtt-state.ts';
-import { BUCKETS, LOGIN, Site } from './site.ts';
+import { BUCKETS, LOGIN, MAX_BACKLOG, Site } from './site.ts';
 import { checkTable, leaveOldRow } from './table.ts';
-import { checkCounts, wordCountOn } from './word-count.ts';
+import { checkCounts, untilCounting, wordCountOn } from './word-count.ts';
 
-/** Far more than the load sends, and less than the smallest offset gap. */
-const MAX_BACKLOG = 100_000;
 const everyMs = 1000 * Number(parseArgs({ options: { every: { type: 'string', default: '60' } } }).values.every);
 const folder = join(import.meta.dirname, '../../.cache/backup');
 process.removeAllListeners('warning'); // kafkajs computes a negative timeout now and then
@@ -44,7 +42,7 @@ try {
   await setUp();
   streams = wordCountOn(site, folder);
   await startClients(0);
-  await until('the first counts', async () => (await sleep(2000, site.read('counts'))).length > 0);
+  await check('Kafka Streams', untilCounting(site));
   for (const round of [1, 2]) {
     const disaster = await loseEverything(round);
     await Promise.all(flows.map((flow) => check(flow.options.topic, flow.checkRestored(disaster))));
@@ -74,7 +72,7 @@ process.exit(); // killed clients still have timers
 async function setUp(): Promise<void> {
   for (const bucket of BUCKETS) await minio.createBucket(bucket);
   await site.nodes.begin();
-  await site.api('POST', 'users', { name: LOGIN.username, password: LOGIN.password, role: 'admin' });
+  await site.api('PUT', `users/${LOGIN.username}`, { password: LOGIN.password, role: 'admin' });
   for (const { topic, settings } of [...flows.map(({ options }) => options), { topic: 'counts', settings: { archive } }])
     if (settings) await site.api('POST', 'topics', { name: topic, settings });
   await leaveOldRow(site);
@@ -82,8 +80,7 @@ async function setUp(): Promise<void> {
 
 async function startClients(restores: number): Promise<void> {
   await streams?.restart();
-  await Promise.all(flows.map((flow) => inTime(`the clients of ${flow.options.topic}`, flow.start(restores))));
-  say('the clients are running');
+  await Promise.all(flows.map((flow) => check(flow.options.topic, flow.start(restores))));
 }
 
 async function loseEverything(round: number): Promise<Disaster> {

@@ -9,6 +9,8 @@ import type { S3Access } from '../tables/python-clients.ts';
 /** This user is not in the configuration, so only the snapshot can bring it back. */
 export const LOGIN = { username: 'app', password: 'the-password-of-app' } as const;
 export const BUCKETS: readonly string[] = ['backup', 'lake', 'cold'];
+/** Far more than the load sends, and less than the smallest offset gap. */
+export const MAX_BACKLOG = 100_000;
 const ADMIN_PASSWORD = 'the-password-of-admin';
 const run = promisify(execFile);
 

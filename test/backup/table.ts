@@ -14,6 +14,7 @@ export async function leaveOldRow(site: Site): Promise<void> {
   await Promise.all([producer.connect(), admin.connect()]);
   await producer.send({ topic, messages: [{ partition: 0, value: OLD_ROW }] });
   await untilCurrent(site);
+  await admin.fetchTopicOffsets(topic); // kafkajs deletes only from topics whose metadata it has
   await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '1' }] });
   await Promise.all([producer.disconnect(), admin.disconnect()]);
 }

@@ -15,6 +15,14 @@ export function wordCountOn(site: Site, folder: string): Daemon {
   });
 }
 
+export async function untilCounting(site: Site): Promise<string> {
+  await until('the first counts', async () => {
+    await sleep(2000);
+    return (await site.read('counts')).length > 0;
+  });
+  return 'running';
+}
+
 /** A word that the input has N times must have each count from 1 to N exactly once. */
 export async function checkCounts(site: Site): Promise<string> {
   const words = (await site.read('lines')).flatMap((line) => line.split(' '));
