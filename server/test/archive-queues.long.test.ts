@@ -29,7 +29,9 @@ async function restoredAfter(prepare, { bySnapshot = false } = {}) {
   await append(old, 'jobs', ['a', 'b']);
   await expect.poll(async () => (await archive('cat jobs')).out, POLL_OPTIONS).toBe('a\nb\n');
   await old.stop();
-  const { out, error } = await (bySnapshot ? site.run('restore', '--latest', '--data', 'new', '--old-cluster-is-gone', '--set', lake) : archive('restore --data new --old-cluster-is-gone'));
+  const { out, error } = await (bySnapshot
+    ? site.run('restore', '--latest', '--data', 'new', '--old-cluster-is-gone', '--set', lake)
+    : archive('restore --data new --old-cluster-is-gone'));
   expect(error).toBe('');
   return { out, start: (...sets) => site.start('new', [lake, ...sets]) };
 }

@@ -1,7 +1,7 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { type JoinedShard, type JoinedTopic, joinTiers, tierLookup } from '../archive/join-tiers.ts';
-import type { ArchivedSegment, ArchivedTopic } from '../archive/manifest.ts';
+import type { ArchivedSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
 import { findLostSegments, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
@@ -11,6 +11,7 @@ import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
 import { isInternal } from '../topics/internal.ts';
+import { restoreAnnotations } from '../topics/restored-start.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
@@ -195,7 +196,17 @@ export class RestoreArchives {
   }
 }
 
-function emptyTopic({ name, id, settings, annotations }: Omit<ArchivedTopic, 'shards'>): SavedTopic {
-  const overrides = mergeOverrides({}, { ...(annotations && { annotations }) });
+/** The snapshot has no positions in this topic, so its consumers start as after an archive restore. */
+function emptyTopic({
+  name,
+  id,
+  settings,
+  annotations,
+  shards,
+  shardCount,
+}: JoinedTopic<ArchiveTier>['topic']): SavedTopic {
+  const ends = Array<number>(shardCount).fill(0);
+  for (const { shard, reserved, segments } of shards) ends[shard] = Math.max(reserved, segments.at(-1)?.end ?? 0);
+  const overrides = mergeOverrides({}, { annotations: { ...annotations, ...restoreAnnotations(ends) } });
   return { name, id, settings, overrides, shards: [], segments: [] };
 }
