@@ -48,7 +48,7 @@ function* addShard(report: LayoutReport, log: ShardLog, now: number): Generator<
   for (const row of rows) {
     yield;
     const offsets = Math.max(0, row.end - Math.max(row.base, logStart));
-    if (row.state === 'LOST') report.lostOffsets += offsets;
+    if (row.state === 'LOST' && !row.skipped) report.lostOffsets += offsets;
     if (row.state === 'LOST' || row.bytes === 0) continue;
     // a segment's first append is not recorded; it followed the previous segment's last, by at most `segment.ms`
     const firstEndedAt = row.appendMinTs ?? row.appendMaxTs;

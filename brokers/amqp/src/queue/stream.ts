@@ -1,7 +1,7 @@
 /** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
 import { recordOf } from '@robustmq/broker-common';
 import { newQueueCounters, type QueueCounters } from '@robustmq/broker-common/internal';
-import { Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
+import { lagFrom, Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -42,9 +42,10 @@ export class Stream implements QueueServer {
   }
 
   async counts(): Promise<QueueCounts> {
-    const { logStart, lastStable } = await this.shard.offsets();
-    const totals = { ...this.counters, published: lastStable };
-    return { messages: lastStable - logStart, unacknowledged: 0, consumers: this.consumers, totals };
+    const offsets = await this.shard.offsets();
+    const messages = lagFrom(0, { ...offsets, committed: offsets.lastStable });
+    const totals = { ...this.counters, published: offsets.lastStable };
+    return { messages, unacknowledged: 0, consumers: this.consumers, totals };
   }
 
   renew(): void {}
@@ -94,10 +95,11 @@ export class Stream implements QueueServer {
   }
 
   async #startOf(consumer: Consumer): Promise<number> {
-    const { logStart, lastStable } = await this.shard.offsets();
+    const { logStart, lastStable, gaps = [] } = await this.shard.offsets();
+    const last = gaps.reduceRight((end, gap) => (gap.end === end ? gap.base : end), lastStable) - 1;
     const field = consumer.arguments.get(OFFSET_ARGUMENT);
     const word = field === undefined ? 'next' : textIn(field);
-    const offset = { first: logStart, last: lastStable - 1, next: lastStable }[`${word}`] ?? integerOf(field);
+    const offset = { first: logStart, last, next: lastStable }[`${word}`] ?? integerOf(field);
     if (typeof offset === 'number') return Math.min(Math.max(offset, logStart), lastStable);
     const since =
       field?.type === 'T' ? Number(field.value) * 1000 : this.#shared.clock.wall() - (ageOf(word) ?? Number.NaN);

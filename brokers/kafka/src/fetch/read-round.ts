@@ -1,7 +1,7 @@
 /** One pass over the partitions of a Fetch request. The waits between passes are in `fetch.ts`. */
 
 import type { Isolation, Pace, Shard, ShardOffsets, ShardRead } from '@robustmq/core';
-import { type AbortedTransaction, isStorageError } from '@robustmq/core';
+import { type AbortedTransaction, forEachBatch, isStorageError } from '@robustmq/core';
 import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
@@ -10,6 +10,9 @@ import type { RequestOf } from '../schema/table.ts';
 import { failureOf, isStoreDown, type KafkaFailure } from '../storage-errors.ts';
 import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
 import { MARKERS_SINCE_VERSION, skipMarker } from './skip-marker.ts';
+
+/** Up to this many offsets count as records, which saves an ordinary fetch from reading its batch headers. */
+const MAX_UNCOUNTED_OFFSETS = 100_000;
 
 export type Request = RequestOf<typeof fetchSchema>;
 export type Partition = Request['topics'][number]['partitions'][number];
@@ -90,7 +93,7 @@ export async function readRound(
       // no spread: the chunks may exceed the argument limit of a call
       for (const chunk of chunks) one.chunks.push(chunk);
       for (const each of aborted) one.aborted.push(each);
-      context.countRecords(read.next - one.from);
+      context.countRecords(recordsIn(read, one.from));
       one.from = read.next;
       one.bytes += bytes;
       total += read.bytes;
@@ -144,6 +147,17 @@ function skipGap({ version }: RequestContext, one: PartitionFetch, next: number)
   one.chunks.push(marker);
   one.bytes += marker.length;
   return marker.length;
+}
+
+/** A read may span an offset gap, which would use up the consumer's quota for days. */
+function recordsIn({ chunks, next }: ShardRead, from: number): number {
+  if (next - from <= MAX_UNCOUNTED_OFFSETS) return next - from;
+  let records = 0;
+  for (const chunk of chunks)
+    forEachBatch(chunk, ({ recordCount }) => {
+      records += recordCount;
+    });
+  return Math.min(records, next - from);
 }
 
 /** Accounts for the unfiltered bytes during filtering, because it yields and other requests read in the meantime. */

@@ -2,7 +2,15 @@
  * Lookup by key or message id. There is no index: the queues of the topic are read backwards in turn, within bounds.
  */
 import { sizeOf } from '@robustmq/broker-common';
-import { type Clock, deletionTime, expiresAt, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import {
+  type Clock,
+  deletionTime,
+  expiresAt,
+  Pace,
+  type Shard,
+  type ShardOffsets,
+  type StoredRecord,
+} from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { OrderedCalls } from './appends.ts';
 import { clamp, type ModelDependencies } from './dependencies.ts';
@@ -30,6 +38,7 @@ const MAX_WINDOW_OFFSETS = 4096;
 /** The offsets of a queue that are still to be searched; `end` is excluded. */
 interface Range {
   readonly shard: Shard;
+  readonly gaps: NonNullable<ShardOffsets['gaps']>;
   start: number;
   end: number;
   window: number;
@@ -115,13 +124,13 @@ class Search {
   }
 
   async #rangeOf(shard: Shard): Promise<Range> {
-    const { lastStable } = await shard.offsets();
+    const { lastStable, gaps = [] } = await shard.offsets();
     const offsetAt = async (time: number): Promise<number> => {
       const first = await shard.offsetForTimestamp(clamp(time, 0, Number.MAX_SAFE_INTEGER));
       return Math.min(first?.offset ?? lastStable, lastStable);
     };
     const { from, to } = this.#request;
-    return { shard, start: await offsetAt(from), end: await offsetAt(to + 1), window: 1 };
+    return { shard, gaps, start: await offsetAt(from), end: await offsetAt(to + 1), window: 1 };
   }
 
   /**
@@ -130,6 +139,11 @@ class Search {
    */
   async #searchWindow(range: Range, side: 'newest' | 'oldest'): Promise<boolean> {
     const { shard } = range;
+    // a restore skips far more offsets than windows could cover in time
+    for (const { base, end } of range.gaps) {
+      if (base <= range.start && range.start < end) range.start = Math.min(end, range.end);
+      if (base < range.end && range.end <= end) range.end = Math.max(base, range.start);
+    }
     const length = Math.min(range.window, range.end - range.start);
     const start = side === 'newest' ? range.end - length : range.start;
     const end = start + length;

@@ -1,0 +1,69 @@
+/** A restore skips offsets, and nothing may take them for records. */
+import { systemClock } from '@robustmq/core';
+import amqp from 'amqplib';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { connectKafka } from '../../../test/access/kafka-client.ts';
+import { messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { command, portOf, urlOf } from '../node-fixture.ts';
+import { append, Site } from './site.ts';
+
+const SETS = ['snapshots.dir=./snapshots', 'brokers.amqp.port=0'];
+const QUERY_MESSAGE = 12;
+const DAY_MS = 86_400_000;
+
+/** Restores the topic `jobs` with two records. The snapshot is old, which makes the gap large. */
+async function restored(create = (old) => old.storage.createTopic('jobs'), sets: string[] = []) {
+  const site = await Site.open([...SETS, ...sets]);
+  const old = await site.start();
+  await create(old);
+  await append(old, 'jobs', ['a', 'b']);
+  await site.create(old);
+  await old.stop();
+  const wall = vi.spyOn(systemClock, 'wall').mockReturnValue(Date.now() + DAY_MS);
+  const result = await site.run('restore', '--latest', '--data', 'new').finally(() => wall.mockRestore());
+  expect(result).toMatchObject({ code: 0, error: '' });
+  return site.start('new');
+}
+
+async function withChannel(node, use) {
+  const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+  await use(await connection.createChannel()).finally(() => connection.close());
+}
+
+test("a Kafka consumer's quota is not charged for skipped offsets", async () => {
+  const node = await restored();
+  expect(await command(['quota', 'set', '--user', '*', '--messages-out', '1000'], { node })).toMatchObject({
+    error: '',
+  });
+  const client = await connectKafka({ kafka: portOf(node, 'kafka') });
+  onTestFinished(() => client.close());
+  const topics = [{ topic: 'jobs', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 << 20 }] }];
+  expect(await client.call('Fetch', { replicaId: -1, topics }, { version: 11 })).toMatchObject({ throttleTimeMs: 0 });
+});
+
+test('an AMQP stream counts only its messages, and finds the last one', async () => {
+  const declare = (channel) => channel.assertQueue('jobs', { arguments: { 'x-queue-type': 'stream' } });
+  await withChannel(await restored((old) => withChannel(old, declare)), async (channel) => {
+    expect(await declare(channel)).toMatchObject({ messageCount: 2 });
+    const bodies: string[] = [];
+    await channel.prefetch(10);
+    await channel.consume('jobs', ({ content }) => bodies.push(`${content}`), {
+      arguments: { 'x-stream-offset': 'last' },
+    });
+    await expect.poll(() => bodies).toEqual(['b']);
+  });
+});
+
+test('a RocketMQ lookup finds a message before the skipped offsets', async () => {
+  const node = await restored(undefined, ['brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0']);
+  await append(node, 'jobs', ['a=new']);
+  const wire = new RemotingWire(portOf(node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  const found = await wire.must(QUERY_MESSAGE, { topic: 'jobs', key: 'a', maxNum: 10 });
+  expect(messagesOf(found.body).map(({ body }) => body)).toEqual(['a=new', 'a']);
+});
+
+test("a topic's layout does not show skipped offsets as lost", async () => {
+  const response = await fetch(`${urlOf(await restored())}/api/v1/topics/jobs/layout`);
+  expect(await response.json()).toMatchObject({ lostOffsets: 0 });
+});
