@@ -56,7 +56,9 @@ export const amqp: Clients = async ({ site, topic, restores, process, fail, onKi
   await channel.prefetch(10);
   await channel.consume(topic, (message) => {
     if (message === null) return fail('the consumer was cancelled');
-    process(`${message.content}`).then(() => channel.ack(message)).catch(fail);
+    process(`${message.content}`)
+      .then(() => channel.ack(message))
+      .catch(fail);
   });
   return (value) => {
     channel.publish('work', topic, Buffer.from(value), { persistent: true });
@@ -103,7 +105,9 @@ export const rocketmqGrpc: Clients = async ({ site, topic, process, repeat, fail
   }
   repeat(async () => {
     for (const message of await consumer.receive(32, 60_000))
-      process(`${message.body}`).then(() => consumer.ack(message)).catch(fail);
+      process(`${message.body}`)
+        .then(() => consumer.ack(message))
+        .catch(fail);
   });
   return (value) => producer.send({ topic, body: Buffer.from(value) });
 };

@@ -89,7 +89,10 @@ export class Flow {
     for (const [value] of lost) this.#acknowledgedAt.delete(value);
     const [, oldestAt = killedAt] = lost[0] ?? [];
     const summary = `lost ${lost.length} of ${acknowledged.length}, the oldest ${(killedAt - oldestAt) / 1000} s old`;
-    assert(acknowledged.some(([, at]) => at < promisedAt), 'the load was too short');
+    assert(
+      acknowledged.some(([, at]) => at < promisedAt),
+      'the load was too short',
+    );
     assert(settings?.engine === 'lake' ? lost.length === 0 : oldestAt >= promisedAt, summary);
     return summary;
   }

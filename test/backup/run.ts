@@ -73,7 +73,10 @@ async function setUp(): Promise<void> {
   for (const bucket of BUCKETS) await minio.createBucket(bucket);
   await site.nodes.begin();
   await site.api('PUT', `users/${LOGIN.username}`, { password: LOGIN.password, role: 'admin' });
-  for (const { topic, settings } of [...flows.map(({ options }) => options), { topic: 'counts', settings: { archive } }])
+  for (const { topic, settings } of [
+    ...flows.map(({ options }) => options),
+    { topic: 'counts', settings: { archive } },
+  ])
     if (settings) await site.api('POST', 'topics', { name: topic, settings });
   await leaveOldRow(site);
 }
@@ -106,7 +109,9 @@ async function checkBacklogs(): Promise<string> {
   const largest: string[] = [];
   for (const path of ['groups/lines', 'groups/orders', 'backlogs', 'queues/payments', 'topics/orders/layout']) {
     const json = JSON.stringify(await site.api('GET', path));
-    const figures = [...json.matchAll(/"(?:lag|ready|backlog|lostOffsets)":(\d+)/g)].map(([, figure]) => Number(figure));
+    const figures = [...json.matchAll(/"(?:lag|ready|backlog|lostOffsets)":(\d+)/g)].map(([, figure]) =>
+      Number(figure),
+    );
     assert(figures.length > 0 && Math.max(...figures) < MAX_BACKLOG, `${path}: ${json}`);
     largest.push(`${path} ${Math.max(...figures)}`);
   }
@@ -123,7 +128,10 @@ async function checkNodes(): Promise<string> {
 
 /** The run continues after a failure, so that it reports all of them. */
 function check(what: string, result: Promise<string>): Promise<void> {
-  return result.then((summary) => say(`${what}: ${summary}`), (error) => fail(what, error));
+  return result.then(
+    (summary) => say(`${what}: ${summary}`),
+    (error) => fail(what, error),
+  );
 }
 
 function fail(what: string, error: unknown): void {

@@ -26,10 +26,15 @@ export async function checkTable(site: Site): Promise<string> {
   const catalog = `http://127.0.0.1:${site.nodes.portsOf(2).admin}/iceberg`;
   const scan = { table: { topic, catalog, s3: site.s3, login: LOGIN }, way: 'catalog', filters: ['true'] };
   const python = new PythonClients();
-  const [rows = []] = await python.call<{ value: string }[][]>('read_pyiceberg', 'scan', scan).finally(() => python.close());
+  const [rows = []] = await python
+    .call<{ value: string }[][]>('read_pyiceberg', 'scan', scan)
+    .finally(() => python.close());
   const values = new Set(rows.map(({ value }) => value));
   assert.equal(values.size, rows.length, 'the table has duplicates');
-  assert.deepEqual([OLD_ROW, ...log].filter((value) => !values.has(value)), []);
+  assert.deepEqual(
+    [OLD_ROW, ...log].filter((value) => !values.has(value)),
+    [],
+  );
   assert.equal((await site.api<TableDescription>('GET', `tables/${topic}`)).missed, 0);
   return `${rows.length} rows for ${log.length} records`;
 }

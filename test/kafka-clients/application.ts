@@ -12,7 +12,7 @@ const METADATA_MS = 30_000;
 /** A Kafka Streams word count from topic `lines` to topic `counts`, exactly once. */
 export function wordCount(folder: string, broker: string, login: Readonly<Record<string, string>> = {}): Daemon {
   return application('WordCount', folder, {
-...login,
+    ...login,
     'bootstrap.servers': broker,
     'metadata.max.age.ms': METADATA_MS,
     'application.id': 'words',

@@ -266,8 +266,11 @@ export class ClusterNodes {
     const answer = await fetch(new URL(path, `http://127.0.0.1:${this.portsOf(id).admin}/api/v1/`), {
       method,
       signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-      headers: { ...(login && { authorization: `Basic ${btoa(login)}` }), ...(body && { 'content-type': 'application/json' }) },
-...(body && { body: JSON.stringify(body) }),
+      headers: {
+        ...(login && { authorization: `Basic ${btoa(login)}` }),
+        ...(body && { 'content-type': 'application/json' }),
+      },
+      ...(body && { body: JSON.stringify(body) }),
     });
     const text = await answer.text();
     if (!answer.ok) throw new Error(`${method} ${path} at node ${id}: ${answer.status} ${text}`);
