@@ -39,7 +39,7 @@ export interface TopicCostJson extends TopicUsageJson {
 type CostRequest = { Params: { name: string }; Querystring: { forecast?: string; settings?: string; load?: string } };
 
 export const feature: NodeFeature = (app, context, { config }) => {
-  usageRoutes(app, context, zonePriceOf(config));
+  usageRoutes(app, context, config);
   costRoutes(app, context, { perGbBetweenZones: zonePriceOf(config), erasureDelayMs: erasureDelayMs(config.storage) });
   context.reports.serve(context, { topics: ownUsage, stored: ownStored, traffic: ownTraffic });
   addStoredMetrics(context.metrics, { ...context, storage: () => context.readiness.storage });

@@ -1,4 +1,5 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -11,11 +12,14 @@ import { compareText, type ListOrder, sortedPage } from '../../admin/sorted-page
 import { type SpaceUsage, spaceUsageOf } from '../../node/engine-facts.ts';
 import { EngineChanges } from '../engines/engine-changes.ts';
 import type { TemplateJson } from '../engines/templates.ts';
+import { type BackupCost, backupCost } from '../snapshots/backup-cost.ts';
+import { NodeSnapshots } from '../snapshots/node-snapshots.ts';
 import { type TableUsageJson, tableCosts } from '../tables/table-cost.ts';
 import { visibleTables } from '../tables/table-lookup.ts';
 import { countedTraffic, type TrafficJson } from './counted-traffic.ts';
 import { priceCaveats, type StoredCost, storagePrices, storedCost } from './prices.ts';
 import { ownStored, type TopicUsageJson, topicsByInstance, usageOfTopics } from './topic-usage.ts';
+import { zonePriceOf } from './traffic.ts';
 
 const MAX_TOPICS = 100;
 const FIRST_TOPICS = { search: '', skip: 0, limit: 8 };
@@ -28,6 +32,8 @@ export interface UsageJson {
   readonly keptTables?: readonly StoredCost[];
   /** Deleted bytes that are still stored, by instance. Set if it was requested and there are any. */
   readonly deleted?: readonly StoredCost[];
+  /** The newest scheduled snapshot, and the requests that the schedule makes regardless of the load. */
+  readonly backup?: BackupCost | undefined;
   /** The traffic between nodes. Set in a cluster, if it was requested. */
   readonly traffic?: TrafficJson;
   /** One for each instance whose price is not exact. */
@@ -80,7 +86,7 @@ type UsageRequest = {
 };
 
 /** Storage usage and cost, by topic and by engine instance. */
-export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBetweenZones: number): void {
+export function usageRoutes(app: FastifyInstance, context: AdminContext, config: Config): void {
   const { reports, metrics } = context;
 
   app.get<UsageRequest>(
@@ -118,13 +124,16 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext, perGbBe
       const usage = await usageOfTopics(context, page);
       const deleted = request.query.deleted === undefined ? [] : await deletedCosts(context);
       const hasTraffic = request.query.traffic !== undefined && storage.cluster !== undefined;
+      const newest = context.services.find(NodeSnapshots)?.schedule?.row?.newest;
       const warnings = priceCaveats(context.engines());
       return {
         total,
         ...usage,
         ...(kept.length > 0 && { keptTables: tableCosts(context.engines(), kept) }),
         ...(deleted.length > 0 && { deleted }),
-        ...(hasTraffic && { traffic: await countedTraffic(context, perGbBetweenZones) }),
+        // the first snapshot adds everything, so `newBytes` says little about a month
+        backup: newest && backupCost(config, newest.bytes, 0),
+        ...(hasTraffic && { traffic: await countedTraffic(context, zonePriceOf(config)) }),
         ...(warnings.length > 0 && { warnings }),
       };
     },

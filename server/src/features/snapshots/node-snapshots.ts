@@ -18,6 +18,7 @@ import type { SnapshotSchedule } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
 import { VERSION } from '../../version.ts';
 import { savedEngines } from '../engines/rows.ts';
+import { DEFAULT_KEEP_MS } from './backup-cost.ts';
 
 /** Caller errors, which need no stack trace in the log. */
 const CALLER_ERRORS: readonly string[] = ['INVALID_ARGUMENT', 'SNAPSHOT_EXISTS', 'SNAPSHOTS_OFF'];
@@ -25,7 +26,6 @@ const CALLER_ERRORS: readonly string[] = ['INVALID_ARGUMENT', 'SNAPSHOT_EXISTS',
 const SERVICE = 'snapshot.pause';
 const SCHEDULE_SERVICE = 'snapshot.schedule';
 const TIMEOUT_MS = 5000;
-const DEFAULT_KEEP_MS = 7 * 86_400_000;
 
 export interface NodeSnapshotsOptions {
   readonly config: Config;

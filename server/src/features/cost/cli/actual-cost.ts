@@ -27,12 +27,12 @@ export async function printCostOfTopics(call: Call): Promise<number> {
     total = page.total;
   }
   warnIfIncomplete(call, silent.size === 0 ? undefined : [...silent]);
-  const { keptTables, deleted, traffic, warnings = [] } = first ?? {};
+  const { keptTables, deleted, backup, traffic, warnings = [] } = first ?? {};
   printWarnings(call, warnings);
   return printResult(
     call,
-    { topics, keptTables, deleted, traffic },
-    () => storedText(topics, keptTables, deleted) + (traffic ? trafficText(traffic) : ''),
+    { topics, keptTables, deleted, backup, traffic },
+    () => storedText(topics, keptTables, deleted, backup) + (traffic ? trafficText(traffic) : ''),
   );
 }
 

@@ -1,6 +1,7 @@
 /** Formats the actual and the forecast cost of topics on a running cluster. */
 import { formatUnit } from '@robustmq/core/internal/cli';
 import { table } from '../../../cli/table.ts';
+import type { BackupCost } from '../../snapshots/backup-cost.ts';
 import type { TableForecast, TableUsageJson, WithTableForecast } from '../../tables/table-cost.ts';
 import type { TrafficJson } from '../counted-traffic.ts';
 import { formatMoney, roughDuration, unpricedNote } from '../format.ts';
@@ -13,6 +14,7 @@ export function storedText(
   topics: readonly (TopicUsageJson & TableUsageJson)[],
   keptTables: readonly StoredCost[] = [],
   deleted: readonly StoredCost[] = [],
+  backup?: BackupCost,
 ): string {
   const costs = [
     ...topics.flatMap((topic) => [
@@ -21,6 +23,7 @@ export function storedText(
     ]),
     ...keptTables.map((cost) => ({ ...cost, name: '(deleted topics)', tier: 'table' })),
     ...deleted.map((cost) => ({ ...cost, name: '(deleted records)', tier: 'not erased yet' })),
+    ...(backup ? [{ ...backup, name: '(backup)', tier: 'newest snapshot' }] : []),
   ];
   if (costs.length === 0) return 'No records are stored.\n';
   const rows = costs.map(({ name, instance, tier, bytes, perMonth }) => [
@@ -34,7 +37,10 @@ export function storedText(
   const unpriced = unpricedNote(costs.map(({ perMonth }) => perMonth));
   const requests = topics.reduce((sum, { requestCost }) => sum + requestCost, 0);
   const requestText = requests > 0 ? `Requests have cost $${formatMoney(requests)} since the nodes started.\n` : '';
-  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month${unpriced}.\n${requestText}`;
+  const backupText = backup?.requestsPerMonth
+    ? `The backup's requests add about $${formatMoney(backup.requestsPerMonth)} a month. For its older snapshots and the uploads of a load, see cost --load.\n`
+    : '';
+  return `${table(['TOPIC', 'STORED ON', 'TIER', 'BYTES', 'STORAGE $/MONTH'], rows)}Storage costs $${formatMoney(total)} a month${unpriced}.\n${requestText}${backupText}`;
 }
 
 export function trafficText({ crossZoneBytes, unknownZoneBytes, cost, perMonth, uncounted }: TrafficJson): string {

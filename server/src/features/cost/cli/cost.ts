@@ -16,6 +16,7 @@ import { table } from '../../../cli/table.ts';
 import { MemoryPlan } from '../../../memory/memory-plan.ts';
 import { TABLES } from '../../../memory/pool-settings.ts';
 import { journalOf, withJournal } from '../../../node/journal.ts';
+import { type BackupCost, forecastBackup } from '../../snapshots/backup-cost.ts';
 import { forecastTable, type TableForecast } from '../../tables/table-cost.ts';
 import { SETTING_FLAGS, settingsOf } from '../../topics/cli/setting-flags.ts';
 import { formatCount, formatMoney, pluralize, roughDuration, unpricedNote } from '../format.ts';
@@ -154,7 +155,8 @@ async function printForecast(call: Call): Promise<number> {
   const memoryBytes = new MemoryPlan(config).sectionBytes(TABLES);
   const tables = forecastTable(config.engines, settings, { ...load, tables: load.topics, memoryBytes });
   const comparison = await compare(call, config, { settings, load, readers });
-  const result = { load, kept: tiered, trims: policy.trims, forecasts: lines, table: tables, comparison };
+  const backup = forecastBackup(config, settings, policy, load);
+  const result = { load, kept: tiered, trims: policy.trims, forecasts: lines, table: tables, backup, comparison };
   return printResult(
     call,
     result,
@@ -162,6 +164,7 @@ async function printForecast(call: Call): Promise<number> {
       textOf(load, tiered, lines) +
       trimsText(policy) +
       (tables ? tablesText(tables) : '') +
+      (backup ? backupText(backup) : '') +
       (comparison ? comparisonText(comparison) : ''),
   );
 }
@@ -184,6 +187,12 @@ function tablesText(forecast: TableForecast): string {
   if (requestsPerMonth === undefined) return `Tables in ${store} add ${size}, not priced.\n`;
   const requests = `${formatCount(putsPerHour)} PUT/h and ${formatCount(getsPerHour)} GET/h`;
   return `Tables in ${store} add $${formatMoney(requestsPerMonth)} a month for ${requests}, and $${formatMoney(storagePerMonth)} to store ${size}.\n`;
+}
+
+function backupText({ instance, bytes, perMonth = 0, requestsPerMonth }: BackupCost): string {
+  const size = `${(bytes / 2 ** 30).toFixed(1)} GiB`;
+  if (requestsPerMonth === undefined) return `The backup in ${instance} adds ${size}, not priced.\n`;
+  return `The backup in ${instance} adds $${formatMoney(requestsPerMonth)} a month for requests, and $${formatMoney(perMonth)} to store ${size}.\n`;
 }
 
 /** @returns undefined if archiving is off, or no data gets old enough to be archived */
