@@ -6,6 +6,7 @@ import {
   onlyFolder,
   pruneSnapshots,
   type SnapshotFolder,
+  type SnapshotManifest,
   snapshotsIn,
   verifySnapshot,
 } from '@robustmq/core/snapshot';
@@ -16,6 +17,7 @@ import { integerFlag, usage } from '../../../cli/parse.ts';
 import { roughSize, type ShowProgress, withProgress } from '../../../cli/progress.ts';
 import { table } from '../../../cli/table.ts';
 import type { NodeStatus } from '../../../node/readiness.ts';
+import { pluralize } from '../../cost/format.ts';
 import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../snapshot-routes.ts';
 import { restore } from './restore.ts';
 import { interruptible, STORE_FLAGS, SYSTEM_DEPENDENCIES, withSnapshot, withStore } from './store.ts';
@@ -86,10 +88,14 @@ const ls: Command = {
           ? [one.name, one.problem, '', '', '', one.cluster]
           : [one.name, one.takenAt, one.topicCount, roughSize(one.bytes), roughSize(one.newBytes), one.cluster],
       );
+      const marks = all.map((one) => ('staleShards' in one ? pluralize(one.staleShards ?? 0, 'stale shard') : ''));
+      const head = ['NAME', 'TAKEN', 'TOPICS', 'SIZE', 'ADDED', 'CLUSTER'];
+      if (marks.some(Boolean)) {
+        head.push('INCOMPLETE');
+        for (const [at, mark] of marks.entries()) rows[at]?.push(mark);
+      }
       return printResult(call, { snapshots: all }, () =>
-        all.length === 0
-          ? `There is no snapshot in ${store.where}\n`
-          : table(['NAME', 'TAKEN', 'TOPICS', 'SIZE', 'ADDED', 'CLUSTER'], rows),
+        all.length === 0 ? `There is no snapshot in ${store.where}\n` : table(head, rows),
       );
     }),
 };
@@ -107,14 +113,42 @@ const verify: Command = {
           showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} checked`, bytes / manifest.bytes);
         }),
       );
-      printResult(call, { name, damage }, () =>
-        damage.length === 0
-          ? `Snapshot ${name} is intact: ${manifest.topicCount} topics, ${roughSize(manifest.bytes)}\n`
-          : `${damage.map(({ what, problem }) => `${what}: ${problem}\n`).join('')}Snapshot ${name} is damaged. Take the next one with --full\n`,
+      const isScheduled = manifest.scheduled !== undefined;
+      if (damage.length > 0) {
+        const lines = damage.map(({ what, problem }) => `${what}: ${problem}\n`).join('');
+        const advice = isScheduled
+          ? 'Later ones may share these files. To copy everything again, delete the newest scheduled snapshot'
+          : 'Take the next one with --full';
+        printResult(call, { name, damage }, () => `${lines}Snapshot ${name} is damaged. ${advice}\n`);
+        return EXIT.failed;
+      }
+      const gaps = isScheduled ? await gapsOf(folder, manifest) : undefined;
+      const { stale = [], archivedRanges = 0 } = gaps ?? {};
+      const verdict = stale.length > 0 ? 'is incomplete' : archivedRanges > 0 ? 'is partly verified' : 'is intact';
+      printResult(call, { name, damage, ...gaps }, () =>
+        [
+          ...stale.map((shard) => `${shard}: stale, because the snapshot could not read it\n`),
+          `Snapshot ${name} ${verdict}: ${manifest.topicCount} topics, ${roughSize(manifest.bytes)}\n`,
+          archivedRanges > 0
+            ? `Its own files match their checksums. Not read: ${pluralize(archivedRanges, 'range')} left to archives. Run archive verify, or a drill\n`
+            : '',
+        ].join(''),
       );
-      return damage.length === 0 ? EXIT.ok : EXIT.failed;
+      return stale.length === 0 ? EXIT.ok : EXIT.failed;
     }),
 };
+
+/** What the files of a scheduled snapshot do not hold. */
+async function gapsOf(folder: SnapshotFolder, manifest: SnapshotManifest) {
+  const stale: string[] = [];
+  let archivedRanges = 0;
+  for await (const topic of folder.topics(manifest)) {
+    for (const [at, shard] of topic.shards.entries())
+      if (shard.staleSince !== undefined) stale.push(`${topic.name}/${at}`);
+    archivedRanges += [...(await folder.segments(topic)).values()].flat().filter(({ archived }) => archived).length;
+  }
+  return { stale, archivedRanges };
+}
 
 const remove: Command = {
   name: 'snapshot delete',
