@@ -47,6 +47,15 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: '{{ $labels.instance }} sees archive.within exceeded by {{ $value | humanizeDuration }}' }
+      - alert: RobustArchiveIncomplete
+        expr: robust_archive_incomplete_topics > 0
+        labels: { severity: critical }
+        annotations: { summary: 'An archive has lost records of {{ $value }} topics' }
+      - alert: RobustBackupAtRisk
+        expr: robust_backup_at_risk > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.instance }} cannot confirm a recent and complete backup' }
       - alert: RobustManifestOld
         expr: robust_archive_manifest_age_seconds > 900
         for: 5m

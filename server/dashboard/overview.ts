@@ -12,6 +12,7 @@ import { card, note, type Tone, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
 import { MemoryCard } from './memory.ts';
 import { LargestBacklogs } from './queues.ts';
+import { BackupCard } from './snapshot.ts';
 
 export function Overview(): View {
   const { status, isLost, points } = useContext(LiveContext);
@@ -26,6 +27,7 @@ export function Overview(): View {
     // a starting node has not opened its listeners yet
     status.ready && h(Connect, status),
     status.isCluster && h(Cluster, null),
+    !isLost && h(BackupCard, null),
     h(LargestBacklogs, null),
     h('div', { class: 'grid' }, charts),
     h(MemoryCard, null),

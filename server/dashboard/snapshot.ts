@@ -1,12 +1,20 @@
 import { h } from 'preact';
 import type { SnapshotJson } from '../src/features/snapshots/snapshot-routes.ts';
-import { call, url } from './api.ts';
+import type { NodeStatus } from '../src/node/readiness.ts';
+import { call, url, useJson } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { size } from './format.ts';
 import { card, note, row, type View } from './layout.ts';
 
 const NO_LOCATION =
   'No snapshot location is configured. In robust.yaml, set snapshots.dir to a directory, or snapshots.engine to an instance of s3 or azure. Then restart the node.';
+
+export function BackupCard(): View {
+  const backup = useJson<NodeStatus>('status.json').data?.backup;
+  if (backup === undefined) return undefined;
+  const tone = backup.isAtRisk ? 'bad' : backup.lossMs === undefined ? 'muted' : 'good';
+  return card('Backup', note(`Lost if every disk died now: ${backup.detail}.`, tone));
+}
 
 export function snapshotCard(): View {
   return card(

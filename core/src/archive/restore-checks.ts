@@ -50,7 +50,7 @@ export class RestoreChecks {
     return { ...this.#last, error: { message: 'the check of the stores is still running; ask again later' } };
   }
 
-  /** Call it hourly. It checks once a day, and sooner after a loss or a failure. */
+  /** Call it at least hourly. It checks once a day, and sooner after a loss or a failure. */
   async round(open: Open): Promise<void> {
     const now = this.#options.clock.monotonic();
     if (now - this.#roundAt < Math.min(DAY_MS, this.#isBad ? HOUR_MS * 2 ** (this.#badRounds - 1) : DAY_MS)) return;
@@ -63,6 +63,12 @@ export class RestoreChecks {
   standBy(): void {
     this.#last = { topics: [] };
     this.#reusedUntil = Number.NEGATIVE_INFINITY;
+    this.#roundAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** The wall time of the last check, unless it failed or found a loss. */
+  get passedAt(): number | undefined {
+    return this.#isBad ? undefined : this.#last.checkedAt;
   }
 
   /** By topic name: the age of the oldest record that its store has lost. */

@@ -67,11 +67,11 @@ export function healthRoutes(app: FastifyInstance, { status, metrics, readiness 
 
   app.get(
     '/status.json',
-    documented({ summary: 'Listeners, engines, loops, memory, problems', responses: { 200: 'the status' } }),
+    documented({ summary: 'Listeners, engines, loops, memory, backup, problems', responses: { 200: 'the status' } }),
     async (request) => {
       allow(request, 'describe');
-      const memory = await measureMemory(metrics);
-      return { ...statusFor(request), memory };
+      const [memory, backup] = await Promise.all([measureMemory(metrics), readiness.backup?.()]);
+      return { ...statusFor(request), memory, backup };
     },
   );
 

@@ -18,6 +18,8 @@ export interface NodeStatus {
   readonly uptimeMs: number;
   /** Only in `/status.json`. */
   readonly memory?: MemoryStatus;
+  /** Only in `/status.json`. */
+  readonly backup?: BackupStatus;
   readonly listeners: readonly Listener[];
   readonly engines: StorageStatus['engines'];
   readonly loops: StorageStatus['loops'];
@@ -25,6 +27,16 @@ export interface NodeStatus {
   readonly problems: readonly Problem[];
   /** Issues that need attention, although the node still serves its topics. */
   readonly warnings: readonly Problem[];
+}
+
+/** What would be lost if every disk died now. */
+export interface BackupStatus {
+  /** Absent if everything would be lost, or if the node could not tell. */
+  readonly lossMs?: number;
+  /** Whether scheduled snapshots need attention. */
+  readonly isAtRisk: boolean;
+  /** The answer in words. It names no topic and no error of a store. */
+  readonly detail: string;
 }
 
 export interface Problem {
@@ -48,6 +60,7 @@ export class Readiness {
   deletion: { readonly warnings: readonly Problem[] } | undefined;
   engines: ReadonlyMap<string, { readonly health: EngineHealth }> = new Map();
   listeners: () => readonly Listener[] = () => [];
+  backup: (() => Promise<BackupStatus>) | undefined;
   /** Further sources of warnings. */
   readonly warningSources: (() => readonly Problem[])[] = [];
   #failure: Problem | undefined;

@@ -25,6 +25,7 @@ function describe(state: NodeStatus): string {
         `engine     ${instance} (${use}): ${health.status}${health.detail === '' ? '' : `, ${health.detail}`}`,
     ),
     ...(state.memory === undefined ? [] : describeMemory(state.memory)),
+    ...(state.backup === undefined ? [] : [`backup     lost if every disk died now: ${state.backup.detail}`]),
     ...state.problems.map((problem) => `PROBLEM    ${problemText(problem)}`),
     ...(state.warnings ?? []).map((warning) => `WARNING    ${problemText(warning)}`),
   ];

@@ -7,6 +7,8 @@ import type { OpenNode } from '../../node/feature-steps.ts';
 import type { NodeParts } from '../../node/node-parts.ts';
 
 const ROUND_MS = 3_600_000;
+/** The status of the backup needs a result soon after a start or a failover. Checks still run once a day. */
+const BACKUP_ROUND_MS = 5000;
 /** Longer than the other node waits for its check. */
 const CALL_TIMEOUT_MS = 13_000;
 
@@ -22,8 +24,12 @@ export function storeChecks(context: AdminContext, parts: NodeParts): () => Prom
       if (checks === undefined) return;
       const stop = new AbortController();
       const open = (name: string, signal: AbortSignal) => openStore(node, name, AbortSignal.any([signal, stop.signal]));
-      const round = async (): Promise<void> => (checker() === parts.nodeId ? checks.round(open) : checks.standBy());
-      const loop = new Loop({ ...node.common, name: 'restore checks', intervalMs: ROUND_MS, round });
+      const round = async (): Promise<void> => {
+        if (parts.readiness.phase !== 'running') return;
+        return checker() === parts.nodeId ? checks.round(open) : checks.standBy();
+      };
+      const intervalMs = parts.config.snapshots?.every === undefined ? ROUND_MS : BACKUP_ROUND_MS;
+      const loop = new Loop({ ...node.common, name: 'restore checks', intervalMs, round });
       request = () => checks.request(open);
       loop.start();
       parts.shutdown.addStorageClient('restore checks', async () => {

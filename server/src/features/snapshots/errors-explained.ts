@@ -25,6 +25,10 @@ export const ERRORS: Explanations = {
     means: 'A file of the snapshot is missing, or does not match its checksum.',
     todo: 'Use another snapshot, or restore the file from a backup. While the cluster is running, `snapshot create --full` stores everything again.',
   },
+  BACKUP_AT_RISK: {
+    means: 'Scheduled snapshots are overdue, failing, incomplete or damaged. `status` shows what would be lost.',
+    todo: 'Repair the store or the shard that the warning names; the cluster retries, and copies damaged data again. The warning about an older snapshot ends when that snapshot expires or is deleted.',
+  },
   DATA_NOT_EMPTY: {
     means: '`snapshot restore` found data in the data directory, the metadata or the storage of an engine.',
     todo: 'Use a new data directory, and new directories for engines that have their own dir.',

@@ -10,6 +10,7 @@ import { documented } from '../../admin/openapi.ts';
 import { SNAPSHOTS } from '../../admin/paths.ts';
 import { clientGoneSignal, type ResponseStream, responseStream } from '../../admin/response-stream.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
+import { monitorBackup } from './monitoring.ts';
 import { NodeSnapshots } from './node-snapshots.ts';
 
 /** The request cannot choose a location; only the configuration does. */
@@ -44,6 +45,7 @@ export const feature: NodeFeature = (app, context, parts) => {
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
       parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));
+      monitorBackup(context, config.snapshots);
     },
     async start() {
       if (parts.config.snapshots?.every === undefined) return;
