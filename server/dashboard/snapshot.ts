@@ -10,7 +10,9 @@ const NO_LOCATION =
   'No snapshot location is configured. In robust.yaml, set snapshots.dir to a directory, or snapshots.engine to an instance of s3 or azure. Then restart the node.';
 
 export function BackupCard(): View {
-  const backup = useJson<NodeStatus>('status.json').data?.backup;
+  const { data, error } = useJson<NodeStatus>('status.json');
+  // an outdated figure would understate the loss
+  const backup = error === undefined ? data?.backup : undefined;
   if (backup === undefined) return undefined;
   const tone = backup.isAtRisk ? 'bad' : backup.lossMs === undefined ? 'muted' : 'good';
   return card('Backup', note(`Lost if every disk died now: ${backup.detail}.`, tone));

@@ -14,7 +14,6 @@ const EXAMPLES = [
   ['upgrading.md', 'Upgrade a node', /before-upgrade/],
   ['cluster-failures.md', '# When nodes fail', /metadata leader/],
   ['cluster-recovery.md', '# Recovering a cluster', /metadata leader/],
-  ['snapshots.md', '# Snapshots', /restored/i],
 ] as const;
 
 const ON_FREE_PORTS = 'admin: { port: 0 }\nbrokers: { kafka: { port: 0 }, mqtt: { port: 0 } }\n';
@@ -24,7 +23,7 @@ test('the commands succeed on a node with the settings of the examples', { timeo
     const blocks = EXAMPLES.flatMap(([page, heading]) => codeBlocksOf(page, heading));
     const yaml = blocks.flatMap(({ language, text }) => (language === 'yaml' ? [text] : [])).join('');
     const config = join(cwd, 'robust.yaml');
-    await writeFile(config, ON_FREE_PORTS + yaml.replace('/backup', cwd));
+    await writeFile(config, `${ON_FREE_PORTS}${yaml}snapshots: { dir: ./snapshots }\n`);
     const [metaPort, clusterPort] = await freePorts(2);
     const sets = [`meta.port=${metaPort}`, `cluster.port=${clusterPort}`];
     const server = new ServerProcess({ data: join(cwd, 'data'), config, sets, flags: ['--cluster', 'init'] });

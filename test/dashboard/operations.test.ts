@@ -210,6 +210,11 @@ test("a group's offsets are reset after a preview, and the group and its topic a
   await expectAudit('DELETE /api/v1/topics/orders');
 });
 
+test('the overview says what would be lost with every disk', async () => {
+  await open('');
+  await expectText(/Lost if every disk died now: everything .* snapshots\.every is not set/);
+});
+
 test('a snapshot is taken', async () => {
   await open('cluster');
   await field('Snapshot name').fill('nightly');

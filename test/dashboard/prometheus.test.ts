@@ -31,6 +31,8 @@ const CASES = {
   RobustArchiveFailing: ['robust_archive_failing_shards', '0+0', '1+0'],
   RobustArchiveBehind: ['robust_archive_lag_seconds', '60+0', '3000+60'],
   RobustArchiveOverdue: ['robust_archive_overdue_seconds', '0+0', '0+60'],
+  RobustArchiveIncomplete: ['robust_archive_incomplete_topics', '0+0', '1+0'],
+  RobustBackupAtRisk: ['robust_backup_at_risk', '0+0', '1+0'],
   RobustManifestOld: ['robust_archive_manifest_age_seconds', '60+0', '0+60'],
   RobustTableBehind: ['robust_table_behind_seconds', '5+0', '0+60'],
   RobustTableMissingRecords: ['robust_table_missed_offsets_total', '5+0', '0+1'],

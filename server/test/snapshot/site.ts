@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders, type Meta, silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, onTestFinished } from 'vitest';
+import { nameAt } from '../../../core/src/snapshot/format.ts';
 import { type CommandResult, command, configIn } from '../node-fixture.ts';
 
 export interface SiteNode extends RunningNode {
@@ -104,4 +105,12 @@ export async function recordsOf(node: RunningNode, topic: string, index = 0): Pr
 /** Generates values of about 200 bytes each. */
 export function numberedValues(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${i}=${'.'.repeat(200)}`);
+}
+
+/** Waits for a scheduled snapshot that began after this call. @returns its name and time */
+export async function nextSnapshot({ metrics }: RunningNode): Promise<{ name: string; takenAt: string }> {
+  const now = Date.now();
+  const newest = () => Math.round((metrics.sums('robust_snapshot_last_timestamp_seconds', '').get('') ?? 0) * 1000);
+  await expect.poll(newest, { timeout: 60_000 }).toBeGreaterThan(now);
+  return { name: `auto-${nameAt(newest())}`, takenAt: new Date(newest()).toISOString() };
 }

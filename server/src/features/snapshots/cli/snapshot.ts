@@ -143,8 +143,7 @@ async function gapsOf(folder: SnapshotFolder, manifest: SnapshotManifest) {
   const stale: string[] = [];
   let archivedRanges = 0;
   for await (const topic of folder.topics(manifest)) {
-    for (const [at, shard] of topic.shards.entries())
-      if (shard.staleSince !== undefined) stale.push(`${topic.name}/${at}`);
+    for (const [at, shard] of topic.shards.entries()) if ('staleSince' in shard) stale.push(`${topic.name}/${at}`);
     archivedRanges += [...(await folder.segments(topic)).values()].flat().filter(({ archived }) => archived).length;
   }
   return { stale, archivedRanges };
