@@ -120,6 +120,7 @@ serviceMonitor:
   existingSecret: ""
 
 # The text of robust.yaml for all nodes. The chart sets roles, addresses, listeners and the data directory.
+# For a backup, add a bucket to engines, and: snapshots: { engine: NAME, every: 1m, keep: 7d }
 config: ""
 # Environment variables for all nodes, as NAME: "text". They override the chart's own.
 env: {}
