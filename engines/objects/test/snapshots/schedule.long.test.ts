@@ -2,6 +2,7 @@ import { encodeBatch, StorageError, sleep } from '@robustmq/core';
 import { pruneSnapshots, takeSnapshot, verifySnapshot } from '@robustmq/core/snapshot';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { YearCluster } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
@@ -233,3 +234,42 @@ test('a takeover can be repeated after it failed at any commit', async () => {
     expect(await keysOf(restored, 'orders')).toEqual(['before', 'after']);
   }
 });
+
+test.each([false, true])(
+  'a transaction that an archive restore has hidden stays hidden (copied: %s)',
+  async (copiesArchives) => {
+    const { cluster, clock, storage, write, pass } = await open({
+      fast: ARCHIVED,
+      slow: { archive: { to: 'lake', after: DAY } },
+    });
+    await pass();
+    const topics = ['fast', 'slow'].map((name) => storage().topic(name));
+    const producer = { id: 1, epoch: 0, sequence: 0 };
+    const half = { timestamp: 1, key: Buffer.from('half'), value: Buffer.alloc(1) };
+    for (const topic of topics)
+      await clock.run(
+        storage()
+          .shard(topic, 0)
+          .append([encodeBatch([half], { producer, transactional: true })]),
+      );
+    const linksOf = await clock.run(
+      linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])), 1),
+    );
+    const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
+    for (const topic of topics)
+      await clock.run(
+        storage()
+          .shard(topic, 0)
+          .endTransaction({ ...end, links: linksOf(topic.id, 0) }),
+      );
+    await write('fast', 'plain');
+    await pass();
+    const next = await cluster.restored(cluster.random);
+    next.running[0].process.kill();
+    const backup = new Backup(next, { copiesArchives });
+    await next.start(1);
+    await next.clock.advance(2 * MINUTE);
+    expect(await keysOf({ cluster: next }, 'fast')).toEqual(['plain']);
+    expect(await keysOf(await backup.restored({ takesOver: false }), 'fast')).toEqual(['plain']);
+  },
+);
