@@ -60,13 +60,13 @@ export class Manifests {
   constructor(options: ManifestsOptions) {
     this.#options = options;
     this.linked = new LinkedTopics(options);
-    this.checks = new RestoreChecks({ ...options, linked: this.linked });
+    this.schemas = new SchemaCopies(options);
+    this.checks = new RestoreChecks({ ...options, linked: this.linked, schemas: this.schemas });
     options.metrics.gauge(
       'robust_archive_incomplete_topics',
       'Topics with records that their store has lost, according to the last check of a restore',
       () => this.checks.lostAgesMs().size,
     );
-    this.schemas = new SchemaCopies(options);
     this.#unlisted = new UnlistedRecords(options.meta, options.clock);
     this.enginesChanged();
   }

@@ -7,7 +7,7 @@ import { isStorageError } from '../errors.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { MissingRange } from './missing-ranges.ts';
-import { type ForecastOptions, forecastRestore, type TopicForecast } from './restore-forecast.ts';
+import { type ForecastOptions, forecastRestore, type TopicForecast, UNREADABLE_APPENDS } from './restore-forecast.ts';
 
 export interface RestoreCheck {
   /** The wall time at which the last successful check began. */
@@ -24,8 +24,11 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const WAIT_MS = 10_000;
 const TIMEOUT_MS = 600_000;
-/** How long the result of a check that outlasted its caller answers later ones. */
+/** How long the result of a check that outlasted its caller answers the next one. */
 const REUSE_MS = 300_000;
+/** A check reads each write-ahead object twice. Beyond this many, each delays the next requested check. */
+const FREE_OBJECTS = 200;
+const REST_MS_PER_OBJECT = 1000;
 const RETRY_MS = 1000;
 const MAX_ATTEMPTS = 4;
 
@@ -34,6 +37,9 @@ export class RestoreChecks {
   #last: RestoreCheck = { topics: [] };
   #running: Promise<void> | undefined;
   #reusedUntil = Number.NEGATIVE_INFINITY;
+  /** The last caller did not get its result. */
+  #isAwaited = false;
+  #restUntil = Number.NEGATIVE_INFINITY;
   #roundAt = Number.NEGATIVE_INFINITY;
   /** Consecutive background checks that failed or found a loss. */
   #badRounds = 0;
@@ -45,8 +51,12 @@ export class RestoreChecks {
   /** Starts or joins a check, which continues if it takes too long for the caller. */
   async request(open: Open): Promise<RestoreCheck> {
     const { clock } = this.#options;
-    if (clock.monotonic() < this.#reusedUntil || (await settlesWithin(clock, WAIT_MS, this.#run(open))))
-      return this.#last;
+    const isReady = this.#isAwaited && this.#running === undefined && clock.monotonic() < this.#reusedUntil;
+    const restS = Math.ceil((this.#restUntil - clock.monotonic()) / 1000);
+    if (!isReady && this.#running === undefined && restS > 0)
+      return { ...this.#last, error: { message: `a check takes many requests; ask again in ${restS} s` } };
+    this.#isAwaited = !isReady && !(await settlesWithin(clock, WAIT_MS, this.#run(open)));
+    if (!this.#isAwaited) return this.#last;
     return { ...this.#last, error: { message: 'the check of the stores is still running; ask again later' } };
   }
 
@@ -88,13 +98,19 @@ export class RestoreChecks {
       const detail = `a restore would miss records of ${listOfTopics(names)} that their store has lost. Run archive status`;
       return [{ code: 'SEGMENT_LOST', where: 'archive', detail }];
     }
-    if (this.#last.error === undefined || this.#badRounds === 0) return [];
-    const detail = `could not tell what a restore would miss: ${this.#last.error.message}`;
+    if (this.#doubt === undefined || this.#badRounds === 0) return [];
+    const detail = `could not tell what a restore would miss: ${this.#doubt}`;
     return [{ code: 'ARCHIVE_OVERDUE', where: 'archive', detail }];
   }
 
+  get #doubt(): string | undefined {
+    return (
+      this.#last.error?.message ?? this.#last.topics.find(({ unknown }) => unknown === UNREADABLE_APPENDS)?.unknown
+    );
+  }
+
   get #isBad(): boolean {
-    return this.#last.error !== undefined || this.lostAgesMs().size > 0;
+    return this.#doubt !== undefined || this.lostAgesMs().size > 0;
   }
 
   #run(open: Open): Promise<void> {
@@ -107,12 +123,13 @@ export class RestoreChecks {
   async #check(open: Open): Promise<void> {
     const { clock } = this.#options;
     const checkedAt = Math.floor(clock.wall());
+    this.#reusedUntil = Number.NEGATIVE_INFINITY;
     const stop = new AbortController();
     try {
       const topics = this.#confirmed(open, stop.signal);
       if (!(await settlesWithin(clock, TIMEOUT_MS, topics))) throw new Error('the check of the stores timed out');
       this.#last = { checkedAt, topics: await topics };
-      if (clock.wall() - checkedAt > WAIT_MS) this.#reusedUntil = clock.monotonic() + REUSE_MS;
+      this.#reusedUntil = clock.monotonic() + REUSE_MS;
       if (!this.#isBad) this.#badRounds = 0;
     } catch (error) {
       this.#last = { ...this.#last, error: { message: errorMessage(error) } };
@@ -142,6 +159,27 @@ export class RestoreChecks {
   async #forecast(open: Open, stopped: AbortSignal): Promise<TopicForecast[]> {
     const done = new AbortController();
     const signal = AbortSignal.any([stopped, done.signal]);
-    return await forecastRestore(this.#options, (instance) => open(instance, signal)).finally(() => done.abort());
+    const readers: ArchiveReader[] = [];
+    try {
+      const topics = await forecastRestore(this.#options, async (instance) => {
+        const reader = await open(instance, signal);
+        readers.push(reader);
+        return reader;
+      });
+      const restMs = ((await countAppendedObjects(readers)) - FREE_OBJECTS) * REST_MS_PER_OBJECT;
+      this.#restUntil = this.#options.clock.monotonic() + Math.min(HOUR_MS, restMs);
+      return topics;
+    } finally {
+      done.abort();
+    }
   }
+}
+
+async function countAppendedObjects(readers: readonly ArchiveReader[]): Promise<number> {
+  const objects = new Set<string>();
+  for (const reader of readers)
+    for (const segment of (await reader.appendedSegments?.()) ?? [])
+      for (const range of segment.ranges)
+        for (const name of reader.objectsOf?.(segment.placeOf(range)) ?? []) objects.add(name);
+  return objects.size;
 }

@@ -19,12 +19,14 @@ import type { ArchivedSegment } from './manifest.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import type { MissingRange } from './missing-ranges.ts';
 import type { RestoreOptions } from './restore.ts';
+import type { SchemaCopies } from './schema-copies.ts';
 import { overlap } from './shard-scan.ts';
 
 export interface ForecastOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly table: Pick<TopicTable, 'all' | 'byId'>;
   readonly linked: LinkedTopics;
+  readonly schemas: SchemaCopies;
   readonly meta: Meta;
   readonly clock: Clock;
   readonly random: Random;
@@ -49,6 +51,7 @@ type Open = (instance: string) => Promise<ArchiveReader>;
 const MARKER_SKEW_MS = 60_000;
 const MAX_SCAN_BYTES = 2 ** 30;
 const MAX_RANGES = 100;
+export const UNREADABLE_APPENDS = 'a write-ahead object cannot be read';
 
 /** A range may be missing only because its object was replaced meanwhile, so the caller must confirm it. */
 export async function forecastRestore(options: ForecastOptions, open: Open): Promise<TopicForecast[]> {
@@ -84,7 +87,7 @@ export async function forecastRestore(options: ForecastOptions, open: Open): Pro
       ...(linked.groupOf(id).some((one) => unread.has(one.id)) && {
         unknown: 'its transactions cost too much to read',
       }),
-      ...(unreadable.has(settings.engine) && { unknown: 'a write-ahead object cannot be read' }),
+      ...(unreadable.has(settings.engine) && { unknown: UNREADABLE_APPENDS }),
     };
   };
   const isArchived = ({ name, settings }: Topic): boolean =>
@@ -93,7 +96,7 @@ export async function forecastRestore(options: ForecastOptions, open: Open): Pro
 }
 
 /** A store is `outdated` if it has lost the newest document that Meta knows of. */
-async function readStores({ meta, engines, table }: ForecastOptions, open: Open) {
+async function readStores({ meta, engines, table, schemas }: ForecastOptions, open: Open) {
   const used = [...table.all()].flatMap(({ settings }) => instancesOf(settings));
   const written = new Map(used.filter((name) => engines.get(name)?.engine.shelf).map((name) => [name, 0]));
   for await (const { key, value } of rowsOf(meta, MANIFEST_ROWS)) {
@@ -112,6 +115,7 @@ async function readStores({ meta, engines, table }: ForecastOptions, open: Open)
     });
     if ((manifest.additions ?? manifest).number < newest) found.outdated.add(instance);
     if (await reader.appendedAfter?.(manifest.number)) found.unreadable.add(instance);
+    if (used.includes(instance)) await schemas.repair(instance, reader);
     found.tiers.push({ instance, manifest, reader });
   }
   return found;

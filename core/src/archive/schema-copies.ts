@@ -1,10 +1,12 @@
 import type { Topic } from '../adapter.ts';
+import type { ArchiveReader } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
+import { unlessDamaged } from '../shard/readable.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Timer } from '../world.ts';
 import { Allowance } from './allowance.ts';
-import { encodeSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
+import { encodeSchemas, readSchemas, SCHEMA_HEAD } from './archived-schemas.ts';
 
 interface SchemaCopiesOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
@@ -71,6 +73,14 @@ export class SchemaCopies {
     // a node that was frozen may have overwritten a newer copy, and writes no later one
     if ((await meta.get(SCHEMA_HEAD))?.revision !== revision) await shelf?.putSchemas?.((await this.#encode()).bytes);
     this.#stored.set(instance, version);
+  }
+
+  /** Writes the store's copy again if it is missing, damaged or out of date. */
+  async repair(instance: string, reader: ArchiveReader): Promise<void> {
+    const head = await this.#options.meta.get(SCHEMA_HEAD);
+    if (head === undefined || reader.readSchemas === undefined) return;
+    const stored = (await unlessDamaged(readSchemas([{ reader }])))?.get(SCHEMA_HEAD);
+    if (stored === undefined || Buffer.compare(stored, head.value) !== 0) await this.write(instance);
   }
 
   /** For the stores that take appends, where the first record with a new schema arrives sooner than the next round. */

@@ -1,5 +1,6 @@
 import { sleep } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { lakeWorld } from './lake-world.ts';
 import { HOUR, MINUTE } from './skipping-clock.ts';
@@ -107,4 +108,38 @@ test('uploads, merges and retention beside slow checks raise no alarm', { timeou
   const results = await run(Promise.all(checks));
   expect(results.flatMap(({ topics }) => topics.flatMap(({ missing }) => missing))).toEqual([]);
   expect(new Set(results.map(({ checkedAt }) => checkedAt)).size).toBeGreaterThan(20);
+});
+
+test('a slow check answers only the request that follows it', async () => {
+  const world = await archivedWorld();
+  world.store.weather = { ...NO_FAULTS, delayMs: 6000 };
+  expect((await world.check()).error?.message).toContain('still running');
+  world.store.weather = NO_FAULTS;
+  await world.run(sleep(world.cluster, MINUTE));
+  expect(await world.check()).toEqual(INTACT);
+  world.lose('value-b');
+  expect((await world.check()).topics[0].missing).toHaveLength(1);
+});
+
+test('deleted schemas are stored again', async () => {
+  const world = await archivedWorld();
+  const registry = await world.run(SchemaStore.open(world.cluster));
+  const add = { id: 1, guid: '1', type: 'AVRO', schema: '"long"', references: [] };
+  await world.run(registry.commit({ head: { lastId: 1 }, add }, registry.revision));
+  await world.run(sleep(world.cluster, MINUTE));
+  world.lose('\nhead ');
+  expect((await world.restore()).cluster.report.schemas).toBeUndefined();
+  await world.check();
+  expect((await world.restore()).cluster.report.schemas).toBe(1);
+});
+
+test('polling does not repeat a check of many write-ahead objects', async () => {
+  const world = await archivedWorld({ engine: 'lake' });
+  for (let count = 0; count < 260; count++) await world.write('t', ['more']);
+  expect(await world.check()).toEqual(INTACT);
+  const { requests } = world.store;
+  expect((await world.check()).error?.message).toContain('ask again in');
+  expect(world.store.requests).toBe(requests);
+  await world.run(sleep(world.cluster, 2 * MINUTE));
+  expect(await world.check()).toEqual(INTACT);
 });
