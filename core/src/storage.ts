@@ -49,7 +49,7 @@ import { erasureDelayMs } from './shard/segment-age.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
 import { SharedServices } from './shared-services.ts';
-import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
+import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot/pause.ts';
 import { StorageCluster } from './storage-cluster.ts';
 import { shardEnvironment } from './storage-environment.ts';
 import type { InternalStorage, MoveOptions, PolicyOptions, Storage } from './storage-interface.ts';
@@ -144,6 +144,7 @@ class NodeStorage implements InternalStorage {
       waitUntilListed: (topic) => this.#manifests.waitUntilListed(topic),
     });
     this.holds = this.services.set(Holds, this.#environment.holds);
+    this.services.set(SnapshotPause, this.#environment.pause);
     this.services.set(AppendFences, this.#environment.fences);
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
     this.#producerIds = new ProducerIds(options.meta, options.random);

@@ -4,7 +4,7 @@ import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
-import { chainPrefix, type HeadRow, headCodec, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { chainPrefix, type HeadRow, headCodec, liveSegments, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import { withoutReplaced } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
 
@@ -116,17 +116,18 @@ export interface SealedRows {
 export async function sealedRows(meta: Meta, name: string, instance: string): Promise<SealedRows> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
-    const rows: SegmentRow[] = [];
+    const chain: SegmentRow[] = [];
     const gaps = new Map<number, number>();
     let open: OpenRow | undefined;
     let movedFrom = Number.POSITIVE_INFINITY;
     for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, Number(shard)))) {
       const row = segmentCodec.decode(value, key);
       if (row.movedTo === instance) movedFrom = Math.min(movedFrom, row.base);
-      if (isListed(row, instance)) rows.push(row);
-      else if (isOpenOn(row, instance)) open ??= { key, id: row.id, base: row.base };
+      chain.push(row);
+      if (isOpenOn(row, instance)) open ??= { key, id: row.id, base: row.base };
       else if (row.state === 'LOST' && row.base < row.end) gaps.set(row.end, row.base);
     }
+    const rows = withKnownOutcomes(chain).filter((row) => isListed(row, instance));
     rows.sort((a, b) => a.base - b.base);
     // the source of a move overlaps its own copy if that has moved back here
     if (rows.some((row) => row.movedTo !== undefined)) return { rows: withoutReplaced(rows), gaps, open, movedFrom };
@@ -156,4 +157,16 @@ function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegmen
     ...(row.compacted === true ? { compacted: true } : {}),
     place,
   };
+}
+
+/** To a reader of the archive, any gap aborts the transactions that are open there, also if they commit after it. */
+function withKnownOutcomes(chain: readonly SegmentRow[]): readonly SegmentRow[] {
+  const skips = new Set(chain.flatMap(({ skipped, base }) => (skipped ? base : [])));
+  return chain.map((row) => {
+    if (row.uncommitted === undefined || !skips.has(row.end)) return row;
+    const next = liveSegments(chain).find(({ base, skipped }) => base >= row.end && !skipped);
+    if (next?.state !== 'SEALED') return row;
+    const firsts = new Set([...(next.aborted ?? []), ...(next.uncommitted ?? [])].map(({ first }) => first));
+    return { ...row, uncommitted: row.uncommitted.filter(({ first }) => firsts.has(first)) };
+  });
 }

@@ -9,7 +9,7 @@ import { dropExpired } from '../compaction/drop-expired.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError, type StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { archiveTiers, isArchiveTier } from '../topics/tiers.ts';
+import { archiveTiers, instancesOf, isArchiveTier } from '../topics/tiers.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';
 import { Backoffs } from './backoffs.ts';
@@ -56,6 +56,7 @@ export class Moves {
   readonly #backoffs = new Backoffs();
   /** Separate, so that a failed merge never delays archiving. */
   readonly #mergeBackoffs = new Backoffs();
+  #leaving: { readonly to: string; readonly since: number } | undefined;
 
   constructor(log: LogView) {
     this.#log = log;
@@ -70,6 +71,7 @@ export class Moves {
     if (rows.length === 0 || !this.#isActive) return [];
     const wall = environment.clock.wall();
     const routes: Route[] = [];
+    if (this.#leaving && !rows.some((row) => this.isLeaving(row))) this.#leaving = undefined;
     for (const row of rows) {
       const from = row.instance;
       const to = row.state === 'SEALED' ? targetInstanceOf(row, topic.settings, wall) : from;
@@ -135,8 +137,27 @@ export class Moves {
       (this.isLastRound || this.#log.isDecided(row)) &&
       !this.#backoffs.has(row.id, now) &&
       !this.#backoffs.has(instanceKey(target), now) &&
-      mayMove(environment.engines, topic.settings, row, target)
+      mayMove(environment.engines, topic.settings, row, target) &&
+      !this.#waitsForSnapshot(row)
     );
+  }
+
+  /** With scheduled snapshots: whether the segment is due to move from an archive to an engine without manifests. */
+  isLeaving(row: SegmentRow): boolean {
+    const { engines, clock, pause } = this.#log.environment;
+    if (pause.savedAt === undefined || row.state !== 'SEALED' || !engines.get(row.instance)?.engine.shelf) return false;
+    const { settings } = this.#log.topic;
+    const target = targetInstanceOf(row, settings, clock.wall());
+    return !engines.get(target)?.engine.shelf && mayMove(engines, settings, row, target);
+  }
+
+  /** Until a snapshot has copied such a segment, the archive has its only backup. */
+  #waitsForSnapshot(row: SegmentRow): boolean {
+    if (!this.isLeaving(row)) return false;
+    const { topic, environment } = this.#log;
+    const to = instancesOf(topic.settings).join();
+    if (this.#leaving?.to !== to) this.#leaving = { to, since: environment.clock.wall() };
+    return (environment.pause.savedAt?.(topic.name) ?? Infinity) <= this.#leaving.since;
   }
 
   #mergeOn(instance: string): readonly SegmentRow[] {

@@ -237,6 +237,6 @@ export function parse<T>(line: string, shape: Shape<T>, where: string): T {
 
 export function snapshotDamagedError(where: string, what: string): RobustError {
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
-    hint: 'Use another snapshot, or restore the file from a backup. While the cluster runs, `snapshot create --full` takes a manual one that needs no earlier file',
+    hint: 'Use another snapshot, restore the file from a backup, or restore the rest with --accept-loss. While the cluster runs, `snapshot create --full` takes a manual one that needs no earlier file',
   });
 }

@@ -29,8 +29,8 @@ export function originRow(from: SnapshotManifest, takesOver: boolean): { key: st
 }
 
 /**
- * The newest readable snapshot up to a time. A drill may have become production, so if it has the newest one, the user
- * must name the cluster.
+ * The newest readable snapshot up to a time. If a drill or a replaced cluster took it, only the user knows which
+ * cluster is production.
  * @param listed oldest first
  * @throws INVALID_ARGUMENT
  */
@@ -41,6 +41,11 @@ export function newestSnapshot(listed: readonly ListedSnapshot[], until: number)
     all.slice(0, at).some((other) => other.folder === folder && (other.manifest.scheduled ?? 0) > scheduled);
   const newest = all.findLast((one, at) => one.manifest.takenAt <= until && !isMisdated(one, at));
   const roots = new Set(all.map(({ manifest }) => manifest.origin?.root ?? manifest.cluster));
-  if (roots.size > 1 || newest?.manifest.origin?.isDrill) onlyFolder([...new Set(all.map(({ folder }) => folder))]);
+  const isReplaced = all.some(
+    ({ manifest: { origin, takenAt } }) =>
+      newest && takenAt <= until && origin?.replaces.includes(newest.folder.cluster),
+  );
+  if (roots.size > 1 || isReplaced || newest?.manifest.origin?.isDrill)
+    onlyFolder([...new Set(all.map(({ folder }) => folder))]);
   return newest;
 }

@@ -58,6 +58,8 @@ interface PausedShard {
 }
 
 export class SnapshotPause {
+  /** Set by the schedule: the wall time as of which the newest snapshot has a topic. */
+  savedAt: ((topic: string) => number) | undefined;
   readonly #clock: Clock;
   #lease: { readonly holder: string; readonly until: number; readonly compaction: boolean } | undefined;
   #briefUntil = Number.NEGATIVE_INFINITY;
@@ -130,7 +132,8 @@ export class SnapshotPause {
 
 function endOf({ topic, index, logStart, committed, lastStable, epoch, rows, deleting }: PausedShard): ShardEnd {
   const seqs = rows.reduce((sum, { seq, state }) => (state === 'LOST' ? sum : sum + seq), 0);
-  const chain = `${rows.length} ${seqs} ${deleting.filter(({ movedTo }) => movedTo !== undefined).length}`;
+  const unlisted = deleting.filter(({ movedTo }) => movedTo !== undefined).length;
+  const chain = `${rows.length} ${seqs} ${unlisted} ${topic.settings.engine} ${topic.settings.archive.to}`;
   return {
     topicId: topic.id,
     shard: index,

@@ -10,25 +10,26 @@ import { compareObjects } from '../archive/verify.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD, type SegmentRow } from '../shard/chain.ts';
+import { keptByEither } from '../takeover/resume-topic.ts';
 import { isInternal } from '../topics/internal.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import type { Clock, Random } from '../world.ts';
+import { isUnreadable } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { SavedShard, SavedTopic } from './format.ts';
-import { planShard, type ShardPlan } from './restore-plan.ts';
+import { isCompacted } from './live-topics.ts';
+import { type Part, planShard, type ShardPlan, withoutDamage } from './restore-plan.ts';
 
 export type ArchiveTier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
 
 /** For a restore that never reuses an offset or an id, and uses the archives. */
 export interface Continuation {
   readonly tiers: readonly ArchiveTier[];
-  /** Whether these are all stores of the cluster, so that a topic that none lists was deleted. */
-  readonly hasAllTiers: boolean;
   /** Otherwise it is a drill, which only reads them. */
   readonly takesOver: boolean;
   /** With `takesOver`: keeps their records from after the cut. */
   readonly isLatest: boolean;
-  /** Reads the segments that must be copied beforehand, to report damage instead of failing at it. */
+  /** Reads all that must be copied beforehand, to report damage instead of failing at it. */
   readonly findsDamage?: boolean;
   /** Called before anything is changed, and may throw to stop the restore. */
   report(unrestored: readonly Unrestored[]): void;
@@ -40,8 +41,8 @@ export interface Unrestored {
   readonly base: number;
   /** Absent if it is not known. */
   readonly end?: number;
-  /** `deleted` since the snapshot; `lost` from the archive; `unread`: the snapshot could not read the shard. */
-  readonly cause: 'deleted' | 'lost' | 'unread';
+  /** The first three concern the archive, and the others the snapshot. */
+  readonly cause: 'deleted' | 'compacted' | 'lost' | 'damaged' | 'unread';
 }
 
 export interface PlannedShard extends ShardPlan {
@@ -61,6 +62,7 @@ export class RestoreArchives {
   readonly tiers: readonly ArchiveTier[];
   readonly tierOf: (segment: ArchivedSegment) => ArchiveTier;
   readonly #mode: Continuation;
+  /** The ids of archived segments, and the hashes of the snapshot's chunks. */
   readonly #lost = new Set<string>();
   readonly #incarnations = new Map<string, string>();
   /** By id. */
@@ -88,7 +90,7 @@ export class RestoreArchives {
     return this.#mode.takesOver ? this.tiers.map(({ instance }) => instance) : [];
   }
 
-  /** Adds the topics and shards that were created after the cut, and repeats promotions. */
+  /** Adds the topics and shards that were created after the cut, and repeats promotions and longer retention. */
   withLaterTopics(saved: readonly SavedTopic[], takenAt: number): SavedTopic[] {
     const byName = new Map(saved.map((topic) => [topic.name, topic]));
     // a topic that an earlier manifest has, and the snapshot lacks, was deleted in between
@@ -106,6 +108,7 @@ export class RestoreArchives {
       byName.set(topic.name, {
         ...own,
         shards,
+        ...(isLater && { settings: { ...own.settings, ...keptByEither(own.settings, topic.settings) } }),
         ...(topic.promoted && { mirror: undefined, promoted: topic.promoted }),
       });
     }
@@ -117,9 +120,9 @@ export class RestoreArchives {
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
     return topic.shards.map((cut, shard) => {
-      const logStart = archived === undefined && this.#mode.hasAllTiers ? cut.end : 0;
-      const listed = byIndex.get(shard) ?? { ...NEW_HEAD, shard, logStart, segments: [], replaced: [] };
-      const plan = planShard(cut, segments.get(shard) ?? [], listed, {
+      const listed = byIndex.get(shard) ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
+      const saved = segments.get(shard)?.flatMap((segment) => withoutDamage(segment, this.#lost)) ?? [];
+      const plan = planShard(cut, saved, listed, {
         adopts: this.#mode.takesOver,
         extends: this.#extends(topic),
         copiedTo: topic.promoted?.ends[shard] ?? 0,
@@ -132,16 +135,20 @@ export class RestoreArchives {
   /** Reports what the restore would lack. */
   async check(folder: SnapshotFolder, topics: readonly SavedTopic[]): Promise<void> {
     for (const topic of this.#mode.findsDamage ? topics : [])
-      for (const { source, isAdopted } of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
-        if (source && !isAdopted && (await checkSegment(this.tierOf(source).reader, source))) this.#lost.add(source.id);
+      for (const part of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
+        await this.#findDamage(folder, part);
     this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
     const found: Unrestored[] = [];
     for (const topic of topics)
-      for (const [shard, { bounds, absent }] of (await this.plan(folder, topic)).entries()) {
+      for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic)).entries()) {
         const at = { topic: topic.name, shard };
         for (const { isDeleted, ...range } of absent)
           found.push({ ...at, ...range, cause: isDeleted ? 'deleted' : 'lost' });
+        for (const { base, end, isDamaged } of parts) if (isDamaged) found.push({ ...at, base, end, cause: 'damaged' });
+        const fromArchive = parts.filter(({ source, end }) => source && end <= bounds.end);
+        if (fromArchive[0] && isCompacted(this.#topics.get(topic.id) ?? topic))
+          found.push({ ...at, base: fromArchive[0].base, end: fromArchive.at(-1)?.end ?? 0, cause: 'compacted' });
         if (bounds.staleSince !== undefined) found.push({ ...at, base: bounds.end, cause: 'unread' });
         const later: MissingRange[] = (this.#extends(topic) && missing.get(`${topic.name}/${shard}`)) || [];
         for (const { base, end } of later)
@@ -181,6 +188,15 @@ export class RestoreArchives {
     const { instance } = this.tierOf(segment);
     const incarnation = this.#incarnations.get(instance) ?? '';
     return toSealedRow(segment, { engine, tierOf: () => ({ instance, incarnation }) });
+  }
+
+  async #findDamage(folder: SnapshotFolder, { source, isAdopted, chunks }: Part): Promise<void> {
+    if (source && !isAdopted && (await checkSegment(this.tierOf(source).reader, source))) this.#lost.add(source.id);
+    for (const chunk of chunks)
+      await folder.blob(chunk).catch((error: unknown) => {
+        if (!isUnreadable(error)) throw error;
+        this.#lost.add(chunk.sha256);
+      });
   }
 
   /** The brokers' state must stay as of the cut, and a mirror fetches its records again. */

@@ -8,7 +8,9 @@ export interface Part extends SavedSegment {
   readonly source?: ArchivedSegment;
   /** The source stays in its place instead of being copied. */
   readonly isAdopted?: boolean;
-  /** Its transactions are left out: they count as aborted. */
+  /** It is lost because the snapshot's copy is damaged. */
+  readonly isDamaged?: true;
+  /** Its clients' transactions are left out: they count as aborted. */
   readonly isAfterCut?: boolean;
 }
 
@@ -78,4 +80,19 @@ export function planShard(
   const later = options.extends ? partsIn(cut.end, Number.POSITIVE_INFINITY) : [];
   for (const part of later) parts.push({ ...part, isAfterCut: part.base >= options.copiedTo });
   return { bounds: { ...cut, logStart }, parts: parts.filter(({ end }) => end > logStart), absent };
+}
+
+/** Splits a segment so that each damaged chunk becomes a lost range. */
+export function withoutDamage(segment: SavedSegment, damaged: ReadonlySet<string>): Part[] {
+  const { reset: _, chunks, ...fields } = segment;
+  const parts: Part[] = [];
+  let [from, base] = [0, segment.base];
+  for (const [at, { sha256, end }] of chunks.entries()) {
+    if (!damaged.has(sha256)) continue;
+    const start = chunks[at - 1]?.end ?? base;
+    if (start > base) parts.push({ ...fields, base, end: start, chunks: chunks.slice(from, at) });
+    parts.push({ ...fields, base: start, end, chunks: [], lost: true, isDamaged: true });
+    [from, base] = [at + 1, end];
+  }
+  return base < segment.end ? [...parts, { ...segment, base, chunks: chunks.slice(from) }] : parts;
 }

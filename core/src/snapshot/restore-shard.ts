@@ -5,10 +5,9 @@
 
 import type { Topic } from '../adapter.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
-import { archivedBatches } from '../archive/read-segments.ts';
 import { unusedOffset } from '../archive/restored-chain.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
-import { isControl, isTransactional, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
+import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import { StorageError } from '../errors.ts';
@@ -20,13 +19,12 @@ import { replaySegment, sealedRow } from '../shard/recovery.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
-import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
 import type { Random } from '../world.ts';
+import { ArchivedParts } from './archived-parts.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, snapshotDamagedError } from './format.ts';
 import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
-import { batchesIn } from './save-shard.ts';
 
 /**
  * Headroom for epochs that the old cluster may have used since. A client that has seen one of them must consider the
@@ -58,11 +56,12 @@ export interface RestoreShardOptions {
 
 /** @throws SNAPSHOT_DAMAGED, and the errors of the engines' `ingest` */
 export async function restoreShard(
-  { bounds, parts, listed }: PlannedShard,
+  plan: PlannedShard,
   options: RestoreShardOptions,
 ): Promise<{ readonly head: HeadRow; readonly rows: readonly SegmentRow[] }> {
+  const { bounds, parts, listed } = plan;
   const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
-  const aborted = new AbortedIndex(abortedInArchive(listed.segments));
+  const archived = new ArchivedParts(plan, options.archives, options.signal);
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
   const skipped = bounds.staleSince === undefined && ({ skipped: true } as const);
   const fillTo = (end: number, like: Part): void => {
@@ -77,7 +76,7 @@ export async function restoreShard(
     if (part.lost === true) chain.addGap(part);
     else if (source === undefined) await chain.add(part, chunksOf(part, options));
     else if (part.isAdopted) chain.adopt(part, source);
-    else await chain.add(part, archivedChunks({ ...part, source }, aborted, options));
+    else await chain.add(part, archived.chunks(part));
   }
   const { index: shard, topic, elapsedMs } = options;
   const empty = { ...bounds, shard, id: '', instance: topic.settings.engine, base: 0, appendedAt: 0, chunks: [] };
@@ -95,20 +94,6 @@ export async function restoreShard(
     nextSeq: options.firstSeq + chain.rows.length,
   };
   return { head, rows: chain.rows };
-}
-
-async function* archivedChunks(
-  { source, base, end, isAfterCut }: Part & { readonly source: ArchivedSegment },
-  aborted: AbortedIndex,
-  { archives, signal }: RestoreShardOptions,
-): AsyncGenerator<Uint8Array> {
-  for await (const chunk of archivedBatches(archives.tierOf(source).reader, [source], base)) {
-    signal.throwIfAborted();
-    const kept = batchesIn(chunk, aborted).filter(
-      ({ header, next }) => next > base && next <= end && !(isAfterCut && isTransactional(header)),
-    );
-    if (kept.length > 0) yield Buffer.concat(kept.map(({ batch }) => batch));
-  }
 }
 
 async function* chunksOf({ chunks }: SavedSegment, options: RestoreShardOptions): AsyncGenerator<Uint8Array> {

@@ -79,7 +79,6 @@ export interface TopicRestored {
 
 const WITHOUT_ARCHIVES: Continuation = {
   tiers: [],
-  hasAllTiers: false,
   takesOver: false,
   isLatest: false,
   report([first]: readonly Unrestored[]): void {

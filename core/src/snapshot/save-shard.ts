@@ -29,7 +29,7 @@ export interface SaveShardOptions {
   readonly scheduled?: {
     /** Whether to leave out the segments that the instance's manifest lists. */
     leavesOut(instance: string): boolean;
-    /** Receives the segments also if compaction has made them useless for this cut. */
+    /** Receives the segments that are stored so far, also if the copy then fails. */
     copied(segments: readonly SavedSegment[]): void;
   };
   readonly signal: AbortSignal;
@@ -58,16 +58,20 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
     const end = Math.min(rest.end ?? cut.end, cut.end);
     if (end <= Math.max(base, logStart)) continue;
     const fields = { shard: shard.index, id, instance, base, end, epoch, appendedAt };
-    const isListed = state === 'SEALED' && !unlisted.some((one) => one.base >= base && one.base < end);
+    const isListed =
+      state === 'SEALED' && !rest.isLeaving && !unlisted.some((one) => one.base >= base && one.base < end);
     if (isListed && scheduled?.leavesOut(instance)) {
       const range = segments.at(-1)?.archived && segments.at(-1)?.end === base ? segments.pop() : fields;
       segments.push({ ...fields, base: range?.base ?? base, archived: true, chunks: [] });
       continue;
     }
     let chunks: Chunk[] = [];
+    const began = (growing: Chunk[]): void => {
+      chunks = growing;
+    };
     while (state !== 'LOST' && logStart < end)
       try {
-        const range = { from: Math.max(base, logStart), end, cuts };
+        const range = { from: Math.max(base, logStart), end, cuts, began };
         const before = byId.get(id);
         const isSame = before?.end === end && before.appendedAt === appendedAt;
         const mayInherit = scheduled !== undefined && options.beforeCut === undefined && base >= logStart;
@@ -75,6 +79,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
         chunks = await (isSame || scheduled ? saveRange : saveChangedSegment)(shard, range, known, options);
         break;
       } catch (error) {
+        scheduled?.copied([...segments, ...chunks.slice(-1).map((last) => ({ ...fields, end: last.end, chunks }))]);
         // a client deleted records, or a memory engine was full
         if (!isStorageError(error, 'OFFSET_TRIMMED')) throw error;
         const now = (await withRetries(() => shard.offsets())).logStart;
@@ -110,6 +115,8 @@ interface Range {
   readonly end: number;
   /** The end offsets of the shard's earlier chunks, ascending. */
   readonly cuts: readonly number[];
+  /** Receives the list to which the stored chunks are added. */
+  began(chunks: Chunk[]): void;
 }
 
 /**
@@ -132,13 +139,14 @@ async function saveChangedSegment(
 /** `known` are the chunks of this segment that are already stored. */
 async function saveRange(
   shard: Shard,
-  { from, end, cuts }: Range,
+  { from, end, cuts, began }: Range,
   known: readonly Chunk[],
   options: SaveShardOptions,
 ): Promise<Chunk[]> {
   const { blobs, signal, withRetries, saved } = options;
   const wanted = known.filter((chunk) => chunk.end > from && chunk.end <= end);
   const chunks = blobs.hasAll(wanted) ? wanted : [];
+  began(chunks);
   for (const { bytes } of chunks) saved(bytes);
   let batches: Uint8Array[] = [];
   let bytes = 0;

@@ -68,7 +68,7 @@ function withMirrorState(row: TopicRow, archived: ArchivedTopic): TopicRow {
 }
 
 /** Removes only the records that both settings would. */
-function keptByEither(a: TopicSettings, b: TopicSettings): Pick<TopicSettings, 'cleanup' | 'retention'> {
+export function keptByEither(a: TopicSettings, b: TopicSettings): Pick<TopicSettings, 'cleanup' | 'retention'> {
   const retention = { ms: larger(a.retention.ms, b.retention.ms), bytes: larger(a.retention.bytes, b.retention.bytes) };
   const modes = [a.cleanup, b.cleanup];
   if (!modes.includes('delete')) return { cleanup: modes.includes('compact') ? 'compact' : a.cleanup, retention };

@@ -6,7 +6,7 @@ const MAX_LEASE_BYTES = 4096;
 /** Keeps a cluster's lease in a directory that other clusters may use too. */
 export function leaseFiles(
   directory: Pick<BlobStore, 'get' | 'put'>,
-  clusterId: string,
+  clusterId: string | undefined,
 ): Pick<LeasedStore, 'get' | 'put'> {
   return {
     get: (name) => directory.get(`.lease-${clusterId}-${name}`, MAX_LEASE_BYTES),

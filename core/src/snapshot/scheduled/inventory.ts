@@ -71,7 +71,12 @@ export class Inventory {
   async compareWithListing(folder: SnapshotFolder, takenAt: number): Promise<void> {
     const listed = new Set(await folder.store.list(folder.path('packs')));
     for (const file of this.#files.keys()) if (!listed.delete(file)) this.damaged.add(file);
-    for (const file of listed) if (isOrphan(file, takenAt)) this.#files.set(file, { first: 0, last: 0 });
+    this.addOrphans([...listed].filter((file) => isOrphan(file, takenAt)));
+  }
+
+  /** The next prune deletes those that no snapshot needs. */
+  addOrphans(files: readonly string[]): void {
+    for (const file of files) if (!this.#files.has(file)) this.#files.set(file, { first: 0, last: 0 });
   }
 
   async prune(folder: SnapshotFolder, newest: SnapshotManifest, now: number, keepMs: number): Promise<void> {
@@ -81,7 +86,6 @@ export class Inventory {
       const one = async (name: string): Promise<void> => {
         await folder.store.delete(folder.path(kind, name));
         known.delete(name);
-        this.damaged.delete(name);
       };
       return new Pace(this.#world.clock).map(names, one, DELETE_CONCURRENCY);
     };
@@ -94,6 +98,7 @@ export class Inventory {
     for (const [file, { first, last }] of this.#files)
       if (!kept.some((time) => first <= time && time <= last)) unused.push(file);
     await remove('packs', unused.slice(0, MAX_DELETES), this.#files);
+    for (const file of this.damaged) if (!this.#files.has(file)) this.damaged.delete(file);
   }
 
   /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */

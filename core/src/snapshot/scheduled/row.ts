@@ -13,6 +13,8 @@ export interface ScheduleRow {
   readonly error?: string | undefined;
   /** How many files of the kept snapshots are missing or damaged. */
   readonly damagedFiles?: number;
+  /** The first few of them. */
+  readonly damaged?: readonly string[];
 }
 
 export interface NewestSnapshot {
@@ -22,6 +24,8 @@ export interface NewestSnapshot {
   readonly newBytes: number;
   /** It needs a damaged file, so its restore would fail. */
   readonly isDamaged?: boolean;
+  /** Names the data that no snapshot has. */
+  readonly omits?: string | undefined;
   readonly staleShards: number;
   /** The first few of those shards, the furthest behind first. */
   readonly stale: readonly StaleShard[];

@@ -11,6 +11,7 @@ import { forEachConcurrently } from '../jobs.ts';
 import { indexesOf, isCompacted, type LiveCluster } from '../live-topics.ts';
 import type { ShardEnd } from '../pause.ts';
 import { type Extent, saveShard } from '../save-shard.ts';
+import { isAlwaysCopied } from './left-out.ts';
 import type { PackWriter } from './packs.ts';
 
 const OPEN_CONCURRENCY = 64;
@@ -24,7 +25,7 @@ export interface ShardCopy {
   savedAt: number;
   /** Differs once there is something to save. */
   version?: string | undefined;
-  /** The segments of an attempt that compaction has disturbed. */
+  /** The segments of a failed attempt that cannot replace `segments`. The next attempt reuses their chunks. */
   unused?: readonly SavedSegment[] | undefined;
   /** Why it is behind the latest cut. */
   problem?: string | undefined;
@@ -111,6 +112,13 @@ export class ShardCopier {
       copy.segments.map((one) => ({ ...one, state: 'SEALED', bytes: one.chunks.length }));
     const put = (bytes: Uint8Array): Promise<BlobRef> =>
       writer.put(bytes).catch((cause: unknown) => Promise.reject(new StoreFailure('the store failed', { cause })));
+    const mayLeaveOut = !isAlwaysCopied(topic);
+    const copied = (segments: readonly SavedSegment[]): void => {
+      const reached = segments.at(-1)?.end ?? 0;
+      if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))
+        copy.unused = [...segments, ...(copy.unused ?? copy.segments).filter(({ base }) => base >= reached)];
+      else Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch }, unused: undefined });
+    };
     const saved = await saveShard(
       storage.shard(topic, index),
       { logStart, end, epoch, openFrom },
@@ -119,8 +127,8 @@ export class ShardCopier {
         earlier: copy.unused ?? copy.segments,
         beforeCut: isCompacted(topic) ? (this.#beforeCut.get(key) ?? unchanged()) : undefined,
         scheduled: {
-          leavesOut: (instance) => !isCompacted(topic) && !topic.internal && leavesOut(instance),
-          copied: (segments) => Object.assign(copy, { unused: segments }),
+          leavesOut: (instance) => mayLeaveOut && leavesOut(instance),
+          copied,
         },
         signal,
         withRetries: (ask) => this.#inTime(ask),
@@ -189,5 +197,5 @@ export class ShardCopier {
 class StoreFailure extends Error {}
 
 function versionOf(topic: Topic, { logStart, end, epoch, chain }: ShardEnd): string {
-  return `${logStart} ${end} ${epoch} ${chain} ${topic.settings.cleanup}`;
+  return `${logStart} ${end} ${epoch} ${chain} ${isAlwaysCopied(topic)}`;
 }

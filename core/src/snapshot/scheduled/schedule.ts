@@ -10,11 +10,14 @@ import { deletionTime } from '../../deletion-clock.ts';
 import type { BlobStore } from '../../engine.ts';
 import { errorMessage } from '../../error-message.ts';
 import { messageWithHint, RobustError } from '../../errors.ts';
+import { servicesOf } from '../../shared-services.ts';
+import { TABLE_DIRECTORY, tableSettingsOf } from '../../tables/settings.ts';
 import type { Logger } from '../../world.ts';
 import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { SnapshotFolder } from '../folder.ts';
 import type { SnapshotManifest } from '../format.ts';
+import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
 import { DAILY_LEVEL } from './merge.ts';
@@ -24,7 +27,7 @@ import { Series, type SeriesOptions, type Taken } from './series.ts';
 const POLL_MS = 5000;
 /** After this many failures in a row, another node may try. */
 const MAX_FAILURES = 5;
-const MAX_STALE_NAMED = 20;
+const MAX_NAMED = 20;
 
 export interface ScheduleOptions extends SeriesOptions, Pick<TakeOptions, 'cluster' | 'server'> {
   readonly node: number;
@@ -46,6 +49,8 @@ export class SnapshotSchedule {
 
   constructor(options: ScheduleOptions) {
     this.#options = options;
+    const pause = servicesOf(options.storage).get(SnapshotPause);
+    if (pause !== undefined && !options.copiesArchives) pause.savedAt = (topic) => this.#savedAt(topic);
   }
 
   /** As of a few seconds ago, on every node. */
@@ -67,6 +72,13 @@ export class SnapshotSchedule {
       const leftMs = this.#dueAt - clock.monotonic();
       await sleep(this.#options, Math.min(POLL_MS, leftMs > 0 ? leftMs : everyMs));
     }
+  }
+
+  /** Nothing waits for a backup that is failing, because the operator may be moving topics off its store. */
+  #savedAt(name: string): number {
+    const { newest, error } = this.row ?? {};
+    if (error !== undefined) return Number.POSITIVE_INFINITY;
+    return newest?.stale.find(({ topic }) => topic === name)?.savedAt ?? newest?.takenAt ?? 0;
   }
 
   async #step(): Promise<void> {
@@ -91,6 +103,10 @@ export class SnapshotSchedule {
       this.#dueAt = clock.monotonic() + Math.min(everyMs / 4, 1000 * 2 ** this.#failures++);
       if (this.#failures === 1) logger.warn({ err: error }, 'a scheduled snapshot was not taken');
       await this.#record({ error: error instanceof RobustError ? messageWithHint(error) : errorMessage(error) });
+      if (this.#failures > 1)
+        await this.#options.withStore(async (store) =>
+          this.#series?.prune(new SnapshotFolder(store, this.#options.cluster)),
+        );
     } finally {
       this.#folder = undefined;
     }
@@ -102,10 +118,14 @@ export class SnapshotSchedule {
     const series = this.#series;
     const taken = await series.take(await clusterFields({ ...this.#options, ...(await this.#options.engines()) }));
     const { name, takenAt, bytes, newBytes } = taken.manifest;
-    const stale = { staleShards: taken.stale.length, stale: taken.stale.slice(0, MAX_STALE_NAMED) };
+    const stale = { staleShards: taken.stale.length, stale: taken.stale.slice(0, MAX_NAMED) };
     const { damaged } = series.inventory;
     const hasDamage = (): boolean => [...damaged].some((file) => taken.files.has(file));
-    const newest = { name, takenAt, bytes, newBytes, ...stale, isDamaged: hasDamage() };
+    const hasFiles = [...this.#options.storage.topics()].some(
+      ({ settings }) => tableSettingsOf(settings)?.to === TABLE_DIRECTORY,
+    );
+    const omits = hasFiles ? 'tables.dir, which may be on one of those disks' : undefined;
+    const newest = { name, takenAt, bytes, newBytes, omits, ...stale, isDamaged: hasDamage() };
     const names = await this.#publish(folder, taken.manifest, series.previous);
     await this.#record({ newest, ...(this.#failures > 0 && { error: undefined }) });
     series.previous = taken.manifest;
@@ -117,13 +137,19 @@ export class SnapshotSchedule {
     if (this.#options.signal.aborted) return;
     if (hasDamage() && !newest.isDamaged) this.#dueAt = 0;
     if (error !== this.row?.error || damaged.size + (this.row?.damagedFiles ?? 0) > 0)
-      await this.#record({ newest: { ...newest, isDamaged: hasDamage() }, error, damagedFiles: damaged.size });
+      await this.#record({
+        newest: { ...newest, isDamaged: hasDamage() },
+        error,
+        damagedFiles: damaged.size,
+        damaged: [...damaged].slice(0, MAX_NAMED),
+      });
   }
 
   /** Builds only on the snapshot that Meta names: a newer one may come from another copy of this cluster. */
   async #resume(folder: SnapshotFolder): Promise<Series> {
     const series = new Series(this.#options, () => this.#folder ?? folder);
-    const newest = this.row?.newest;
+    const { newest, damaged = [] } = this.row ?? {};
+    for (const file of damaged) series.inventory.damaged.add(file);
     try {
       if (newest !== undefined && !newest.isDamaged) await series.continueFrom(folder, newest.name);
     } catch (error) {

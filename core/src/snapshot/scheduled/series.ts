@@ -18,6 +18,7 @@ import { saveRows } from '../meta-rows.ts';
 import { PAUSE_LEASE_MS } from '../pause.ts';
 import { readTableRows } from '../table-rows.ts';
 import { Inventory } from './inventory.ts';
+import { ownArchives } from './left-out.ts';
 import { DAILY_LEVEL, DAY_MS, dueLevel, mergeChunks } from './merge.ts';
 import { isShared, levelOf, PackWriter } from './packs.ts';
 import { Pages } from './pages.ts';
@@ -92,7 +93,7 @@ export class Series {
   }
 
   /** Stores everything but the manifest. */
-  async take(fields: Pick<SnapshotManifest, 'cluster' | 'server' | 'archives'>): Promise<Taken> {
+  async take(fields: Pick<SnapshotManifest, 'cluster' | 'server' | 'archives' | 'origin'>): Promise<Taken> {
     const { clock, copiesArchives } = this.#options;
     const { damaged, sequence } = this.inventory;
     await this.#flush();
@@ -104,7 +105,9 @@ export class Series {
     this.#pages.begin(
       (page) => this.#files.has(fileOf(page)) && levelOf(fileOf(page)) >= level && !damaged.has(fileOf(page)),
     );
-    const leavesOut = (instance: string): boolean => !copiesArchives && Object.hasOwn(fields.archives ?? {}, instance);
+    let archives = Object.keys((!copiesArchives && fields.archives) || {});
+    if (fields.origin !== undefined) archives = await ownArchives(this.#options, archives, this.previous === undefined);
+    const leavesOut = (instance: string): boolean => archives.includes(instance);
     const copier = new ShardCopier(this.#copies, { ...this.#options, writer: this.#chunkWriter, damaged, leavesOut });
     let copied = await this.#cutAndCopy(copier);
     for (let cuts = 1; cuts < MAX_CUTS && copier.isWorthRetrying; cuts++) {
@@ -127,13 +130,14 @@ export class Series {
     this.#files = files;
     const isDaily = level >= DAILY_LEVEL;
     this.#merging.level = Math.max(this.#merging.level, level);
-    for (const file of this.#sizes.keys()) if (!files.has(file)) this.#sizes.delete(file);
+    const dropped = [...this.#sizes.keys()].filter((file) => !files.has(file) && this.#sizes.delete(file));
     // deleted records must not stay in a pack for as long as their neighbors
     for (const [file, bytes] of files)
       if (levelOf(file) < level || (isDaily && isShared(file) && bytes !== this.#sizes.get(file)))
         this.#merging.packs.add(file);
     inventory.add(manifest, files.keys());
     await inventory.update(folder, names);
+    inventory.addOrphans(dropped);
     const known = inventory.damaged.size;
     await this.#merge(folder);
     await inventory.verify(folder, everyMs / VERIFY_ALL_MS);
@@ -142,6 +146,13 @@ export class Series {
       await inventory.compareWithListing(folder, manifest.takenAt);
     this.#hasListed = true;
     await inventory.prune(folder, manifest, Math.min(deletionTime(clock), manifest.takenAt), keepMs);
+  }
+
+  /** After a failure, since the store may be full. Meta must still name this node. */
+  async prune(folder: SnapshotFolder): Promise<void> {
+    if (this.previous === undefined) return;
+    await this.inventory.update(folder, new Set(await folder.names()));
+    await this.inventory.prune(folder, this.previous, deletionTime(this.#options.clock), this.#options.keepMs);
   }
 
   /** All pauses of a snapshot together take at most half of the interval, however long the copy takes. */
@@ -187,7 +198,8 @@ export class Series {
       if (copies.some(({ problem }) => problem) && (await this.#options.storage.isDeleted?.(id))) continue;
       const shards = copies.map((copy, shard) => {
         const { bounds, segments, savedAt, problem } = copy;
-        live.set(shardKey(id, shard), Object.assign(copy, { unused: undefined }));
+        live.set(shardKey(id, shard), copy);
+        for (const { chunks } of copy.unused ?? []) need(chunks.map((chunk) => ({ ...chunk, bytes: 0 })));
         for (const { chunks } of segments) need(chunks);
         if (problem === undefined) return bounds;
         stale.push({ topic: name, shard, savedAt, problem });

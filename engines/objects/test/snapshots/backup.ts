@@ -60,7 +60,12 @@ export class Backup {
   }
 
   /** Restores a node from copies of all stores. It takes scheduled snapshots too. */
-  async restored({ until = Infinity, takesOver = true, attempt = (restore, _cluster) => restore() } = {}) {
+  async restored({
+    until = Infinity,
+    takesOver = true,
+    findsDamage = false,
+    attempt = (restore, _cluster) => restore(),
+  } = {}) {
     const cluster = await this.cluster.withCopiedStores(this.cluster.random);
     const { clock } = cluster;
     const backup = new Backup(cluster, {}, new Map(this.files));
@@ -70,7 +75,7 @@ export class Backup {
       const report = (found) => {
         unrestored = found;
       };
-      const mode = { takesOver, isLatest: until === Infinity, hasAllTiers: true, report };
+      const mode = { takesOver, isLatest: until === Infinity, findsDamage, report };
       const continuation = { ...mode, tiers: await clock.run(cluster.tiers()) };
       const openEngines = async () => (await cluster.openEngines(1, undefined, (opening) => opening)).node.engines;
       const { signal } = new AbortController();

@@ -49,7 +49,9 @@ test.each(SEEDS)('a cluster carries on after two disasters (seed %i)', { timeout
   }
 
   const mark = (on, { topic, index, transaction: { id } }, outcome) =>
-    on.clock.run(on.shard(topic.name, index).shard.endTransaction({ producerId: id, producerEpoch: 0, outcome }));
+    on.clock.run(
+      on.shard(topic.name, index).shard.endTransaction({ producerId: id, producerEpoch: 0, outcome, transaction: 1 }),
+    );
 
   /** Its steps are spread over time, so that cuts fall between them. */
   async function* transact() {

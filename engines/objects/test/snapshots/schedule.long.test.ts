@@ -1,57 +1,9 @@
-import { encodeBatch, StorageError, sleep } from '@robustmq/core';
-import { pruneSnapshots, takeSnapshot, verifySnapshot } from '@robustmq/core/snapshot';
-import { SeededRandom } from '@robustmq/core/testing';
+import { StorageError } from '@robustmq/core';
+import { pruneSnapshots, verifySnapshot } from '@robustmq/core/snapshot';
 import { expect, test } from 'vitest';
-import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
-import { YearCluster } from '../year/cluster.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
-import { Backup } from './backup.ts';
-
-const ARCHIVED = { archive: { to: 'lake', within: 10_000 } };
-
-async function open(topics, { size = 1, ...settings } = {}) {
-  const cluster = new YearCluster(
-    new SeededRandom(1),
-    Object.values(topics).includes(ARCHIVED) ? { lake: 'objects' } : {},
-  );
-  const backup = new Backup(cluster, settings);
-  const { clock } = cluster;
-  await (size > 1 ? cluster.found(size) : cluster.start(1));
-  const storage = () => cluster.running[0].storage;
-  for (const [name, overrides] of Object.entries(topics)) await clock.run(storage().createTopic(name, { overrides }));
-  const append = (name, key, index = 0) =>
-    cluster
-      .shard(name, index)
-      .shard.append([encodeBatch([{ timestamp: 1, key: Buffer.from(key), value: Buffer.alloc(100) }])]);
-  return {
-    cluster,
-    backup,
-    clock,
-    storage,
-    append,
-    write: (name, key) => clock.run(append(name, key)),
-    pass: (ms = MINUTE + 5000) => clock.run(sleep(cluster, ms)),
-    skip: (ms = MINUTE + 1000) => clock.skipTo(clock.monotonic() + ms),
-    holding: (text) => [...backup.files].filter(([, bytes]) => Buffer.from(bytes).includes(text)).map(([name]) => name),
-    manual: (name, store = backup.store()) =>
-      takeSnapshot({
-        ...cluster,
-        name,
-        store,
-        storage: storage(),
-        cluster: backup.id,
-        server: 'test',
-        signal: new AbortController().signal,
-        ask: async (request) => [storage().pauseForSnapshot(request)],
-      }),
-  };
-}
-
-async function keysOf({ cluster }, name) {
-  const { shard } = cluster.shard(name, 0);
-  return [...(await cluster.clock.run(shard.offsets().then(({ logStart }) => consume(shard, logStart)))).newest.keys()];
-}
+import { keysOf, open } from './world.ts';
 
 async function expectAllIntact(backup) {
   for (const { folder, manifest } of await backup.snapshots())
@@ -177,6 +129,9 @@ test.each(['flipped', 'deleted', 'wiped', 'pruned'])('a %s copy is stored again,
     if (how === 'deleted') backup.files.delete(name);
     else backup.files.get(name)[70] ^= 1;
   for (let minute = 0; minute < 20; minute++) await skip();
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await clock.advance(MINUTE + 5000);
   expect((await backup.row()).damagedFiles > 0).toBe(how === 'flipped' || how === 'deleted');
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
 });
@@ -194,82 +149,41 @@ test('a slow manual snapshot and the schedule do not wait for each other', async
   expect(await clock.run(taking)).toMatchObject({ name: 'slow' });
 });
 
-test.each([false, true])('archived records are stored twice only with copyArchives: %s', async (copiesArchives) => {
-  const { cluster, backup, clock, write, pass, holding } = await open({ orders: ARCHIVED }, { copiesArchives });
-  for (const key of ['deleted', 'remains']) await write('orders', key);
-  await pass(3 * MINUTE);
-  expect(holding('remains').length > 0).toBe(copiesArchives);
-  const until = clock.wall() - 1;
-  await clock.run(cluster.shard('orders', 0).shard.trim(1));
-  await pass(3 * MINUTE);
-  const restored = await backup.restored({ until, takesOver: false });
-  expect(restored.unrestored).toEqual(
-    copiesArchives ? [] : [{ topic: 'orders', shard: 0, base: 0, end: 1, cause: 'deleted' }],
+test('a full store recovers when its snapshots expire', async () => {
+  const { backup, write, skip } = await open(
+    { short: { retention: { ms: 3 * MINUTE }, segment: { bytes: 1024 } } },
+    { keepMs: 30 * MINUTE },
   );
-  expect(await keysOf(restored, 'orders')).toEqual(copiesArchives ? ['deleted', 'remains'] : ['remains']);
-  const { objects } = restored.cluster.stores.get('lake').bucket;
-  for (const [key, object] of cluster.stores.get('lake').bucket.objects) expect(objects.get(key)).toBe(object);
+  const isFull = () => Buffer.concat([...backup.files.values()]).length > 1_000_000;
+  backup.before = (method) => method === 'put' && isFull() && Promise.reject(new StorageError('DISK_FULL', 'full'));
+  for (let minute = 0; minute < 15; minute++) await write('short', 'key', 80_000).then(() => skip());
+  expect((await backup.row()).error).toBe('full');
+  for (let minute = 0; minute < 40; minute++) await skip();
+  expect((await backup.row()).error).toBeUndefined();
 });
 
-test('a takeover can be repeated after it failed at any commit', async () => {
-  const { backup, write, pass } = await open({ orders: ARCHIVED });
-  await write('orders', 'before');
-  await pass(2 * MINUTE + 5000);
-  await write('orders', 'after');
-  await pass(20_000);
-  for (let failing = 1, hasFailed = true; hasFailed; failing++) {
-    const attempt = async (restore, { meta }) => {
-      const commit = meta.commit.bind(meta);
-      let left = failing;
-      meta.commit = (change) => (--left <= 0 ? Promise.reject(new Error('interrupted')) : commit(change));
-      hasFailed = await restore().then(
-        () => false,
-        () => true,
-      );
-      meta.commit = commit;
-      if (hasFailed) await restore();
-    };
-    const restored = await backup.restored({ attempt });
-    await restored.cluster.clock.skipTo(DAY);
-    expect(await keysOf(restored, 'orders')).toEqual(['before', 'after']);
-  }
+test.each(['delete', 'compact'])('the records before an unreadable one are uploaded once (%s)', async (cleanup) => {
+  const { cluster, backup, write, pass } = await open({ orders: { cleanup, segment: { bytes: 1024 } } });
+  await pass();
+  for (const key of 'abc') await write('orders', key, 100_000);
+  const { shard } = cluster.shard('orders', 0);
+  const read = shard.read.bind(shard);
+  shard.read = (at, options) => (at < 2 ? read(at, options) : Promise.reject(new StorageError('CORRUPT', 'bad')));
+  await pass(8 * MINUTE);
+  // one merge
+  expect(backup.bytesPut).toBeLessThan(500_000);
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(cleanup === 'delete' ? ['a', 'b'] : []);
+  delete shard.read;
+  await pass();
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual([...'abc']);
 });
 
-test.each([false, true])(
-  'a transaction that an archive restore has hidden stays hidden (copied: %s)',
-  async (copiesArchives) => {
-    const { cluster, clock, storage, write, pass } = await open({
-      fast: ARCHIVED,
-      slow: { archive: { to: 'lake', after: DAY } },
-    });
-    await pass();
-    const topics = ['fast', 'slow'].map((name) => storage().topic(name));
-    const producer = { id: 1, epoch: 0, sequence: 0 };
-    const half = { timestamp: 1, key: Buffer.from('half'), value: Buffer.alloc(1) };
-    for (const topic of topics)
-      await clock.run(
-        storage()
-          .shard(topic, 0)
-          .append([encodeBatch([half], { producer, transactional: true })]),
-      );
-    const linksOf = await clock.run(
-      linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])), 1),
-    );
-    const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
-    for (const topic of topics)
-      await clock.run(
-        storage()
-          .shard(topic, 0)
-          .endTransaction({ ...end, links: linksOf(topic.id, 0) }),
-      );
-    await write('fast', 'plain');
-    await pass();
-    const next = await cluster.restored(cluster.random);
-    next.running[0].process.kill();
-    const backup = new Backup(next, { copiesArchives });
-    await next.start(1);
-    await next.clock.advance(2 * MINUTE);
-    expect(await keysOf({ cluster: next }, 'fast')).toEqual(['plain']);
-    expect(await keysOf(await backup.restored({ takesOver: false }), 'fast')).toEqual(['plain']);
-  },
-);
+test('a damaged chunk fails a restore, or costs only its own records if the loss is accepted', async () => {
+  const { backup, write, pass, holding } = await open({ orders: {} });
+  for (const key of ['before', 'damaged', 'later']) await write('orders', key).then(() => pass());
+  for (const name of holding('damaged')) backup.files.get(name)[70] ^= 1;
+  await expect(backup.restored()).rejects.toMatchObject({ code: 'SNAPSHOT_DAMAGED' });
+  const restored = await backup.restored({ findsDamage: true });
+  expect(restored.unrestored).toEqual([{ topic: 'orders', shard: 0, base: 1, end: 2, cause: 'damaged' }]);
+  expect(await keysOf(restored, 'orders')).toEqual(['before', 'later']);
+});

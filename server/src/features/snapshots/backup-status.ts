@@ -30,7 +30,7 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
   if (row === undefined) return { isAtRisk: true, detail: 'could not tell: the schedule has not been read yet' };
   if (row.newest === undefined) return { isAtRisk: true, detail: `${everything}: there is no scheduled snapshot yet` };
 
-  const { takenAt, isDamaged, stale, staleShards } = row.newest;
+  const { takenAt, isDamaged, stale, staleShards, omits } = row.newest;
   const age = ageText(now - takenAt);
   const unknown = (why: string, isAtRisk = true): BackupStatus => ({
     isAtRisk,
@@ -48,6 +48,7 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
   }
   const isAtRisk = backupWarnings(evidence).length > 0;
   if (settings.dir !== undefined) return unknown('snapshots.dir may be on one of those disks', isAtRisk);
+  if (omits !== undefined) return unknown(`snapshots lack ${omits}`, isAtRisk);
   const [worst] = stale;
   if (worst === undefined) return { isAtRisk, lossMs: Math.max(0, now - takenAt), detail: `the last ${age}` };
   const where = `in ${pluralize(staleShards, 'stale shard')}, and the last ${age} elsewhere`;

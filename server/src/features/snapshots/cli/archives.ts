@@ -4,6 +4,7 @@ import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
 import type { ArchiveTier } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest } from '@robustmq/core/snapshot';
 import type { Call } from '../../../cli/command.ts';
+import { manifestOf } from '../../../node/own-folder.ts';
 import { refuseRunningOwner } from '../../archive/cli/archive-restore.ts';
 import { archiveIn, hasManifests } from '../../archive/cli/archive-store.ts';
 import { SYSTEM_DEPENDENCIES } from './store.ts';
@@ -33,7 +34,6 @@ export async function openArchives(
   const instances = new Set(
     archives ? Object.keys(archives) : config.engines.filter(hasManifests).map(({ name }) => name),
   );
-  const empty = new Map<string, string>();
   // the loop also visits the instances that were added after the cut
   for (const instance of instances)
     try {
@@ -42,16 +42,17 @@ export async function openArchives(
       const context = { ...SYSTEM_DEPENDENCIES, config: engine.config, signal: io.signal, ...(cluster && { cluster }) };
       const reader = readers.adopt(await openArchive(engine.definition, instance, context), (one) => one.close());
       if (flags.has('old-cluster-is-gone')) await refuseRunningOwner({ instance, reader }, STILL_RUNNING);
-      const manifest = await manifestToRestore(reader, instance);
+      // an empty store is taken over too, so that the old cluster cannot return and add snapshots
+      const empty = { number: 0, pages: 0, writtenAt: 0, cluster: clusterId, instance, topics: [] };
+      const read = cluster === undefined || needed.has(instance) ? manifestToRestore : manifestOf;
+      const manifest: ArchiveTier['manifest'] = (await read(reader, instance)) ?? empty;
       if (cluster === undefined && manifest.cluster !== clusterId)
         unread[instance] = 'it has the archive of another cluster';
       else tiers.push({ instance, reader, manifest });
       for (const other of manifest.otherArchives ?? []) instances.add(other);
     } catch (error) {
       if (!(error instanceof RobustError) || error.code === 'INSTANCE_CHANGED') throw error;
-      if (error.code === 'ARCHIVE_EMPTY') empty.set(instance, error.message);
-      else unread[instance] = errorMessage(error);
+      if (error.code !== 'ARCHIVE_EMPTY' || needed.has(instance)) unread[instance] = errorMessage(error);
     }
-  for (const [instance, message] of empty) if (needed.has(instance)) unread[instance] = message;
   return { tiers, unread };
 }

@@ -23,7 +23,9 @@ import { STORE_FLAGS, withStore } from './store.ts';
 
 const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   deleted: 'deleted from the archive since the snapshot',
-  lost: 'missing from the archive',
+  compacted: 'compaction may have removed some since the snapshot',
+  lost: 'not in the archive: lost, or the topic was deleted or moved',
+  damaged: "the snapshot's copy is damaged",
   unread: 'the snapshot could not read the shard',
 };
 
@@ -67,7 +69,11 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const findings: Findings = { unrestored: [], unread: {} };
   const { folder, manifest, damaged } = await choose(call, store, until);
   await using readers = new AsyncDisposableStack();
-  const continues = manifest.scheduled !== undefined || operands.length === 0 || flags.has('old-cluster-is-gone');
+  const continues =
+    manifest.scheduled !== undefined ||
+    operands.length === 0 ||
+    flags.has('old-cluster-is-gone') ||
+    flags.has('accept-loss');
   const continuation = continues
     ? await continuationOf(call, config, { folder, manifest }, findings, readers)
     : undefined;
@@ -141,14 +147,12 @@ async function continuationOf(
       ? await openArchives(call, config, manifest, { needed, readers })
       : { tiers: [], unread: {} };
   Object.assign(findings.unread, unread);
-  const hasAllTiers = Object.keys(unread).length === 0;
   const isLatest = takesOver && flags.has('latest');
   for (const { instance, reader, manifest } of isLatest ? tiers : [])
     if (await reader.appendedAfter?.(manifest.number))
       findings.unread[instance] = 'some of its latest appends are unreadable';
   return {
     tiers,
-    hasAllTiers,
     takesOver,
     isLatest,
     findsDamage: flags.has('accept-loss'),
@@ -171,8 +175,13 @@ async function continuationOf(
 function modeText({ takesOver, isLatest, tiers }: Continuation): string {
   if (!takesOver)
     return 'This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n';
-  const later = isLatest ? 'were restored, except those of transactions' : 'were not restored';
-  return tiers.map(({ instance }) => `Took over ${instance}. Its records from after the snapshot ${later}\n`).join('');
+  const later = isLatest
+    ? 'were restored, except those of Kafka transactions'
+    : 'were not restored. Once the node starts, later snapshots can no longer restore them either';
+  return tiers
+    .filter(({ manifest }) => manifest.writtenAt > 0)
+    .map(({ instance }) => `Took over ${instance}. Its records from after the snapshot ${later}\n`)
+    .join('');
 }
 
 function findingsText({ unrestored, unread }: Findings): string {

@@ -1,0 +1,41 @@
+/** Decides which records a scheduled snapshot leaves to an archive. */
+import type { Topic } from '../../adapter.ts';
+import { manifestKey, manifestRowCodec } from '../../archive/manifest-row.ts';
+import { sleep } from '../../async/sleep.ts';
+import { getTopicHold } from '../../topics/hold.ts';
+import { instancesOf } from '../../topics/tiers.ts';
+import { isCompacted, type LiveCluster } from '../live-topics.ts';
+
+/** The topics from which Kafka Streams deletes the records that it has processed. */
+const PURGED_BY_STREAMS = /-(repartition|subscription-(registration|response)-topic)$|-SUBSCRIPTION-[A-Z]+-\d+-topic$/;
+const MANIFEST_WAIT_MS = 300_000;
+const POLL_MS = 1000;
+
+/** The archives of these topics soon lose records that their consumers had not processed at the cut. */
+export function isAlwaysCopied(topic: Topic): boolean {
+  const hold = getTopicHold(topic);
+  const isQueue = hold !== undefined && hold.retention === undefined;
+  return isCompacted(topic) || topic.internal || isQueue || PURGED_BY_STREAMS.test(topic.name);
+}
+
+/**
+ * The instances whose manifests this cluster has written. Until then, those of a restored cluster list the old
+ * cluster's segments, with the transactions that the restore has dropped.
+ */
+export async function ownArchives(
+  cluster: LiveCluster,
+  instances: readonly string[],
+  waits: boolean,
+): Promise<string[]> {
+  const { meta, storage, clock, signal } = cluster;
+  const used = new Set([...storage.topics()].flatMap(({ settings }) => instancesOf(settings)));
+  for (const until = clock.monotonic() + MANIFEST_WAIT_MS; ; await sleep(cluster, POLL_MS)) {
+    const own: string[] = [];
+    for (const instance of instances) {
+      const found = await meta.get(manifestKey(instance));
+      const { durable = [], era = 0 } = found ? manifestRowCodec.decode(found.value, found.key) : {};
+      if (!used.has(instance) || durable.some(({ number }) => number >= era)) own.push(instance);
+    }
+    if (own.length === instances.length || !waits || signal.aborted || clock.monotonic() > until) return own;
+  }
+}

@@ -1,0 +1,176 @@
+import { encodeBatch } from '@robustmq/core';
+import { expect, test } from 'vitest';
+import { linkParticipants } from '../../../../core/src/transactions/links.ts';
+import { DAY, MINUTE } from '../year/skipping-clock.ts';
+import { Backup } from './backup.ts';
+import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';
+
+/** Ends just after a snapshot that has left `first` to the archive. */
+async function archivedWorld(overrides, name = 'orders') {
+  const world = await open({ [name]: overrides });
+  for (const key of ['first', 'second']) await world.write(name, key, 2000);
+  await world.pass(3 * MINUTE + 2000);
+  return { ...world, alter: (changes) => world.clock.run(world.storage().alterTopic(name, changes)) };
+}
+
+function begin({ cluster }, key) {
+  const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+  const batch = encodeBatch([{ timestamp: 1, key: Buffer.from(key), value: Buffer.alloc(1) }], options);
+  return cluster.clock.run(cluster.shard('orders', 0).shard.append([batch]));
+}
+
+function end({ cluster }, outcome, numbered: object = { transaction: 1 }) {
+  return cluster.clock.run(
+    cluster.shard('orders', 0).shard.endTransaction({ producerId: 1, producerEpoch: 0, outcome, ...numbered }),
+  );
+}
+
+test.each([false, true])('archived records are stored twice only with copyArchives: %s', async (copiesArchives) => {
+  const { cluster, backup, clock, write, pass, holding } = await open({ orders: ARCHIVED }, { copiesArchives });
+  for (const key of ['deleted', 'remains']) await write('orders', key);
+  await pass(3 * MINUTE);
+  expect(holding('remains').length > 0).toBe(copiesArchives);
+  const until = clock.wall() - 1;
+  await clock.run(cluster.shard('orders', 0).shard.trim(1));
+  await pass(3 * MINUTE);
+  const restored = await backup.restored({ until, takesOver: false });
+  expect(restored.unrestored).toEqual(
+    copiesArchives ? [] : [{ topic: 'orders', shard: 0, base: 0, end: 1, cause: 'deleted' }],
+  );
+  expect(await keysOf(restored, 'orders')).toEqual(copiesArchives ? ['deleted', 'remains'] : ['remains']);
+  const { objects } = restored.cluster.stores.get('lake').bucket;
+  for (const [key, object] of cluster.stores.get('lake').bucket.objects) expect(objects.get(key)).toBe(object);
+});
+
+test('a takeover can be repeated after it failed at any commit', async () => {
+  const { backup, write, pass } = await open({ orders: ARCHIVED });
+  await write('orders', 'before');
+  await pass(2 * MINUTE + 5000);
+  await write('orders', 'after');
+  await pass(20_000);
+  for (let failing = 1, hasFailed = true; hasFailed; failing++) {
+    const attempt = async (restore, { meta }) => {
+      const commit = meta.commit.bind(meta);
+      let left = failing;
+      meta.commit = (change) => (--left <= 0 ? Promise.reject(new Error('interrupted')) : commit(change));
+      hasFailed = await restore().then(
+        () => false,
+        () => true,
+      );
+      meta.commit = commit;
+      if (hasFailed) await restore();
+    };
+    const restored = await backup.restored({ attempt });
+    await restored.cluster.clock.skipTo(DAY);
+    expect(await keysOf(restored, 'orders')).toEqual(['before', 'after']);
+  }
+});
+
+test.each([false, true])(
+  'a transaction that an archive restore has hidden stays hidden (copied: %s)',
+  async (copiesArchives) => {
+    const { cluster, clock, storage, write, pass } = await open({
+      fast: ARCHIVED,
+      slow: { archive: { to: 'lake', after: DAY } },
+    });
+    await pass();
+    const topics = ['fast', 'slow'].map((name) => storage().topic(name));
+    const producer = { id: 1, epoch: 0, sequence: 0 };
+    const half = { timestamp: 1, key: Buffer.from('half'), value: Buffer.alloc(1) };
+    for (const topic of topics)
+      await clock.run(
+        storage()
+          .shard(topic, 0)
+          .append([encodeBatch([half], { producer, transactional: true })]),
+      );
+    const linksOf = await clock.run(
+      linkParticipants(storage(), clock, Object.fromEntries(topics.map(({ id }) => [id, [0]])), 1),
+    );
+    const end = { producerId: 1, producerEpoch: 0, outcome: 'commit', transaction: 1 };
+    for (const topic of topics)
+      await clock.run(
+        storage()
+          .shard(topic, 0)
+          .endTransaction({ ...end, links: linksOf(topic.id, 0) }),
+      );
+    await write('fast', 'plain');
+    await pass();
+    const next = await cluster.restored(cluster.random);
+    next.running[0].process.kill();
+    const backup = new Backup(next, { copiesArchives });
+    await next.start(1);
+    await next.clock.advance(2 * MINUTE);
+    expect(await keysOf({ cluster: next }, 'fast')).toEqual(['plain']);
+    expect(await keysOf(await backup.restored({ takesOver: false }), 'fast')).toEqual(['plain']);
+  },
+);
+
+test('a dropped transaction does not return if the restored node is lost at once', async () => {
+  const world = await archivedWorld(ON_BUCKET);
+  await begin(world, 'dropped');
+  await end(world, 'commit');
+  const { cluster, backup } = await world.backup.restored();
+  for (const ms of [300, 10_000, MINUTE]) {
+    await cluster.clock.advance(ms);
+    expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
+  }
+  expect((await backup.row()).newest).toBeDefined();
+});
+
+test.each(['commit', 'abort'])('a later archive restore knows of a %s after the skipped offsets', async (outcome) => {
+  const world = await open({ orders: { engine: 'lake', segment: { ms: MINUTE } } });
+  await begin(world, 'open');
+  await world.pass();
+  const { cluster } = await world.backup.restored();
+  await end({ cluster }, outcome);
+  await cluster.clock.advance(4 * MINUTE);
+  const last = { cluster: await cluster.restored(cluster.random) };
+  expect(await keysOf(last, 'orders')).toEqual(outcome === 'commit' ? ['open'] : []);
+});
+
+test('a repartition topic has the records that were purged after the cut', async () => {
+  const { cluster, backup, clock, pass } = await archivedWorld(ON_BUCKET, 'app-repartition');
+  await clock.run(cluster.shard('app-repartition', 0).shard.trim(2));
+  await pass(50_000);
+  expect(await keysOf(await backup.restored(), 'app-repartition')).toEqual(['first', 'second']);
+});
+
+test.each([
+  [ON_BUCKET, { engine: 'hot' }],
+  [ARCHIVED, { archive: { to: 'none' } }],
+])('records leave the archive only when a snapshot has them: %j', async (overrides, changes) => {
+  const { cluster, backup, alter, pass } = await archivedWorld(overrides);
+  await alter(changes);
+  for (const ms of [50_000, 15_000, 2 * MINUTE]) {
+    await pass(ms);
+    expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
+  }
+  expect(await cluster.archived()).toEqual([]);
+});
+
+test('a retention that was raised after the cut stays', async () => {
+  const { backup, alter } = await archivedWorld({ ...ARCHIVED, retention: { ms: 10 * MINUTE } });
+  await alter({ retention: { ms: -1 } });
+  const restored = await backup.restored();
+  await restored.cluster.clock.advance(15 * MINUTE);
+  expect(await keysOf(restored, 'orders')).toEqual(['first', 'second']);
+});
+
+test.each(['compacted', 'lost'])('ranges that may have been %s since are not called deleted', async (cause) => {
+  const { backup, clock, storage, alter } = await archivedWorld(ARCHIVED);
+  await (cause === 'lost' ? clock.run(storage().deleteTopic('orders')) : alter({ cleanup: 'compact' }));
+  expect((await backup.restored({ takesOver: false })).unrestored).toMatchObject([{ base: 0, end: 2, cause }]);
+});
+
+test.each(['commit', 'abort', 'open'])(
+  "a broker's own transaction after the cut stays if committed: %s",
+  async (outcome) => {
+    const world = await archivedWorld(ON_BUCKET);
+    await begin(world, 'own');
+    if (outcome !== 'open') await end(world, outcome, {});
+    await world.write('orders', 'last');
+    expect((await keysOf(await world.backup.restored(), 'orders')).slice(2)).toEqual(
+      outcome === 'commit' ? ['own', 'last'] : ['last'],
+    );
+  },
+);
