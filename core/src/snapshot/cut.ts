@@ -11,8 +11,10 @@
  * The end is the committed offset. The last stable offset could be below the positions of consumers that read
  * uncommitted records, or between a committed record and its marker.
  */
+import { sleep } from '../async/sleep.ts';
 import { RobustError } from '../errors.ts';
-import type { PauseRequest, PauseResponse, ShardEnd } from './pause.ts';
+import type { Clock } from '../world.ts';
+import { MAX_HOLD_MS, type PauseRequest, type PauseResponse, type ShardEnd } from './pause.ts';
 
 /** Sends a request to every live node. */
 export type AskNodes = (request: PauseRequest) => Promise<readonly PauseResponse[]>;
@@ -24,6 +26,7 @@ export type Cut = ReadonlyMap<string, ShardEnd>;
  * The limit on rounds of reading the ends. It leaves enough time for appends that were in flight when the hold began.
  */
 const MAX_ROUNDS = 50;
+const ROUND_MS = 5;
 
 export function shardKey(topicId: string, shard: number): string {
   return `${topicId}/${shard}`;
@@ -48,6 +51,18 @@ export async function cutLogs(ask: AskNodes, holder: string, pause: () => Promis
     // a node that misses this request releases the hold after a timeout
     await ask({ type: 'release', holder }).catch(() => {});
   }
+}
+
+/**
+ * A `pause` for {@link cutLogs} that gives up soon after the hold has expired. On an overloaded cluster, the remaining
+ * rounds would take minutes and all fail, whereas the next attempt holds the appends again.
+ */
+export function whileHeld(world: { readonly clock: Clock; readonly signal?: AbortSignal }): () => Promise<void> {
+  const until = world.clock.monotonic() + 2 * MAX_HOLD_MS;
+  return async () => {
+    if (world.clock.monotonic() > until) throw snapshotDisturbedError('the nodes answered too slowly for a cut');
+    await sleep(world, ROUND_MS);
+  };
 }
 
 export function snapshotDisturbedError(what: string): RobustError {

@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../world.ts';
 /** How long retention and compaction stay paused after the last request. */
 export const PAUSE_LEASE_MS = 15_000;
 /** The longest time that an append to an internal topic is held back. */
-const MAX_HOLD_MS = 2000;
+export const MAX_HOLD_MS = 2000;
 
 /** Sent to every node by the node that takes the snapshot identified by `holder`. */
 export type PauseRequest = {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { cutLogs } from '../../src/snapshot/cut.ts';
+import { sleep } from '../../src/async/sleep.ts';
+import { cutLogs, whileHeld } from '../../src/snapshot/cut.ts';
 import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/snapshot/pause.ts';
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
@@ -47,4 +48,17 @@ test('if a snapshot is abandoned, a node applies its held appends in order and j
   await clock.advance(15_000);
   expect(pause.isRetentionPaused).toBe(false);
   expect(answer({ type: 'pause', holder: 'next', compaction: true })).toEqual({});
+});
+
+test('a cut of slow and busy nodes fails within seconds, so that the schedule can report it and try again', async () => {
+  const clock = new VirtualClock();
+  let end = 0;
+  const ask = async (): Promise<PauseResponse[]> => {
+    await sleep({ clock }, 1000);
+    return [{ ends: [{ topicId: 'state', shard: 0, logStart: 0, epoch: 1, end: end++ }] }];
+  };
+  const failures: unknown[] = [];
+  cutLogs(ask, 'holder', whileHeld({ clock })).catch((error) => failures.push(error));
+  await clock.advance(10_000);
+  expect(failures).toMatchObject([{ code: 'SNAPSHOT_DISTURBED' }]);
 });

@@ -3,7 +3,7 @@ import { collect } from '../../async/collect.ts';
 import { sleep } from '../../async/sleep.ts';
 import { deletionTime } from '../../deletion-clock.ts';
 import type { Random } from '../../world.ts';
-import { type AskNodes, cutLogs, newestEnds, shardKey } from '../cut.ts';
+import { type AskNodes, cutLogs, newestEnds, shardKey, whileHeld } from '../cut.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import {
   type BlobRef,
@@ -26,7 +26,6 @@ import type { StaleShard } from './row.ts';
 import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
 
 const MAX_CUTS = 3;
-const ROUND_MS = 5;
 const BETWEEN_CUTS_MS = 500;
 const VERIFY_ALL_MS = 7 * DAY_MS;
 
@@ -168,7 +167,7 @@ export class Series {
       const tables = await readTableRows(meta);
       // the snapshot has all that was acknowledged before this time
       const takenAt = Math.floor(clock.wall());
-      const cut = await cutLogs(ask, holder, () => sleep(this.#options, ROUND_MS));
+      const cut = await cutLogs(ask, holder, whileHeld(this.#options));
       const topics = await readTopics(this.#options, before);
       const rows = await saveRows(meta, async (all) =>
         this.#pages.putList<SavedRow>(await collect(all), ({ key }) => `row ${key}`),
