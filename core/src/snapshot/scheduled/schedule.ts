@@ -16,7 +16,7 @@ import type { Logger } from '../../world.ts';
 import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
 import { SnapshotFolder } from '../folder.ts';
-import type { SnapshotManifest } from '../format.ts';
+import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
 import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
@@ -156,8 +156,10 @@ export class SnapshotSchedule {
       if (!isUnreadable(error) && !(error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN')) throw error;
       await this.#record({ newest: undefined });
     }
-    // for the sequence number
-    if (series.previous === undefined) await series.inventory.update(folder, new Set(await folder.names()));
+    // the next sequence number must also exceed those of a history that Meta has gone back from
+    const names = await folder.names();
+    if (names.some((name) => SCHEDULED_NAME.test(name) && name > (series.previous?.name ?? '')))
+      await series.inventory.update(folder, new Set(names));
     return series;
   }
 

@@ -187,3 +187,16 @@ test('a damaged chunk fails a restore, or costs only its own records if the loss
   expect(restored.unrestored).toEqual([{ topic: 'orders', shard: 0, base: 1, end: 2, cause: 'damaged' }]);
   expect(await keysOf(restored, 'orders')).toEqual(['before', 'later']);
 });
+
+test('the first snapshot after Meta has gone back is the latest', async () => {
+  const { cluster, backup, write, pass } = await open({ orders: {} });
+  await pass();
+  const puts = await cluster.rows('cluster/snapshots');
+  await pass(3 * MINUTE);
+  await write('orders', 'last');
+  cluster.running[0].process.kill();
+  await cluster.meta.commit({ id: 'back', puts });
+  await cluster.start(1);
+  await pass(5000);
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['last']);
+});
