@@ -158,6 +158,7 @@ class NodeStorage implements InternalStorage {
       table: this.#table,
       intervalMs: manifestIntervalMs,
       wake: (instance) => this.#background.runManifests(instance),
+      committed: async (topic, index) => (await this.shard(topic, index).offsets()).committed,
       released: () => this.#background.run('engines'),
       pause: () => sleep(this.#environment, 1000),
     });

@@ -37,7 +37,7 @@ test('archive status on any of three nodes reports what the store has lost', { t
       expect(await status()).toMatch(/^orders +5s +could not tell\nCould not tell .*denied/im);
       store.deniesListing = false;
       remove('/manifest');
-      expect(await status()).toMatch(/^orders +0 +0-1 +missing: in no manifest$/m);
+      expect(await status()).toMatch(/^orders +0 +0-1 +missing: in no manifest or write-ahead object$/m);
     }),
   ),
 );

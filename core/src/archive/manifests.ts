@@ -39,6 +39,7 @@ export interface ManifestsOptions {
   released?(): void;
   /** Waits between attempts to reach Meta. */
   pause(): Promise<void>;
+  committed(topic: Topic, shard: number): Promise<number>;
 }
 
 const MAX_DRAIN_ATTEMPTS = 3;

@@ -2,13 +2,12 @@
 import type { Topic } from '../adapter.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { RobustError } from '../errors.ts';
-import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { firstAppendAt, segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
-import type { Clock, Random } from '../world.ts';
+import type { Random } from '../world.ts';
+import { acknowledgedEnds, type EndsOptions } from './acknowledged-ends.ts';
 import { isCopy } from './additions-writer.ts';
 import { manifestToRestore } from './appended-segments.ts';
 import { headsOf, shardNameOf } from './chains.ts';
@@ -22,13 +21,10 @@ import type { RestoreOptions } from './restore.ts';
 import type { SchemaCopies } from './schema-copies.ts';
 import { overlap } from './shard-scan.ts';
 
-export interface ForecastOptions {
-  readonly engines: ReadonlyMap<string, EngineInstance>;
+export interface ForecastOptions extends EndsOptions {
   readonly table: Pick<TopicTable, 'all' | 'byId'>;
   readonly linked: LinkedTopics;
   readonly schemas: SchemaCopies;
-  readonly meta: Meta;
-  readonly clock: Clock;
   readonly random: Random;
 }
 
@@ -57,6 +53,7 @@ export const UNREADABLE_APPENDS = 'a write-ahead object cannot be read';
 export async function forecastRestore(options: ForecastOptions, open: Open): Promise<TopicForecast[]> {
   const { table, linked, clock } = options;
   const now = Math.floor(clock.wall());
+  const ends = await acknowledgedEnds(options);
   const { tiers, outdated, unreadable } = await readStores(options, open);
   const rows = Map.groupBy(await liveSegments(options, tiers, outdated), ({ topicId }) => topicId);
   const unlistedSince = new Map(
@@ -68,10 +65,14 @@ export async function forecastRestore(options: ForecastOptions, open: Open): Pro
 
   const forecastOf = ({ id, name: topic, settings }: Topic): TopicForecast => {
     const stored = rows.get(id)?.filter(({ mustRestore }) => mustRestore) ?? [];
-    // a restore cannot know what only a lost manifest has listed
-    const tails = stored.flatMap(({ unlistedSince: at, shard, base, end }) =>
-      at === undefined ? [] : { topic, shard, base, end },
-    );
+    // a restore cannot know what only a lost manifest or lost write-ahead objects had
+    const tails = stored.flatMap(({ unlistedSince, shard, logStart, ...row }) => {
+      if (unlistedSince !== undefined) return { topic, shard, base: row.base, end: row.end };
+      const base = Math.max(row.base, logStart, report.get(topic)?.[shard]?.holes.at(-1)?.base ?? 0);
+      const range = { topic, shard, base, end: Math.min(row.end, ends.get(id)?.[shard] ?? 0) };
+      const isNew = range.end > base && !missing.get(topic)?.some((one) => one.shard === shard && overlap(one, range));
+      return isNew ? range : [];
+    });
     const dated = (range: MissingRange): TopicForecast['missing'][number] => {
       const candidates = range.lostFrom ? (rows.get(id) ?? []) : stored;
       const lost = candidates.filter((row) => row.shard === range.shard && overlap(row, range));
@@ -87,6 +88,7 @@ export async function forecastRestore(options: ForecastOptions, open: Open): Pro
       ...(linked.groupOf(id).some((one) => unread.has(one.id)) && {
         unknown: 'its transactions cost too much to read',
       }),
+      ...(ends.get(id)?.includes(undefined) && { unknown: 'a shard is unavailable' }),
       ...(unreadable.has(settings.engine) && { unknown: UNREADABLE_APPENDS }),
     };
   };
@@ -138,7 +140,8 @@ async function liveSegments(
     const [topicId = '', shard] = name.split('/');
     const isOpen = row.state === 'OPEN' || row.state === 'RECOVERING';
     const end = isOpen ? Number.POSITIVE_INFINITY : row.end;
-    if ((!isOpen && row.state !== 'SEALED') || end <= (heads.get(name)?.logStart ?? 0)) continue;
+    const logStart = heads.get(name)?.logStart ?? 0;
+    if ((!isOpen && row.state !== 'SEALED') || end <= logStart) continue;
     const last = lastListed.get(name) ?? { end: 0, appendMaxTs: 0 };
     const isAppended =
       !isCopy(row) && tiers.some((one) => one.instance === row.instance && one.reader.appendedSegments);
@@ -149,7 +152,7 @@ async function liveSegments(
     const tail = end > last.end &&
       (lacksManifest || !isAppended) && { base: Math.max(row.base, last.end), unlistedSince: since };
     const facts = { appendedAt: firstAppendAt(row) || clock.wall(), mustRestore: isAppended || lacksManifest };
-    found.push({ topicId, shard: Number(shard), base: row.base, end, ...facts, ...tail });
+    found.push({ topicId, shard: Number(shard), logStart, base: row.base, end, ...facts, ...tail });
   }
   return found;
 }

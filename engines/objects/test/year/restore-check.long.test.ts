@@ -143,3 +143,11 @@ test('polling does not repeat a check of many write-ahead objects', async () => 
   await world.run(sleep(world.cluster, 2 * MINUTE));
   expect(await world.check()).toEqual(INTACT);
 });
+
+test.each(['c', 'abc'])("the loss of a shard's last write-ahead objects is reported: %s", async (lost) => {
+  const world = await archivedWorld({ engine: 'lake' });
+  for (const value of lost) world.lose(`value-${value}`);
+  const { length: base } = await (await world.restore()).read('t');
+  expect((await world.check()).topics).toMatchObject([{ missing: [{ base }] }]);
+  expect([base, world.warnings()]).toEqual([3 - lost.length, ['SEGMENT_LOST']]);
+});

@@ -53,7 +53,9 @@ export function forecastText({ unlisted = [], shards, check }: ArchiveJson, maxR
 function missingRows({ topic, missing }: TopicForecast): (string | number)[][] {
   return missing.map(({ shard, base, end, lostFrom, unsealedIn }) => {
     if (unsealedIn) return [topic, shard, `from ${base}`, `missing: in an open segment in ${unsealedIn}`];
-    const cause = lostFrom ? `${lostFrom.object} in ${lostFrom.instance} is gone or damaged` : 'in no manifest';
+    const cause = lostFrom
+      ? `${lostFrom.object} in ${lostFrom.instance} is gone or damaged`
+      : 'in no manifest or write-ahead object';
     return [topic, shard, `${base}-${end}`, `missing: ${cause}`];
   });
 }
