@@ -81,7 +81,11 @@ test('after the loss of all nodes, the bucket has every record older than archiv
 
 /** Runs the manual's commands that list, verify and restore an archive. @returns their output */
 async function followManual(cwd: string): Promise<string> {
-  const lines = codeBlocksOf('operations.md', 'Archives').flatMap(({ text }) => text.split('\n'));
+  const blocks = [
+    ...codeBlocksOf('operations.md', 'Archives'),
+    ...codeBlocksOf('backup.md', 'Restore from an archive'),
+  ];
+  const lines = blocks.flatMap(({ text }) => text.split('\n'));
   let output = '';
   for (const line of lines.filter((one) => one.startsWith('robust-server archive ')))
     output += (await run(BIN, line.split(' ').slice(1), { cwd })).stdout;

@@ -2,10 +2,12 @@
  * Adds to manifests the segments that are only in an engine's write-ahead objects: open ones, and those that were
  * sealed after the manifest. It changes nothing in the stores. See docs/archive-format.md.
  */
+
 import { Pace } from '../async/pace.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { RobustError } from '../errors.ts';
 import { NEW_HEAD, segmentIdPrefix } from '../shard/chain.ts';
+import { withOutcomesIn } from '../transactions/aborted.ts';
 import type { Clock } from '../world.ts';
 import { type Found, type Placed, placeInShard } from './appended-shard.ts';
 import { joinTiers } from './join-tiers.ts';
@@ -136,7 +138,9 @@ function extendTopic(
 
 function extendShard({ unsealedFrom, ...shard }: ArchivedShard, placed: Placed): ArchivedShard {
   const { found, lostFrom } = placed;
-  const segments = [...shard.segments, ...placed.segments].sort((a, b) => a.base - b.base);
+  const next = placed.segments.find(({ gapFrom }) => gapFrom !== undefined && found.label?.isSkipped);
+  const before = shard.segments.map((one) => (one.end === next?.gapFrom ? withOutcomesIn(one, next) : one));
+  const segments = [...before, ...placed.segments].sort((a, b) => a.base - b.base);
   return {
     ...shard,
     segments,

@@ -46,9 +46,9 @@ export async function encodeSchemas(meta: Meta, wall: number): Promise<Uint8Arra
   return bytes;
 }
 
-/** The newest copy in any of the stores. @throws CORRUPT, and the errors of the stores */
-export async function readSchemas(stores: readonly { readonly reader: ArchiveReader }[]): Promise<Rows> {
-  let newest: readonly string[] = ['0'];
+/** The newest copy in any of the stores, if it is from after `since`. @throws CORRUPT, and the errors of the stores */
+export async function readSchemas(stores: readonly { readonly reader: ArchiveReader }[], since = 0): Promise<Rows> {
+  let newest: readonly string[] = [`${since}`];
   for (const { reader } of stores) {
     const found = await reader.readSchemas?.();
     if (found === undefined) continue;

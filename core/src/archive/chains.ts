@@ -5,6 +5,7 @@ import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, type HeadRow, headCodec, liveSegments, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { withOutcomesIn } from '../transactions/aborted.ts';
 import { withoutReplaced } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
 
@@ -159,14 +160,11 @@ function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegmen
   };
 }
 
-/** To a reader of the archive, any gap aborts the transactions that are open there, also if they commit after it. */
 function withKnownOutcomes(chain: readonly SegmentRow[]): readonly SegmentRow[] {
   const skips = new Set(chain.flatMap(({ skipped, base }) => (skipped ? base : [])));
   return chain.map((row) => {
     if (row.uncommitted === undefined || !skips.has(row.end)) return row;
     const next = liveSegments(chain).find(({ base, skipped }) => base >= row.end && !skipped);
-    if (next?.state !== 'SEALED') return row;
-    const firsts = new Set([...(next.aborted ?? []), ...(next.uncommitted ?? [])].map(({ first }) => first));
-    return { ...row, uncommitted: row.uncommitted.filter(({ first }) => firsts.has(first)) };
+    return next?.state === 'SEALED' ? withOutcomesIn(row, next) : row;
   });
 }

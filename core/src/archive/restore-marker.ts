@@ -30,7 +30,8 @@ export function restoreUnfinishedError({ cluster, manifest, instance, snapshot }
     snapshot === undefined
       ? `manifest ${manifest} of cluster ${cluster} into instance ${instance}`
       : `snapshot ${snapshot} of cluster ${cluster}`;
+  const byName = snapshot === undefined ? '' : ` (name ${snapshot} if --latest or --at now selects another)`;
   return new RobustError('RESTORE_UNFINISHED', `a restore of ${what} was not finished`, {
-    hint: 'Run the restore again with the same arguments, or start with an empty data directory',
+    hint: `Run the restore again with the same arguments${byName}, or start with an empty data directory`,
   });
 }

@@ -16,6 +16,8 @@ export interface SegmentLabel {
   readonly logStart: number;
   /** The end of the shard's earlier records. */
   readonly follows: number;
+  /** The offsets since then were skipped, not lost. */
+  readonly isSkipped?: true;
 }
 
 export interface LabeledShard {
@@ -35,13 +37,14 @@ export async function segmentLabel(shard: LabeledShard, instance: string): Promi
   const { promoted, ...described } = describeTopic(topic, clock.wall());
   const row = promoted && (await meta.get(topicKey(topic.name)));
   const isListed = row !== undefined && row.revision <= (durable.at(-1)?.topicsUpTo ?? 0);
-  const gap = rows[rows.findLastIndex(({ state }) => state !== 'LOST') + 1];
+  const gaps = rows.slice(rows.findLastIndex(({ state }) => state !== 'LOST') + 1);
   const label: SegmentLabel = {
     cluster: environment.clusterId ?? '',
     topic: { ...described, ...(promoted && !isListed && { promoted }) },
     asOf: { era, revision: head?.revision ?? 0 },
     logStart: head === undefined ? 0 : headCodec.decode(head.value, head.key).logStart,
-    follows: gap?.base ?? shard.committed,
+    follows: gaps[0]?.base ?? shard.committed,
+    ...(gaps.length > 0 && gaps.every(({ skipped }) => skipped) && { isSkipped: true }),
   };
   return JSON.stringify(label);
 }

@@ -15,9 +15,12 @@ export class ArchivedParts {
   readonly #archives: RestoreArchives;
   readonly #signal: AbortSignal;
   readonly #aborted: AbortedIndex;
+  /** A stale shard ends before the cut, and nobody would redo the transactions in between either. */
+  readonly #keepsBefore: number;
   #ownCommits: Map<number, number> | undefined;
 
-  constructor(plan: PlannedShard, archives: RestoreArchives, signal: AbortSignal) {
+  constructor(plan: PlannedShard, archives: RestoreArchives, signal: AbortSignal, takenAt: number) {
+    this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
     this.#plan = plan;
     this.#archives = archives;
     this.#signal = signal;
@@ -49,7 +52,11 @@ export class ArchivedParts {
     for (const part of this.#plan.parts.filter(({ isAfterCut }) => isAfterCut))
       for await (const batches of this.#batches(part))
         for (const { header, batch } of batches)
-          if (isControl(header) && endingOf(batch, 0) === 'commit' && transactionOf(batch, 0) === 0)
+          if (
+            isControl(header) &&
+            endingOf(batch, 0) === 'commit' &&
+            (transactionOf(batch, 0) === 0 || header.maxTimestamp < this.#keepsBefore)
+          )
             commits.set(header.producerId, header.baseOffset);
     return commits;
   }

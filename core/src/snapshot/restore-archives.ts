@@ -52,11 +52,13 @@ export interface PlannedShard extends ShardPlan {
 
 interface Target {
   readonly meta: Meta;
+  readonly clock: Clock;
   readonly random: Random;
 }
 
 /** A manifest is dated before its contents are collected. */
 const MAX_LISTING_MS = 60_000;
+const KEEP_SOURCES_MS = 600_000;
 const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0 };
 
 export class RestoreArchives {
@@ -65,6 +67,8 @@ export class RestoreArchives {
   readonly #mode: Continuation;
   /** The ids of archived segments, and the hashes of the snapshot's chunks. */
   readonly #lost = new Set<string>();
+  /** Of topics whose names later ones have taken. */
+  readonly #superseded: Unrestored[] = [];
   readonly #incarnations = new Map<string, string>();
   /** By id. */
   #topics = new Map<string, JoinedTopic<ArchiveTier>['topic']>();
@@ -104,6 +108,8 @@ export class RestoreArchives {
       const isLater = (listedAt.get(topic.id) ?? takenAt) >= takenAt - (known ? 0 : MAX_LISTING_MS);
       if (isInternal(topic.name) || (known?.id !== topic.id && (!isLater || topic.mirror !== undefined))) continue;
       const own = known?.id === topic.id ? known : emptyTopic(topic);
+      for (const [shard, { logStart: base, end }] of (own === known ? [] : (known?.shards ?? [])).entries())
+        if (base < end) this.#superseded.push({ topic: topic.name, shard, base, end, cause: 'deleted' });
       const length = Math.max(own.shards.length, topic.shardCount);
       const shards = Array.from({ length }, (_, index) => own.shards[index] ?? UNUSED_SHARD);
       byName.set(topic.name, {
@@ -140,7 +146,7 @@ export class RestoreArchives {
         await this.#findDamage(folder, part);
     this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
-    const found: Unrestored[] = [];
+    const found = [...this.#superseded];
     for (const topic of topics)
       for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic)).entries()) {
         const at = { topic: topic.name, shard };
@@ -171,7 +177,11 @@ export class RestoreArchives {
    * Makes the engines own a shard's segments. Those with records that the restore leaves out stay unlisted.
    * @returns the rows of those that were copied, which are deleted once a manifest lists the copies
    */
-  async adopt({ meta }: Target, topic: SavedTopic, { bounds, parts, listed }: PlannedShard): Promise<SegmentRow[]> {
+  async adopt(
+    { meta, clock }: Target,
+    topic: SavedTopic,
+    { bounds, parts, listed }: PlannedShard,
+  ): Promise<SegmentRow[]> {
     if (!this.#mode.takesOver) return [];
     const owned = [...listed.segments, ...listed.replaced].filter(
       ({ end }) => this.#mode.isLatest || end <= bounds.end,
@@ -182,7 +192,7 @@ export class RestoreArchives {
     return owned
       .filter((segment) => !inPlace.has(segment))
       .map((segment) => this.rowOf(segment, topic.settings.engine))
-      .map((row) => ({ ...row, state: 'DELETING', movedTo: row.instance }));
+      .map((row) => ({ ...row, state: 'DELETING', deleteAfter: Math.floor(clock.wall()) + KEEP_SOURCES_MS }));
   }
 
   rowOf(segment: ArchivedSegment, engine: string): SegmentRow {

@@ -39,12 +39,7 @@ export interface PlanOptions {
 
 type Listed = Pick<ArchivedShard, 'shard' | 'logStart' | 'segments'>;
 
-export function planShard(
-  cut: SavedShard,
-  saved: readonly SavedSegment[],
-  listed: Listed,
-  options: PlanOptions,
-): ShardPlan {
+export function planShard(cut: SavedShard, saved: readonly Part[], listed: Listed, options: PlanOptions): ShardPlan {
   const parts: Part[] = [];
   const absent: AbsentRange[] = [];
   let { logStart } = cut;
@@ -59,10 +54,10 @@ export function planShard(
         return { shard: listed.shard, id, instance, epoch, appendedAt, ...range, ...last, chunks: [], source };
       });
   for (const segment of saved) {
-    if (!segment.archived) {
+    const inArchive = partsIn(segment.base, segment.end)[0]?.instance;
+    if (!segment.archived && !(segment.isDamaged && inArchive)) {
       // it returns to the archive that has taken it since
-      const instance = options.adopts ? partsIn(segment.base, segment.end)[0]?.instance : undefined;
-      parts.push({ ...segment, instance: instance ?? segment.instance });
+      parts.push({ ...segment, instance: (options.adopts && inArchive) || segment.instance });
       continue;
     }
     const base = Math.max(segment.base, logStart);

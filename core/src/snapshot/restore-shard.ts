@@ -61,7 +61,7 @@ export async function restoreShard(
 ): Promise<{ readonly head: HeadRow; readonly rows: readonly SegmentRow[] }> {
   const { bounds, parts, listed } = plan;
   const chain = new Chain(options, Math.min(bounds.logStart, parts[0]?.base ?? bounds.logStart));
-  const archived = new ArchivedParts(plan, options.archives, options.signal);
+  const archived = new ArchivedParts(plan, options.archives, options.signal, options.now - options.elapsedMs);
   // the coordinators may have ended the transactions that are open in a stale shard, so nobody would end them again
   const skipped = bounds.staleSince === undefined && ({ skipped: true } as const);
   const fillTo = (end: number, like: Part): void => {

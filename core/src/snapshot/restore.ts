@@ -39,6 +39,7 @@ const PRODUCER_GAP = 10 ** 9;
 const SEQS_PER_ATTEMPT = 10 ** 6;
 /** The gap in schema ids doubles after this time, which adds one id per second. */
 const SCHEMA_GAP_MS = 10 ** 8;
+const CLOCK_SKEW_MS = 2000;
 const TOPIC_CONCURRENCY = 4;
 /** Per topic. Each shard holds one chunk in memory. */
 const SHARD_CONCURRENCY = 4;
@@ -96,7 +97,7 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   const archives = await RestoreArchives.read(clock, continuation ?? WITHOUT_ARCHIVES);
   const saved = archives.withLaterTopics(await collect(folder.topics(manifest)), manifest.takenAt);
   if (continuation !== undefined) await archives.check(folder, saved);
-  const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : []);
+  const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : [], manifest.takenAt - CLOCK_SKEW_MS);
   const { engines, tries } = await begin(options, archives);
   let bytes = 0;
   const restored = (more: number): void => {

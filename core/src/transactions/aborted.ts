@@ -68,6 +68,15 @@ function abortedByDataLoss({ uncommitted = [], end }: Segment): AbortedTransacti
   return uncommitted.map((one) => ({ ...one, last: end - 1 }));
 }
 
+/**
+ * For segments on both sides of skipped offsets. To a reader of the archive any gap aborts the transactions that are
+ * open there, so this drops those that `next` has committed.
+ */
+export function withOutcomesIn<One extends Segment>(segment: One, next: Segment): One {
+  const firsts = new Set([...(next.aborted ?? []), ...(next.uncommitted ?? [])].map(({ first }) => first));
+  return { ...segment, uncommitted: segment.uncommitted?.filter(({ first }) => firsts.has(first)) ?? [] };
+}
+
 /** Whether the batch is part of the given aborted transaction. */
 export function belongsTo(header: BatchHeader, { producerId, first, last }: AbortedTransaction): boolean {
   const { baseOffset } = header;

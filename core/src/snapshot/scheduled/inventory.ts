@@ -79,9 +79,14 @@ export class Inventory {
     for (const file of files) if (!this.#files.has(file)) this.#files.set(file, { first: 0, last: 0 });
   }
 
-  async prune(folder: SnapshotFolder, newest: SnapshotManifest, now: number, keepMs: number): Promise<void> {
+  async prune(
+    folder: SnapshotFolder,
+    newest: SnapshotManifest | undefined,
+    now: number,
+    keepMs: number,
+  ): Promise<void> {
     const times = [...this.#snapshots.values()].filter((time) => time !== undefined);
-    const kept = [newest.takenAt, ...timesToKeep(times, now, keepMs)];
+    const kept = newest === undefined ? times : [newest.takenAt, ...timesToKeep(times, now, keepMs)];
     const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
       const one = async (name: string): Promise<void> => {
         await folder.store.delete(folder.path(kind, name));
@@ -103,6 +108,9 @@ export class Inventory {
 
   /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */
   async verify(folder: SnapshotFolder, share: number): Promise<void> {
+    // a read may have failed only once
+    const [suspect] = this.damaged;
+    if (suspect !== undefined) await this.#verifyFile(folder, suspect);
     for (let left = Math.min(Math.ceil(share * this.#files.size), MAX_VERIFIED); left > 0; ) {
       if (this.#toVerify.length === 0) {
         const all = [...this.#files.keys()];
@@ -111,9 +119,15 @@ export class Inventory {
       const file = this.#toVerify.pop() ?? '';
       if (!this.#files.has(file)) continue;
       left--;
-      if (await isIntact(folder, file)) this.damaged.delete(file);
-      else this.damaged.add(file);
+      await this.#verifyFile(folder, file);
     }
+  }
+
+  /** The store has just taken a snapshot, so an error counts against the file. */
+  async #verifyFile(folder: SnapshotFolder, file: string): Promise<void> {
+    const isGood = await isIntact(folder, file).catch(() => false);
+    this.damaged.delete(file);
+    if (!isGood) this.damaged.add(file);
   }
 }
 

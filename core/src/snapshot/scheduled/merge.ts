@@ -2,7 +2,6 @@
  * Merges small chunks as they age. Every 4th snapshot rewrites the packs of level 0, every 16th also those of level 1,
  * and so on. All shards follow the same rhythm, so whole packs become unused.
  */
-import { isUnreadable } from '../catalog.ts';
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { Chunk, SavedSegment } from '../format.ts';
 import { LARGE_BYTES, type PackWriter } from './packs.ts';
@@ -39,12 +38,9 @@ export async function mergeChunks(segment: SavedSegment, options: MergeOptions):
     bytes = 0;
   };
   const read = (chunk: Chunk): Promise<Uint8Array | undefined> =>
-    folder.blob(chunk).catch((error: unknown) => {
-      if (!isUnreadable(error)) throw error;
-      return void damaged.add(fileOf(chunk));
-    });
+    folder.blob(chunk).catch(() => void damaged.add(fileOf(chunk)));
   for (const chunk of segment.chunks) {
-    const part = packs.has(fileOf(chunk)) ? await read(chunk) : undefined;
+    const part = packs.has(fileOf(chunk)) && !damaged.has(fileOf(chunk)) ? await read(chunk) : undefined;
     if (part === undefined || bytes >= LARGE_BYTES) await store();
     if (part === undefined) chunks.push(chunk);
     else {

@@ -9,7 +9,7 @@ import { sleep } from '../../async/sleep.ts';
 import { deletionTime } from '../../deletion-clock.ts';
 import type { BlobStore } from '../../engine.ts';
 import { errorMessage } from '../../error-message.ts';
-import { messageWithHint, RobustError } from '../../errors.ts';
+import { isStorageError, messageWithHint, RobustError } from '../../errors.ts';
 import { servicesOf } from '../../shared-services.ts';
 import { TABLE_DIRECTORY, tableSettingsOf } from '../../tables/settings.ts';
 import type { Logger } from '../../world.ts';
@@ -74,10 +74,8 @@ export class SnapshotSchedule {
     }
   }
 
-  /** Nothing waits for a backup that is failing, because the operator may be moving topics off its store. */
   #savedAt(name: string): number {
-    const { newest, error } = this.row ?? {};
-    if (error !== undefined) return Number.POSITIVE_INFINITY;
+    const { newest } = this.row ?? {};
     return newest?.stale.find(({ topic }) => topic === name)?.savedAt ?? newest?.takenAt ?? 0;
   }
 
@@ -103,13 +101,19 @@ export class SnapshotSchedule {
       this.#dueAt = clock.monotonic() + Math.min(everyMs / 4, 1000 * 2 ** this.#failures++);
       if (this.#failures === 1) logger.warn({ err: error }, 'a scheduled snapshot was not taken');
       await this.#record({ error: error instanceof RobustError ? messageWithHint(error) : errorMessage(error) });
-      if (this.#failures > 1)
-        await this.#options.withStore(async (store) =>
-          this.#series?.prune(new SnapshotFolder(store, this.#options.cluster)),
-        );
+      if (this.#failures > 1) await this.#makeRoom(isStorageError(error, 'DISK_FULL'));
     } finally {
       this.#folder = undefined;
     }
+  }
+
+  /** A full store may be full of the unfinished snapshot, so that is given up. */
+  async #makeRoom(isFull: boolean): Promise<void> {
+    const series = this.#series;
+    if (isFull) this.#series = undefined;
+    await this.#options.withStore(async (store) =>
+      series?.prune(new SnapshotFolder(store, this.#options.cluster), isFull),
+    );
   }
 
   async #takeNext(folder: SnapshotFolder): Promise<void> {

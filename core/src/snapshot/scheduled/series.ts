@@ -148,10 +148,11 @@ export class Series {
   }
 
   /** After a failure, since the store may be full. Meta must still name this node. */
-  async prune(folder: SnapshotFolder): Promise<void> {
-    if (this.previous === undefined) return;
+  async prune(folder: SnapshotFolder, isAbandoned: boolean): Promise<void> {
+    const now = deletionTime(this.#options.clock);
     await this.inventory.update(folder, new Set(await folder.names()));
-    await this.inventory.prune(folder, this.previous, deletionTime(this.#options.clock), this.#options.keepMs);
+    if (isAbandoned) await this.inventory.compareWithListing(folder, now);
+    await this.inventory.prune(folder, this.previous, now, this.#options.keepMs);
   }
 
   /** All pauses of a snapshot together take at most half of the interval, however long the copy takes. */

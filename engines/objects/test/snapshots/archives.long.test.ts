@@ -1,4 +1,4 @@
-import { encodeBatch } from '@robustmq/core';
+import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { DAY, MINUTE } from '../year/skipping-clock.ts';
@@ -106,11 +106,11 @@ test.each([false, true])(
 );
 
 test('a dropped transaction does not return if the restored node is lost at once', async () => {
-  const world = await archivedWorld(ON_BUCKET);
+  const world = await archivedWorld({ engine: 'lake' });
   await begin(world, 'dropped');
   await end(world, 'commit');
   const { cluster, backup } = await world.backup.restored();
-  for (const ms of [300, 10_000, MINUTE]) {
+  for (const ms of [300, 2000, 10_000, MINUTE]) {
     await cluster.clock.advance(ms);
     expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
   }
@@ -123,9 +123,12 @@ test.each(['commit', 'abort'])('a later archive restore knows of a %s after the 
   await world.pass();
   const { cluster } = await world.backup.restored();
   await end({ cluster }, outcome);
-  await cluster.clock.advance(4 * MINUTE);
-  const last = { cluster: await cluster.restored(cluster.random) };
-  expect(await keysOf(last, 'orders')).toEqual(outcome === 'commit' ? ['open'] : []);
+  // the marker's segment is open, then sealed
+  for (const ms of [20_000, 4 * MINUTE]) {
+    await cluster.clock.advance(ms);
+    const last = { cluster: await cluster.restored(cluster.random) };
+    expect(await keysOf(last, 'orders')).toEqual(outcome === 'commit' ? ['open'] : []);
+  }
 });
 
 test('a repartition topic has the records that were purged after the cut', async () => {
@@ -174,3 +177,28 @@ test.each(['commit', 'abort', 'open'])(
     );
   },
 );
+
+test('the archive stands in for a damaged chunk', async () => {
+  const { backup, holding } = await archivedWorld({ engine: 'lake' });
+  for (const name of holding('first')) backup.files.get(name)[70] ^= 1;
+  await expect(backup.restored()).rejects.toMatchObject({ code: 'SNAPSHOT_DAMAGED' });
+  const restored = await backup.restored({ findsDamage: true });
+  expect([restored.unrestored, await keysOf(restored, 'orders')]).toEqual([[], ['first', 'second']]);
+});
+
+test('a stale shard keeps the archived transactions from before the cut', async () => {
+  const world = await archivedWorld({ engine: 'lake' });
+  world.cluster.shard('orders', 0).shard.read = () => Promise.reject(new StorageError('CORRUPT', 'bad'));
+  await begin(world, 'committed');
+  await end(world, 'commit');
+  await world.pass();
+  expect(await keysOf(await world.backup.restored(), 'orders')).toEqual(['first', 'second', 'committed']);
+});
+
+test('records stay in the archive while the backup is failing', async () => {
+  const { backup, alter, pass } = await archivedWorld(ON_BUCKET);
+  backup.before = () => Promise.reject(new StorageError('STORE_UNAVAILABLE', 'down'));
+  await alter({ engine: 'hot' });
+  await pass(5 * MINUTE);
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
+});

@@ -110,31 +110,37 @@ test.each(['fails', 'hangs'])('a topic whose read %s is reported, and the others
   expect(await keysOf(await backup.restored(), 'bad')).toEqual(['first', 'second']);
 });
 
-test.each(['flipped', 'deleted', 'wiped', 'pruned'])('a %s copy is stored again, without new traffic', async (how) => {
-  const { cluster, backup, clock, write, skip, holding } = await open({ orders: {} });
-  await write('orders', 'precious');
-  for (let minute = 0; minute < 20; minute++) await skip();
-  const all = await backup.snapshots();
-  if (how === 'pruned')
-    await clock.run(
-      pruneSnapshots(
-        all[0].folder,
-        all.map(({ name }) => name),
-        cluster,
-      ),
-    );
-  if (how === 'pruned') expect([...backup.files.keys()]).toEqual([]);
-  if (how === 'wiped') backup.files.clear();
-  for (const name of holding('precious'))
-    if (how === 'deleted') backup.files.delete(name);
-    else backup.files.get(name)[70] ^= 1;
-  for (let minute = 0; minute < 20; minute++) await skip();
-  cluster.running[0].process.kill();
-  await cluster.start(1);
-  await clock.advance(MINUTE + 5000);
-  expect((await backup.row()).damagedFiles > 0).toBe(how === 'flipped' || how === 'deleted');
-  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
-});
+test.each(['flipped', 'deleted', 'frozen', 'wiped', 'pruned'])(
+  'a %s copy is stored again, without new traffic',
+  async (how) => {
+    const { cluster, backup, clock, write, skip, holding } = await open({ orders: {} });
+    await write('orders', 'precious');
+    for (let minute = 0; minute < 20; minute++) await skip();
+    const all = await backup.snapshots();
+    if (how === 'pruned')
+      await clock.run(
+        pruneSnapshots(
+          all[0].folder,
+          all.map(({ name }) => name),
+          cluster,
+        ),
+      );
+    if (how === 'pruned') expect([...backup.files.keys()]).toEqual([]);
+    if (how === 'wiped') backup.files.clear();
+    const frozen = how === 'frozen' ? holding('precious') : [];
+    backup.before = (method, name) =>
+      method === 'get' && frozen.includes(name) && Promise.reject(new StorageError('IO_ERROR', 'frozen'));
+    for (const name of holding('precious'))
+      if (how === 'deleted') backup.files.delete(name);
+      else backup.files.get(name)[70] ^= 1;
+    for (let minute = 0; minute < 20; minute++) await skip();
+    cluster.running[0].process.kill();
+    await cluster.start(1);
+    await clock.advance(MINUTE + 5000);
+    expect((await backup.row()).damagedFiles > 0).toBe(how !== 'wiped' && how !== 'pruned');
+    expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
+  },
+);
 
 test('a slow manual snapshot and the schedule do not wait for each other', async () => {
   const { backup, clock, write, pass, manual } = await open({ orders: {} });
@@ -199,4 +205,18 @@ test('the first snapshot after Meta has gone back is the latest', async () => {
   await cluster.start(1);
   await pass(5000);
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['last']);
+});
+
+test('a store that one unfinished snapshot has filled recovers when its topic is deleted', async () => {
+  const { backup, clock, storage, write, pass, skip } = await open({ burst: {} });
+  await pass();
+  const isFull = () => Buffer.concat([...backup.files.values()]).length > 100_000;
+  backup.before = (method) => method === 'put' && isFull() && Promise.reject(new StorageError('DISK_FULL', 'full'));
+  await write('burst', 'key', 200_000);
+  await pass(2 * MINUTE);
+  expect((await backup.row()).error).toBe('full');
+  await clock.run(storage().deleteTopic('burst'));
+  await skip(HOUR);
+  await pass();
+  expect((await backup.row()).error).toBeUndefined();
 });

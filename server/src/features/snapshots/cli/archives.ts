@@ -7,6 +7,7 @@ import type { Call } from '../../../cli/command.ts';
 import { manifestOf } from '../../../node/own-folder.ts';
 import { refuseRunningOwner } from '../../archive/cli/archive-restore.ts';
 import { archiveIn, hasManifests } from '../../archive/cli/archive-store.ts';
+import type { SavedEngines } from '../../engines/rows.ts';
 import { SYSTEM_DEPENDENCIES } from './store.ts';
 
 export interface OpenArchives {
@@ -25,17 +26,18 @@ const STILL_RUNNING = 'Stop it first, or run a drill: leave out --old-cluster-is
 export async function openArchives(
   { io, flags }: Call,
   config: Config,
-  { archives, cluster: clusterId }: SnapshotManifest,
+  { archives, addedEngines, cluster: clusterId }: SnapshotManifest,
   { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: AsyncDisposableStack },
 ): Promise<OpenArchives> {
+  // the manifest's decoder has checked the shape
+  const added = (addedEngines as SavedEngines | undefined)?.instances ?? [];
   const tiers: ArchiveTier[] = [];
   const unread: Record<string, string> = {};
   // up to release 0.1.1, a snapshot does not name them
   const instances = new Set(
     archives ? Object.keys(archives) : config.engines.filter(hasManifests).map(({ name }) => name),
   );
-  // the loop also visits the instances that were added after the cut
-  for (const instance of instances)
+  const open = async (instance: string): Promise<void> => {
     try {
       const engine = archiveIn(config, instance);
       const cluster = archives?.[instance];
@@ -53,6 +55,17 @@ export async function openArchives(
     } catch (error) {
       if (!(error instanceof RobustError) || error.code === 'INSTANCE_CHANGED') throw error;
       if (error.code !== 'ARCHIVE_EMPTY' || needed.has(instance)) unread[instance] = errorMessage(error);
+      const entry = error.code === 'ENGINE_UNKNOWN' && added.find(({ name }) => name === instance);
+      if (entry)
+        unread[instance] =
+          `it was added with \`engines add\`. Define engines.${instance} in the configuration, with the settings of the template ${entry.template} and ${JSON.stringify({ use: entry.use, ...entry.settings })}`;
     }
-  return { tiers, unread };
+  };
+  // all at once, because each waits for a running owner. Manifests may name instances that were added after the cut
+  for (let done = 0; done < instances.size; ) {
+    const results = await Promise.allSettled([...instances].slice(done).map(open));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    done += results.length;
+  }
+  return { tiers: tiers.sort((a, b) => (a.instance < b.instance ? -1 : 1)), unread };
 }

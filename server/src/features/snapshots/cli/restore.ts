@@ -1,4 +1,4 @@
-import { type BlobStore, RobustError, StorageError, systemClock } from '@robustmq/core';
+import { type BlobStore, type EngineInstance, RobustError, StorageError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
   type ChosenSnapshot,
@@ -22,12 +22,14 @@ import { openArchives } from './archives.ts';
 import { STORE_FLAGS, withStore } from './store.ts';
 
 const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
-  deleted: 'deleted from the archive since the snapshot',
+  deleted: 'deleted since the snapshot',
   compacted: 'compaction may have removed some since the snapshot',
   lost: 'not in the archive: lost, or the topic was deleted or moved',
-  damaged: "the snapshot's copy is damaged",
+  damaged: "the snapshot's copy is damaged; transactions that were open there are hidden",
   unread: 'the snapshot could not read the shard',
 };
+
+type Engines = ReadonlyMap<string, EngineInstance>;
 
 interface Findings {
   unrestored: readonly Unrestored[];
@@ -77,13 +79,17 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
   const continuation = continues
     ? await continuationOf(call, config, { folder, manifest }, findings, readers)
     : undefined;
+  let opened: Engines = new Map();
   const tables: TableRestored[] = [];
   const topics = await withProgress(io, (showProgress) =>
     restoreData(config, {
       folder,
       manifest,
       continuation,
-      featureOptions: (engines) => ({ tables: tableRestore(config, engines, tables) }),
+      featureOptions(engines) {
+        opened = engines;
+        return { tables: tableRestore(config, engines, tables) };
+      },
       signal: io.signal,
       progress: (bytes) =>
         showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`, bytes / manifest.bytes),
@@ -99,7 +105,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
       [
         ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
-        continuation === undefined ? '' : modeText(continuation) + findingsText(findings),
+        continuation === undefined ? '' : modeText(continuation, opened) + findingsText(findings),
         ...tables.map(restoredTableText),
         settingsText(topics),
         `Start with: robust-server start --data ${config.data} and the same configuration\n`,
@@ -143,7 +149,7 @@ async function continuationOf(
     for (const { instance, archived, lost } of [...(await folder.segments(topic)).values()].flat())
       if (archived || (takesOver && !lost)) needed.add(instance);
   const { tiers, unread } =
-    takesOver || needed.size > 0
+    takesOver || needed.size > 0 || flags.has('accept-loss')
       ? await openArchives(call, config, manifest, { needed, readers })
       : { tiers: [], unread: {} };
   Object.assign(findings.unread, unread);
@@ -172,9 +178,15 @@ async function continuationOf(
   };
 }
 
-function modeText({ takesOver, isLatest, tiers }: Continuation): string {
+function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines): string {
+  const folders = [...engines.values()]
+    .filter(({ engine }) => engine.shelf !== undefined)
+    .map(
+      ({ name, engine }) =>
+        `Its records on ${name} are in the new folder ${engine.incarnation}; delete that after the drill\n`,
+    );
   if (!takesOver)
-    return 'This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n';
+    return `This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n${folders.join('')}`;
   const later = isLatest
     ? 'were restored, except those of Kafka transactions'
     : 'were not restored. Once the node starts, later snapshots can no longer restore them either';
@@ -199,5 +211,8 @@ function settingsText(topics: readonly TopicRestored[]): string {
     ...[...absent].map((engine) => `No engine ${engine} is configured: its topics follow the rules and defaults\n`),
     ...[...absentStores].map((store) => `No engine ${store} is configured for tables: they are turned off\n`),
     changedText(topics.filter(({ internal }) => !internal)),
+    absent.has('journal')
+      ? 'Topics return to the journal by themselves if you use `cluster init` instead of `start`\n'
+      : '',
   ].join('');
 }
