@@ -8,6 +8,7 @@ export const LONG_IN_CI: readonly string[] = [
   '{core,meta,proto,server,tables,brokers/*,engines/segment-store}/test/**/*',
   'engines/journal/test/{journal,sim/sim}',
   'engines/objects/test/{archive,copies/takeover,forgotten-commit,pack-files,year/lost-disks}',
+  'engines/objects/test/snapshots/*',
   'test/{launcher,suites,packed/api-report}',
 ].map(withSuffix);
 

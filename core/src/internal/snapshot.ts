@@ -1,6 +1,8 @@
 /** Scheduled snapshots, for the server. Not public API. */
+
+export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
-export type { ArchiveTier, Continuation, Unrestored } from '../snapshot/restore-archives.ts';
+export type { Continuation, Unrestored } from '../snapshot/restore-archives.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';

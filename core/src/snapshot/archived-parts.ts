@@ -1,12 +1,11 @@
 /** Reads the parts of one shard that a restore copies from the archives. */
-import { archivedBatches } from '../archive/read-segments.ts';
 import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
 import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
 import { endingOf, transactionOf } from '../transactions/control-batch.ts';
 import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
-import { type Batch, batchesIn } from './save-shard.ts';
+import type { Batch } from './save-shard.ts';
 
 const TRANSACTIONAL = 0x10;
 
@@ -61,11 +60,10 @@ export class ArchivedParts {
     return commits;
   }
 
-  async *#batches({ source, base, end }: Part): AsyncGenerator<Batch[]> {
-    if (source === undefined) return;
-    for await (const chunk of archivedBatches(this.#archives.tierOf(source).reader, [source], base)) {
+  async *#batches(part: Part): AsyncGenerator<Batch[]> {
+    for await (const batches of this.#archives.live.read(part, this.#aborted)) {
       this.#signal.throwIfAborted();
-      yield batchesIn(chunk, this.#aborted).filter(({ next }) => next > base && next <= end);
+      yield batches;
     }
   }
 }

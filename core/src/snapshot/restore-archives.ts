@@ -4,7 +4,7 @@ import { type JoinedShard, type JoinedTopic, joinTiers, tierLookup } from '../ar
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
-import { findLostSegments, putManifestRow, type RestoreOptions } from '../archive/restore.ts';
+import { findLostSegments, putManifestRow } from '../archive/restore.ts';
 import { toSealedRow } from '../archive/restored-chain.ts';
 import { compareObjects } from '../archive/verify.ts';
 import { metaOfInstance } from '../guard/scoped-meta.ts';
@@ -18,10 +18,9 @@ import type { Clock, Random } from '../world.ts';
 import { isUnreadable } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { SavedShard, SavedTopic } from './format.ts';
+import { type ArchiveTier, LiveArchives } from './live-archives.ts';
 import { isCompacted } from './live-topics.ts';
 import { type Part, planShard, type ShardPlan, withoutDamage } from './restore-plan.ts';
-
-export type ArchiveTier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
 
 /** For a restore that never reuses an offset or an id, and uses the archives. */
 export interface Continuation {
@@ -32,7 +31,7 @@ export interface Continuation {
   readonly isLatest: boolean;
   /** Reads all that must be copied beforehand, to report damage instead of failing at it. */
   readonly findsDamage?: boolean;
-  /** Called before anything is changed, and may throw to stop the restore. */
+  /** Called before anything is changed, and may throw to stop the restore. Called again if the list grows. */
   report(unrestored: readonly Unrestored[]): void;
 }
 
@@ -64,11 +63,11 @@ const UNUSED_SHARD: SavedShard = { logStart: 0, end: 0, epoch: 0 };
 export class RestoreArchives {
   readonly tiers: readonly ArchiveTier[];
   readonly tierOf: (segment: ArchivedSegment) => ArchiveTier;
+  readonly live: LiveArchives;
   readonly #mode: Continuation;
   /** The ids of archived segments, and the hashes of the snapshot's chunks. */
   readonly #lost = new Set<string>();
-  /** Of topics whose names later ones have taken. */
-  readonly #superseded: Unrestored[] = [];
+  readonly #unrestored: Unrestored[] = [];
   readonly #incarnations = new Map<string, string>();
   /** By id. */
   #topics = new Map<string, JoinedTopic<ArchiveTier>['topic']>();
@@ -76,6 +75,10 @@ export class RestoreArchives {
   private constructor(tiers: readonly ArchiveTier[], mode: Continuation) {
     this.tiers = tiers;
     this.tierOf = tierLookup(tiers);
+    this.live = new LiveArchives(tiers, (range) => {
+      this.#unrestored.push({ ...range, cause: 'deleted' });
+      mode.report(this.#unrestored);
+    });
     this.#mode = { ...mode, isLatest: mode.isLatest && mode.takesOver };
   }
 
@@ -109,7 +112,7 @@ export class RestoreArchives {
       if (isInternal(topic.name) || (known?.id !== topic.id && (!isLater || topic.mirror !== undefined))) continue;
       const own = known?.id === topic.id ? known : emptyTopic(topic);
       for (const [shard, { logStart: base, end }] of (own === known ? [] : (known?.shards ?? [])).entries())
-        if (base < end) this.#superseded.push({ topic: topic.name, shard, base, end, cause: 'deleted' });
+        if (base < end) this.#unrestored.push({ topic: topic.name, shard, base, end, cause: 'deleted' });
       const length = Math.max(own.shards.length, topic.shardCount);
       const shards = Array.from({ length }, (_, index) => own.shards[index] ?? UNUSED_SHARD);
       byName.set(topic.name, {
@@ -123,12 +126,16 @@ export class RestoreArchives {
   }
 
   async plan(folder: SnapshotFolder, topic: SavedTopic): Promise<PlannedShard[]> {
-    const segments = await folder.segments(topic);
+    const segments = await folder.segments(topic).catch((error: unknown) => {
+      if (!this.#mode.findsDamage || !isUnreadable(error)) throw error;
+    });
     const archived = this.#topics.get(topic.id);
     const byIndex = new Map(archived?.shards.map((one) => [one.shard, one]));
     return topic.shards.map((cut, shard) => {
       const listed = byIndex.get(shard) ?? { ...NEW_HEAD, shard, segments: [], replaced: [] };
-      const saved = segments.get(shard)?.flatMap((segment) => withoutDamage(segment, this.#lost)) ?? [];
+      const saved = segments
+        ? (segments.get(shard) ?? []).flatMap((segment) => withoutDamage(segment, this.#lost))
+        : [wholeShardDamaged(topic, shard, cut)];
       const plan = planShard(cut, saved, listed, {
         adopts: this.#mode.takesOver,
         extends: this.#extends(topic),
@@ -146,7 +153,7 @@ export class RestoreArchives {
         await this.#findDamage(folder, part);
     this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
-    const found = [...this.#superseded];
+    const found = this.#unrestored;
     for (const topic of topics)
       for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic)).entries()) {
         const at = { topic: topic.name, shard };
@@ -235,4 +242,9 @@ function emptyTopic({
   for (const { shard, reserved, segments } of shards) ends[shard] = Math.max(reserved, segments.at(-1)?.end ?? 0);
   const overrides = mergeOverrides({}, { annotations: { ...annotations, ...restoreAnnotations(ends) } });
   return { name, id, settings, overrides, shards: [], segments: [] };
+}
+
+function wholeShardDamaged({ settings }: SavedTopic, shard: number, { logStart, end, epoch }: SavedShard): Part {
+  const empty = { id: '', instance: settings.engine, appendedAt: 0, chunks: [] };
+  return { ...empty, shard, base: logStart, end, epoch, lost: true, isDamaged: true };
 }

@@ -86,7 +86,9 @@ export class Inventory {
     keepMs: number,
   ): Promise<void> {
     const times = [...this.#snapshots.values()].filter((time) => time !== undefined);
-    const kept = newest === undefined ? times : [newest.takenAt, ...timesToKeep(times, now, keepMs)];
+    // an older snapshot may be the last good one
+    const kept =
+      newest !== undefined && this.#isRestorable(newest) ? [newest.takenAt, ...timesToKeep(times, now, keepMs)] : times;
     const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
       const one = async (name: string): Promise<void> => {
         await folder.store.delete(folder.path(kind, name));
@@ -121,6 +123,10 @@ export class Inventory {
       left--;
       await this.#verifyFile(folder, file);
     }
+  }
+
+  #isRestorable({ name, takenAt }: SnapshotManifest): boolean {
+    return this.#snapshots.has(name) && ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt);
   }
 
   /** The store has just taken a snapshot, so an error counts against the file. */

@@ -202,3 +202,25 @@ test('records stay in the archive while the backup is failing', async () => {
   await pass(5 * MINUTE);
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
 });
+
+test.each(['merged', 'deleted'])('a drill follows the segments that production has %s meanwhile', async (what) => {
+  const { cluster, backup, clock, write, pass } = await archivedWorld(ARCHIVED);
+  const attempt = async (restore, drill) => {
+    const { objects } = drill.stores.get('lake').bucket;
+    const later = cluster.stores.get('lake').bucket.objects;
+    const [segment] = [...objects.keys()].filter((key) => key.includes('/seg/'));
+    if (what === 'deleted') await clock.run(cluster.shard('orders', 0).shard.trim(2));
+    while (later.has(segment)) await write('orders', 'later').then(() => pass());
+    const openEngines = drill.openEngines.bind(drill);
+    drill.openEngines = (...given) => {
+      drill.openEngines = openEngines;
+      objects.clear();
+      for (const [key, object] of later) objects.set(key, object);
+      return openEngines(...given);
+    };
+    await restore();
+  };
+  const restored = await backup.restored({ takesOver: false, attempt });
+  expect(await keysOf(restored, 'orders')).toEqual(what === 'merged' ? ['first', 'second'] : []);
+  expect(restored.unrestored).toMatchObject(what === 'merged' ? [] : [{ base: 0, end: 2, cause: 'deleted' }]);
+});

@@ -220,3 +220,24 @@ test('a store that one unfinished snapshot has filled recovers when its topic is
   await pass();
   expect((await backup.row()).error).toBeUndefined();
 });
+
+test('a failing schedule prunes nothing once its newest snapshot is gone', async () => {
+  const { backup, write, pass } = await open({ orders: {} }, { keepMs: 5 * MINUTE });
+  await write('orders', 'precious');
+  await pass(3 * MINUTE + 5000);
+  backup.before = (method) => method === 'put' && Promise.reject(new StorageError('STORE_DENIED', 'denied'));
+  backup.files.delete(`${backup.id}/manifests/${(await backup.row()).newest.name}`);
+  await pass(10 * MINUTE);
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['precious']);
+});
+
+test('a damaged list of segments costs only its topic if the loss is accepted', async () => {
+  const { backup, storage, write, pass, holding } = await open({ bad: {}, good: {} });
+  for (const name of ['bad', 'good']) await write(name, 'key');
+  await pass();
+  const id = storage().topic('bad').id.replaceAll('-', '');
+  for (const bytes of holding(id).map((name) => backup.files.get(name))) bytes[bytes.indexOf(id)] ^= 1;
+  const restored = await backup.restored({ findsDamage: true });
+  expect(restored.unrestored).toEqual([{ topic: 'bad', shard: 0, base: 0, end: 1, cause: 'damaged' }]);
+  expect(await keysOf(restored, 'good')).toEqual(['key']);
+});

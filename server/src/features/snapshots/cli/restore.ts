@@ -145,9 +145,12 @@ async function continuationOf(
   const { flags, io } = call;
   const takesOver = flags.has('old-cluster-is-gone');
   const needed = new Set<string>();
-  for await (const topic of folder.topics(manifest))
-    for (const { instance, archived, lost } of [...(await folder.segments(topic)).values()].flat())
+  for await (const topic of folder.topics(manifest)) {
+    // the restore reads the list again, and reports its damage
+    const segments = await folder.segments(topic).catch(() => undefined);
+    for (const { instance, archived, lost } of [...(segments?.values() ?? [])].flat())
       if (archived || (takesOver && !lost)) needed.add(instance);
+  }
   const { tiers, unread } =
     takesOver || needed.size > 0 || flags.has('accept-loss')
       ? await openArchives(call, config, manifest, { needed, readers })
