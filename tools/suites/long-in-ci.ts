@@ -54,7 +54,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'server/test/plugins/names',
   'server/test/snapshot/{concurrent-changes,verbs}',
   'server/test/stomp/broker',
-  'server/test/table-stores/{bucket,deletion,lifecycle,plain-values}',
+  'server/test/table-stores/{bucket,deletion,lifecycle,plain-values,restore}',
   'tables/test/{backfill,metadata,months,simulation}',
   'tables/test/parquet/encoder',
 ].map(withSuffix);

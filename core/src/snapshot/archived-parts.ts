@@ -3,11 +3,15 @@ import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
 import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
 import { endingOf, transactionOf } from '../transactions/control-batch.ts';
+import type { Trim } from './live-archives.ts';
 import type { PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Part } from './restore-plan.ts';
 import type { Batch } from './save-shard.ts';
 
 const TRANSACTIONAL = 0x10;
+
+/** Their offsets, by producer. */
+type LastMarkers = Readonly<Record<'beforeCut' | 'ownCommits', Map<number, number>>>;
 
 export class ArchivedParts {
   readonly #plan: PlannedShard;
@@ -16,7 +20,7 @@ export class ArchivedParts {
   readonly #aborted: AbortedIndex;
   /** A stale shard ends before the cut, and nobody would redo the transactions in between either. */
   readonly #keepsBefore: number;
-  #ownCommits: Map<number, number> | undefined;
+  #markers: LastMarkers | undefined;
 
   constructor(plan: PlannedShard, archives: RestoreArchives, signal: AbortSignal, takenAt: number) {
     this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
@@ -30,38 +34,41 @@ export class ArchivedParts {
    * Drops clients' transactions after the cut. Nobody would redo the brokers' own, such as that of a QoS 2 message, so
    * their committed records stay as plain ones.
    */
-  async *chunks(part: Part): AsyncGenerator<Uint8Array> {
-    for await (const batches of this.#batches(part)) {
+  async *chunks(part: Part, trim: Trim): AsyncGenerator<Uint8Array> {
+    for await (const batches of this.#batches(part, trim)) {
       const kept: Uint8Array[] = [];
       for (const one of batches) {
-        const { header } = one;
-        if (!part.isAfterCut || !isTransactional(header)) kept.push(one.batch);
-        else if (!isControl(header) && !this.#aborted.has(header)) {
-          this.#ownCommits ??= await this.#findOwnCommits();
-          if (header.baseOffset < (this.#ownCommits.get(header.producerId) ?? 0)) kept.push(withoutProducer(one));
-        }
+        const batch = part.isAfterCut && isTransactional(one.header) ? await this.#afterCut(one, trim) : one.batch;
+        if (batch !== undefined) kept.push(batch);
       }
       if (kept.length > 0) yield Buffer.concat(kept);
     }
   }
 
-  /** By producer, the offset of its last commit marker. The brokers' own have no transaction number. */
-  async #findOwnCommits(): Promise<Map<number, number>> {
-    const commits = new Map<number, number>();
-    for (const part of this.#plan.parts.filter(({ isAfterCut }) => isAfterCut))
-      for await (const batches of this.#batches(part))
-        for (const { header, batch } of batches)
-          if (
-            isControl(header) &&
-            endingOf(batch, 0) === 'commit' &&
-            (transactionOf(batch, 0) === 0 || header.maxTimestamp < this.#keepsBefore)
-          )
-            commits.set(header.producerId, header.baseOffset);
-    return commits;
+  async #afterCut(one: Batch, trim: Trim): Promise<Uint8Array | undefined> {
+    const { header } = one;
+    this.#markers ??= await this.#findMarkers(trim);
+    if (header.baseOffset <= (this.#markers.beforeCut.get(header.producerId) ?? -1)) return one.batch;
+    const isOwn = header.baseOffset < (this.#markers.ownCommits.get(header.producerId) ?? 0);
+    return isOwn && !isControl(header) && !this.#aborted.has(header) ? withoutProducer(one) : undefined;
   }
 
-  async *#batches(part: Part): AsyncGenerator<Batch[]> {
-    for await (const batches of this.#archives.live.read(part, this.#aborted)) {
+  async #findMarkers(trim: Trim): Promise<LastMarkers> {
+    const markers: LastMarkers = { beforeCut: new Map(), ownCommits: new Map() };
+    for (const part of this.#plan.parts.filter(({ isAfterCut }) => isAfterCut))
+      for await (const batches of this.#batches(part, trim))
+        for (const { header, batch } of batches.filter((one) => isControl(one.header))) {
+          const { producerId, baseOffset, maxTimestamp } = header;
+          if (maxTimestamp < this.#keepsBefore) markers.beforeCut.set(producerId, baseOffset);
+          // the brokers' own transactions have no number
+          if (endingOf(batch, 0) === 'commit' && transactionOf(batch, 0) === 0)
+            markers.ownCommits.set(producerId, baseOffset);
+        }
+    return markers;
+  }
+
+  async *#batches(part: Part, trim: Trim): AsyncGenerator<Batch[]> {
+    for await (const batches of this.#archives.live.read(part, this.#aborted, trim)) {
       this.#signal.throwIfAborted();
       yield batches;
     }

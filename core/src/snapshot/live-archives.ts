@@ -13,6 +13,9 @@ import { type Batch, batchesIn } from './save-shard.ts';
 
 export type ArchiveTier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
 
+/** Moves the restored shard's log start, and returns the former one. */
+export type Trim = (logStart: number) => number;
+
 interface DeletedRange extends Pick<Part, 'shard' | 'base' | 'end'> {
   readonly topic: string;
 }
@@ -35,7 +38,7 @@ export class LiveArchives {
   }
 
   /** @throws SEGMENT_LOST if the newest manifests do not explain why a segment is gone */
-  async *read(part: Part, aborted: AbortedIndex): AsyncGenerator<Batch[]> {
+  async *read(part: Part, aborted: AbortedIndex, trim: Trim): AsyncGenerator<Batch[]> {
     let { source, base: at } = part;
     for (let listing = this.#first; source !== undefined && at < part.end; )
       try {
@@ -54,7 +57,7 @@ export class LiveArchives {
         const shard = topic?.shards.find((one) => one.shard === part.shard);
         if (topic === undefined || shard === undefined) throw error;
         const start = Math.min(shard.logStart, part.end);
-        if (start > at) this.#deleted({ topic: topic.name, shard: part.shard, base: at, end: start });
+        if (start > at) this.#deleted({ topic: topic.name, shard: part.shard, base: trim(start), end: start });
         at = Math.max(at, start);
         const next = shard.segments.find(({ base, end }) => base <= at && end >= part.end);
         if (at < part.end && (next === undefined || (isReread && isDeepStrictEqual(next.place, source.place))))

@@ -16,6 +16,7 @@ import { ShardState } from '../producer-state/shard-state.ts';
 import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../shard/chain.ts';
 import { unlessDamaged } from '../shard/readable.ts';
 import { replaySegment, sealedRow } from '../shard/recovery.ts';
+import { withReader } from '../shard/with-reader.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
 import { isArchiveTier } from '../topics/tiers.ts';
@@ -70,13 +71,21 @@ export async function restoreShard(
       chain.addGap({ ...gap, base: chain.end, end: Math.min(end, bounds.end) });
     if (chain.end < end) chain.addGap({ ...gap, ...skipped, base: chain.end, end });
   };
+  let { logStart } = bounds;
+  // production has deleted records during a drill, and with them perhaps the markers of those already copied
+  const trim = (to: number): number => {
+    const before = logStart;
+    logStart = Math.max(logStart, to);
+    chain.forgetState();
+    return before;
+  };
   for (const part of parts) {
     const { source } = part;
     fillTo(part.base, part);
     if (part.lost === true) chain.addGap(part);
     else if (source === undefined) await chain.add(part, chunksOf(part, options));
     else if (part.isAdopted) chain.adopt(part, source);
-    else await chain.add(part, archived.chunks(part));
+    else await chain.add(part, archived.chunks(part, trim));
   }
   const { index: shard, topic, elapsedMs } = options;
   const empty = { ...bounds, shard, id: '', instance: topic.settings.engine, base: 0, appendedAt: 0, chunks: [] };
@@ -89,7 +98,7 @@ export async function restoreShard(
     epoch:
       parts.reduce((highest, { epoch }) => Math.max(highest, epoch), Math.max(bounds.epoch, listed.epoch)) + EPOCH_GAP,
     owner: 0,
-    logStart: bounds.logStart,
+    logStart,
     reserved: chain.end,
     nextSeq: options.firstSeq + chain.rows.length,
   };
@@ -125,7 +134,10 @@ class Chain {
   /** Markers may have been lost in the gap, so transactions open before it count as aborted and block no reader. */
   addGap(segment: SavedSegment): void {
     this.rows.push({ ...this.#row(segment), ...(segment.skipped && { skipped: true }) });
-    if (segment.skipped) return;
+    if (!segment.skipped) this.forgetState();
+  }
+
+  forgetState(): void {
     this.#state = new ShardState();
     this.#adopted = undefined;
   }
@@ -207,8 +219,9 @@ class Chain {
 
   async #stateAfter(segment: ArchivedSegment): Promise<ShardState> {
     const { id, base: from, end, place, reset } = segment;
-    const reader = await this.#options.archives.tierOf(segment).reader.openReader(place);
-    const { state } = await replaySegment(reader, id, { from, end }, this.#options.now).finally(() => reader.close());
+    const { archives, now } = this.#options;
+    const opened = archives.tierOf(segment).reader.openReader(place);
+    const { state } = await withReader(opened, (reader) => replaySegment(reader, id, { from, end }, now));
     return reset === undefined ? state : resetState(state, reset);
   }
 

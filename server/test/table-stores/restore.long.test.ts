@@ -30,7 +30,7 @@ test('a table keeps its old rows through two disasters, and loses those of later
       await shardOf(node, 't').append([
         encodeBatch([{ timestamp: 1, key: null, value: Buffer.from('undone') }], options),
       ]);
-      await shardOf(node, 't').endTransaction({ producerId: id, producerEpoch: 0, outcome: 'commit' });
+      await shardOf(node, 't').endTransaction({ producerId: id, producerEpoch: 0, outcome: 'commit', transaction: 1 });
       await append(node, 't', [`after ${id}`]);
       written.push(`before ${id}`, `after ${id}`);
       await expectRows(site, node, [...written, 'undone']);

@@ -27,6 +27,8 @@ import { Series, type SeriesOptions, type Taken } from './series.ts';
 const POLL_MS = 5000;
 /** After this many failures in a row, another node may try. */
 const MAX_FAILURES = 5;
+/** In failures. A new series reads all manifests again. */
+const ABANDON_AFTER = 40;
 const MAX_NAMED = 20;
 
 export interface ScheduleOptions extends SeriesOptions, Pick<TakeOptions, 'cluster' | 'server'> {
@@ -101,7 +103,8 @@ export class SnapshotSchedule {
       this.#dueAt = clock.monotonic() + Math.min(everyMs / 4, 1000 * 2 ** this.#failures++);
       if (this.#failures === 1) logger.warn({ err: error }, 'a scheduled snapshot was not taken');
       await this.#record({ error: error instanceof RobustError ? messageWithHint(error) : errorMessage(error) });
-      if (this.#failures > 1) await this.#makeRoom(isStorageError(error, 'DISK_FULL'));
+      if (this.#failures > 1)
+        await this.#makeRoom(isStorageError(error, 'DISK_FULL') && this.#failures % ABANDON_AFTER === 0);
     } finally {
       this.#folder = undefined;
     }

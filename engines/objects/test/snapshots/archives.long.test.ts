@@ -13,8 +13,8 @@ async function archivedWorld(overrides, name = 'orders') {
   return { ...world, alter: (changes) => world.clock.run(world.storage().alterTopic(name, changes)) };
 }
 
-function begin({ cluster }, key) {
-  const options = { producer: { id: 1, epoch: 0, sequence: 0 }, transactional: true };
+function begin({ cluster }, key, sequence = 0) {
+  const options = { producer: { id: 1, epoch: 0, sequence }, transactional: true };
   const batch = encodeBatch([{ timestamp: 1, key: Buffer.from(key), value: Buffer.alloc(1) }], options);
   return cluster.clock.run(cluster.shard('orders', 0).shard.append([batch]));
 }
@@ -188,11 +188,13 @@ test('the archive stands in for a damaged chunk', async () => {
 
 test('a stale shard keeps the archived transactions from before the cut', async () => {
   const world = await archivedWorld({ engine: 'lake' });
+  await begin(world, 'begun');
+  await world.pass();
   world.cluster.shard('orders', 0).shard.read = () => Promise.reject(new StorageError('CORRUPT', 'bad'));
-  await begin(world, 'committed');
+  await begin(world, 'committed', 1);
   await end(world, 'commit');
   await world.pass();
-  expect(await keysOf(await world.backup.restored(), 'orders')).toEqual(['first', 'second', 'committed']);
+  expect(await keysOf(await world.backup.restored(), 'orders')).toEqual(['first', 'second', 'begun', 'committed']);
 });
 
 test('records stay in the archive while the backup is failing', async () => {
@@ -222,5 +224,7 @@ test.each(['merged', 'deleted'])('a drill follows the segments that production h
   };
   const restored = await backup.restored({ takesOver: false, attempt });
   expect(await keysOf(restored, 'orders')).toEqual(what === 'merged' ? ['first', 'second'] : []);
+  const { logStart } = await restored.cluster.clock.run(restored.cluster.shard('orders', 0).shard.offsets());
+  expect(logStart).toBe(what === 'merged' ? 0 : 2);
   expect(restored.unrestored).toMatchObject(what === 'merged' ? [] : [{ base: 0, end: 2, cause: 'deleted' }]);
 });

@@ -217,7 +217,7 @@ test('a store that one unfinished snapshot has filled recovers when its topic is
   expect((await backup.row()).error).toBe('full');
   await clock.run(storage().deleteTopic('burst'));
   await skip(HOUR);
-  await pass();
+  await clock.advance(11 * MINUTE);
   expect((await backup.row()).error).toBeUndefined();
 });
 
