@@ -52,7 +52,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'server/test/mirror/{commands,schemas}',
   'server/test/mqtt-bridges/{cluster,held,other-brokers,two-nodes}',
   'server/test/plugins/names',
-  'server/test/snapshot/{concurrent-changes,verbs}',
+  'server/test/snapshot/{backup-manual,concurrent-changes,scheduled-commands,verbs}',
   'server/test/stomp/broker',
   'server/test/table-stores/{bucket,deletion,lifecycle,plain-values,restore}',
   'tables/test/{backfill,metadata,months,simulation}',
