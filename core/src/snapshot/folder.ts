@@ -132,8 +132,8 @@ export class SnapshotFolder {
   }
 }
 
-export function fileOf({ pack, sha256 }: BlobRef): string {
-  return pack ?? sha256;
+export function fileOf(ref: BlobRef): string {
+  return ref.pack ?? ref.sha256;
 }
 
 /** Writes blobs, skipping those that are already stored. */
