@@ -206,7 +206,8 @@ export class AdditionsWriter {
         this.#covered === undefined ? row.end > chain.movedFrom : !this.#covered.has(row.id);
       const rows = chain.rows.filter((row) => isCopy(row) && isNew(row));
       const segments = await locate({ ...chain, rows }, shelf, new Map());
-      if (segments.length > 0) shards.set(name, { segments, open: chain.open });
+      const open = chain.open && !(await shelf.isEmpty?.(chain.open.id)) ? chain.open : undefined;
+      if (segments.length > 0) shards.set(name, { segments, open });
     };
     const turns = new Semaphore(READ_CONCURRENCY);
     await Promise.all([...names].map((name) => turns.run(() => read(name))));

@@ -2,7 +2,8 @@
 
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
-export type { Continuation, Unrestored } from '../snapshot/restore-archives.ts';
+export type { Continuation } from '../snapshot/restore-archives.ts';
+export type { Unrestored } from '../snapshot/restore-plan.ts';
 export type { ScheduleRow } from '../snapshot/scheduled/row.ts';
 export { SnapshotSchedule } from '../snapshot/scheduled/schedule.ts';
 export type { TableRestore, TableRestored } from '../snapshot/table-rows.ts';

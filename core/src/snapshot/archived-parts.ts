@@ -1,6 +1,7 @@
 /** Reads the parts of one shard that a restore copies from the archives. */
 import { writeCrc } from '../batch/check.ts';
 import { isControl, isTransactional, NO_PRODUCER, writeHeader } from '../batch/header.ts';
+import type { Range } from '../shard/readable.ts';
 import { AbortedIndex, abortedInArchive } from '../transactions/aborted.ts';
 import { endingOf, transactionOf } from '../transactions/control-batch.ts';
 import type { Trim } from './live-archives.ts';
@@ -21,6 +22,8 @@ export class ArchivedParts {
   /** A stale shard ends before the cut, and nobody would redo the transactions in between either. */
   readonly #keepsBefore: number;
   #markers: LastMarkers | undefined;
+  /** Covers the records after the cut that compaction has removed, and that are not reported yet. */
+  #removed: Range | undefined;
 
   constructor(plan: PlannedShard, archives: RestoreArchives, signal: AbortSignal, takenAt: number) {
     this.#keepsBefore = plan.bounds.staleSince === undefined ? 0 : takenAt;
@@ -35,14 +38,28 @@ export class ArchivedParts {
    * their committed records stay as plain ones.
    */
   async *chunks(part: Part, trim: Trim): AsyncGenerator<Uint8Array> {
+    let next = part.base;
+    let replaced: Range | undefined;
+    const noteRemoved = (end: number): void => {
+      if (part.isAfterCut && next < end) this.#removed = { base: this.#removed?.base ?? next, end };
+    };
     for await (const batches of this.#batches(part, trim)) {
       const kept: Uint8Array[] = [];
       for (const one of batches) {
         const batch = part.isAfterCut && isTransactional(one.header) ? await this.#afterCut(one, trim) : one.batch;
+        const { baseOffset, recordCount } = one.header;
+        noteRemoved(batch !== undefined && baseOffset + recordCount < one.next ? one.next : baseOffset);
+        next = one.next;
         if (batch !== undefined) kept.push(batch);
+        else if (!isControl(one.header) && this.#removed !== undefined) {
+          replaced = { base: replaced?.base ?? this.#removed.base, end: this.#removed.end };
+          this.#removed = undefined;
+        }
       }
       if (kept.length > 0) yield Buffer.concat(kept);
     }
+    noteRemoved(part.end);
+    if (replaced !== undefined) this.#archives.live.report(part, { ...replaced, cause: 'replaced' });
   }
 
   async #afterCut(one: Batch, trim: Trim): Promise<Uint8Array | undefined> {

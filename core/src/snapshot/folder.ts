@@ -105,14 +105,19 @@ export class SnapshotFolder {
   /**
    * @internal The names of the files that a snapshot needs.
    * @param byPage remembers those of each page of segments, which snapshots share
+   * @param onError may return, to skip such a page
    */
-  async *files(manifest: SnapshotManifest, byPage: Map<string, string[]>): AsyncGenerator<string[]> {
+  async *files(
+    manifest: SnapshotManifest,
+    byPage: Map<string, string[]>,
+    onError?: (error: unknown) => undefined,
+  ): AsyncGenerator<string[]> {
     yield [...manifest.rows, ...manifest.topics].map(fileOf);
     for await (const topic of this.topics(manifest))
       for (const page of topic.segments) {
         yield [fileOf(page)];
         if (!byPage.has(page.sha256)) {
-          const segments = await collect(this.list([page], SEGMENT_SHAPE));
+          const segments = (await collect(this.list([page], SEGMENT_SHAPE)).catch(onError)) ?? [];
           byPage.set(page.sha256, [...new Set(segments.flatMap(({ chunks }) => chunks.map(fileOf)))]);
         }
         yield byPage.get(page.sha256) ?? [];

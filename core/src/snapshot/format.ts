@@ -59,6 +59,8 @@ export interface Origin {
   readonly isDrill: boolean;
   /** The latest clusters that it has taken over from. */
   readonly replaces: readonly string[];
+  /** @internal Its restore skipped all offsets and ids that may have been assigned since this wall time. */
+  readonly since?: number;
 }
 
 /** A row of Meta. */
@@ -198,7 +200,13 @@ const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
   ),
   scheduled: optional(isCount),
   archives: optional((value) => isObject(value) && Object.values(value).every(isText)),
-  origin: optional(hasShape({ root: isText, replaces: (value) => Array.isArray(value) && value.every(isText) })),
+  origin: optional(
+    hasShape({
+      root: isText,
+      since: optional(isCount),
+      replaces: (value) => Array.isArray(value) && value.every(isText),
+    }),
+  ),
 };
 
 export const ROW_SHAPE: Shape<SavedRow> = { key: isText, value: isText };

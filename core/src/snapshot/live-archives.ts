@@ -1,24 +1,20 @@
 /** Reads offset ranges from archives whose cluster may merge, move or delete segments meanwhile, as during a drill. */
 import { isDeepStrictEqual } from 'node:util';
-import { joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import { manifestToRestore } from '../archive/appended-segments.ts';
+import { joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
-import { readManifest } from '../archive/open-archive.ts';
 import { archivedBatches } from '../archive/read-segments.ts';
 import type { RestoreOptions } from '../archive/restore.ts';
 import { isStorageError } from '../errors.ts';
 import { segmentIdPrefix } from '../shard/chain.ts';
 import type { AbortedIndex } from '../transactions/aborted.ts';
-import type { Part } from './restore-plan.ts';
+import type { Part, Unrestored } from './restore-plan.ts';
 import { type Batch, batchesIn } from './save-shard.ts';
 
 export type ArchiveTier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
 
 /** Moves the restored shard's log start, and returns the former one. */
 export type Trim = (logStart: number) => number;
-
-interface DeletedRange extends Pick<Part, 'shard' | 'base' | 'end'> {
-  readonly topic: string;
-}
 
 interface Listing {
   readonly tiers: readonly ArchiveTier[];
@@ -28,13 +24,25 @@ interface Listing {
 
 export class LiveArchives {
   readonly #first: Listing;
-  readonly #deleted: (range: DeletedRange) => void;
+  readonly #report: (range: Unrestored) => void;
   #latest: Listing;
 
-  constructor(tiers: readonly ArchiveTier[], deleted: (range: DeletedRange) => void) {
+  constructor(tiers: readonly ArchiveTier[], report: (range: Unrestored) => void) {
     this.#first = listingOf(tiers);
     this.#latest = this.#first;
-    this.#deleted = deleted;
+    this.#report = report;
+  }
+
+  /** Those of the segments that the newest manifests no longer list in the same place. */
+  async superseded(segments: readonly ArchivedSegment[]): Promise<ArchivedSegment[]> {
+    if (segments.length === 0) return [];
+    const listed = (await this.#reread()).tiers.flatMap(({ manifest }) => segmentsIn(manifest));
+    const places = new Map(listed.map(({ id, place }) => [id, place]));
+    return segments.filter(({ id, place }) => !isDeepStrictEqual(places.get(id), place));
+  }
+
+  report(part: Part, range: Pick<Unrestored, 'base' | 'end' | 'cause'>): void {
+    this.#report({ topic: topicOf(part, this.#first)?.name ?? '', shard: part.shard, ...range });
   }
 
   /** @throws SEGMENT_LOST if the newest manifests do not explain why a segment is gone */
@@ -53,13 +61,12 @@ export class LiveArchives {
         if (!isStorageError(error, 'SEGMENT_LOST')) throw error;
         const isReread = listing === this.#latest;
         listing = isReread ? await this.#reread() : this.#latest;
-        const topic = listing.topics.find((one) => part.id.startsWith(segmentIdPrefix(one.topic.id)))?.topic;
-        const shard = topic?.shards.find((one) => one.shard === part.shard);
-        if (topic === undefined || shard === undefined) throw error;
-        const start = Math.min(shard.logStart, part.end);
-        if (start > at) this.#deleted({ topic: topic.name, shard: part.shard, base: trim(start), end: start });
+        const shard = topicOf(part, listing)?.shards.find((one) => one.shard === part.shard);
+        // without the shard, its topic was deleted or has left the archives
+        const start = Math.min(shard?.logStart ?? part.end, part.end);
+        if (start > at) this.report(part, { base: trim(start), end: start, cause: shard ? 'deleted' : 'lost' });
         at = Math.max(at, start);
-        const next = shard.segments.find(({ base, end }) => base <= at && end >= part.end);
+        const next = shard?.segments.find(({ base, end }) => base <= at && end >= part.end);
         if (at < part.end && (next === undefined || (isReread && isDeepStrictEqual(next.place, source.place))))
           throw error;
         source = next;
@@ -68,7 +75,9 @@ export class LiveArchives {
 
   async #reread(): Promise<Listing> {
     const reread = async (tier: ArchiveTier): Promise<ArchiveTier> =>
-      tier.manifest.topics.length === 0 ? tier : { ...tier, manifest: await readManifest(tier.reader) };
+      tier.manifest.topics.length === 0
+        ? tier
+        : { ...tier, manifest: await manifestToRestore(tier.reader, tier.instance) };
     this.#latest = listingOf(await Promise.all(this.#first.tiers.map(reread)));
     return this.#latest;
   }
@@ -76,4 +85,8 @@ export class LiveArchives {
 
 function listingOf(tiers: readonly ArchiveTier[]): Listing {
   return { tiers, topics: joinTiers(tiers), tierOf: tierLookup(tiers) };
+}
+
+function topicOf({ id }: Part, { topics }: Listing): Listing['topics'][number]['topic'] | undefined {
+  return topics.find(({ topic }) => id.startsWith(segmentIdPrefix(topic.id)))?.topic;
 }

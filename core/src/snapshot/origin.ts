@@ -2,7 +2,7 @@
 import { RobustError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
-import { type ListedSnapshot, onlyFolder } from './catalog.ts';
+import { foldersIn, type ListedSnapshot, onlyFolder, snapshotsIn } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { Origin, SnapshotManifest } from './format.ts';
 
@@ -22,10 +22,30 @@ export async function readOrigin(meta: Meta): Promise<Origin | undefined> {
   return found && originCodec.decode(found.value, found.key);
 }
 
-export function originRow(from: SnapshotManifest, takesOver: boolean): { key: string; value: Uint8Array } {
-  const { root = from.cluster, isDrill = false, replaces = [] } = from.origin ?? {};
-  const all = takesOver ? [...replaces, from.cluster].slice(-MAX_REPLACED) : [];
-  return { key: ORIGIN_KEY, value: originCodec.encode({ root, isDrill: isDrill || !takesOver, replaces: all }) };
+/**
+ * A takeover also replaces the other clusters that have continued from the same one, as after a regretted restore.
+ * @returns with `gaps`, how many restores may have skipped ids since the snapshot, including this one
+ */
+export async function nextOrigin(
+  { folder, manifest }: ChosenSnapshot,
+  takesOver: boolean,
+): Promise<Required<Origin> & { readonly gaps: number }> {
+  const { cluster, takenAt } = manifest;
+  const { root = cluster, isDrill = false, replaces = [] } = manifest.origin ?? {};
+  if (!takesOver) return { root, isDrill: true, replaces: [], since: takenAt, gaps: 1 };
+  const line = [...replaces, cluster];
+  const others = new Map<string, number>();
+  const folders = (await foldersIn(folder.store)).filter((one) => !line.includes(one.cluster));
+  for (const { manifest: other } of await snapshotsIn(folders)) {
+    if (other instanceof RobustError || !other.origin?.replaces.some((one) => line.includes(one))) continue;
+    others.set(other.cluster, other.origin.since ?? takenAt);
+  }
+  const all = [...line, ...others.keys()].slice(-MAX_REPLACED);
+  return { root, isDrill, replaces: all, since: Math.min(takenAt, ...others.values()), gaps: 1 + others.size };
+}
+
+export function originRow(origin: Origin): { key: string; value: Uint8Array } {
+  return { key: ORIGIN_KEY, value: originCodec.encode(origin) };
 }
 
 /**

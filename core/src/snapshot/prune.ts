@@ -8,6 +8,7 @@ import type { SnapshotFolder } from './folder.ts';
 import { SCHEDULED_NAME, SNAPSHOT_NAME } from './format.ts';
 import { withLock } from './lock.ts';
 import { isOrphan } from './scheduled/packs.ts';
+import { readPin } from './scheduled/pins.ts';
 
 const DELETE_CONCURRENCY = 16;
 
@@ -32,11 +33,12 @@ export function pruneSnapshots(
   return withLock(folder, 'prune', options, async (lock) => {
     for (const name of names) await store.delete(folder.path('manifests', name));
     const unused = new Set(await store.list(folder.path('data')));
-    const packs = await store.list(folder.path('packs'));
+    const packs = hasScheduled ? await store.list(folder.path('packs')) : [];
     for (const name of packs) unused.add(name);
     const byPage = new Map<string, string[]>();
     let scheduledAt: number | undefined;
     for (const name of await store.list(folder.path('manifests'))) {
+      if (readPin(name, options.clock.wall())?.isExpired === false) continue;
       // the draft of a manifest that was never finished
       if (!SNAPSHOT_NAME.test(name)) await store.delete(folder.path('manifests', name));
       else if (!names.includes(name))
@@ -48,7 +50,7 @@ export function pruneSnapshots(
         });
     }
     // the schedule takes no lock, and its next snapshot may need the newest packs
-    for (const name of packs) if (!hasScheduled || !isOrphan(name, scheduledAt ?? Infinity)) unused.delete(name);
+    for (const name of packs) if (!isOrphan(name, scheduledAt ?? Infinity)) unused.delete(name);
     const inPacks = new Set(packs);
     let done = 0;
     const remove = async (name: string): Promise<void> => {

@@ -1,6 +1,6 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
 import { withAppendedSegments } from '../archive/appended-segments.ts';
-import { type JoinedShard, type JoinedTopic, joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import { type JoinedShard, type JoinedTopic, joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
@@ -20,7 +20,7 @@ import type { SnapshotFolder } from './folder.ts';
 import type { SavedShard, SavedTopic } from './format.ts';
 import { type ArchiveTier, LiveArchives } from './live-archives.ts';
 import { isCompacted } from './live-topics.ts';
-import { type Part, planShard, type ShardPlan, withoutDamage } from './restore-plan.ts';
+import { type Part, planShard, type ShardPlan, type Unrestored, withoutDamage } from './restore-plan.ts';
 
 /** For a restore that never reuses an offset or an id, and uses the archives. */
 export interface Continuation {
@@ -33,16 +33,6 @@ export interface Continuation {
   readonly findsDamage?: boolean;
   /** Called before anything is changed, and may throw to stop the restore. Called again if the list grows. */
   report(unrestored: readonly Unrestored[]): void;
-}
-
-export interface Unrestored {
-  readonly topic: string;
-  readonly shard: number;
-  readonly base: number;
-  /** Absent if it is not known. */
-  readonly end?: number;
-  /** The first three concern the archive, and the others the snapshot. */
-  readonly cause: 'deleted' | 'compacted' | 'lost' | 'damaged' | 'unread';
 }
 
 export interface PlannedShard extends ShardPlan {
@@ -76,7 +66,12 @@ export class RestoreArchives {
     this.tiers = tiers;
     this.tierOf = tierLookup(tiers);
     this.live = new LiveArchives(tiers, (range) => {
-      this.#unrestored.push({ ...range, cause: 'deleted' });
+      const { topic, shard, base, cause } = range;
+      const before = this.#unrestored.findLastIndex(
+        (one) => one.topic === topic && one.shard === shard && one.cause === cause && one.end === base,
+      );
+      const [joined = range] = before < 0 ? [] : this.#unrestored.splice(before, 1);
+      this.#unrestored.push({ ...range, base: joined.base });
       mode.report(this.#unrestored);
     });
     this.#mode = { ...mode, isLatest: mode.isLatest && mode.takesOver };
@@ -89,7 +84,7 @@ export class RestoreArchives {
       for await (const _ of strays);
       for (const id of await findLostSegments(tier, missing)) archives.#lost.add(id);
     }
-    archives.#join();
+    await archives.#join();
     return archives;
   }
 
@@ -151,7 +146,7 @@ export class RestoreArchives {
     for (const topic of this.#mode.findsDamage ? topics : [])
       for (const part of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
         await this.#findDamage(folder, part);
-    this.#join();
+    await this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
     const found = this.#unrestored;
     for (const topic of topics)
@@ -222,7 +217,11 @@ export class RestoreArchives {
     return this.#mode.isLatest && this.#topics.has(id) && !isInternal(name) && mirror === undefined;
   }
 
-  #join(): void {
+  /** A segment that production has replaced or deleted during a drill is not lost: the copy follows that change. */
+  async #join(): Promise<void> {
+    const listed = this.#mode.takesOver ? [] : this.#mode.tiers.flatMap(({ manifest }) => segmentsIn(manifest));
+    for (const { id } of await this.live.superseded(listed.filter((one) => this.#lost.has(one.id))))
+      this.#lost.delete(id);
     this.#topics = new Map(
       joinTiers(this.tiers, ({ id }) => !this.#lost.has(id)).map(({ topic }) => [topic.id, topic]),
     );

@@ -28,6 +28,16 @@ export interface AbsentRange {
   readonly isDeleted: boolean;
 }
 
+export interface Unrestored {
+  readonly topic: string;
+  readonly shard: number;
+  readonly base: number;
+  /** Absent if it is not known. */
+  readonly end?: number;
+  /** The first four concern the archive, and the others the snapshot. */
+  readonly cause: 'deleted' | 'replaced' | 'compacted' | 'lost' | 'damaged' | 'unread';
+}
+
 export interface PlanOptions {
   readonly adopts: boolean;
   /** Adds the archive's records from after the cut. */

@@ -32,6 +32,13 @@ import type { Part } from './restore-plan.ts';
  * restored shard newer.
  */
 const EPOCH_GAP = 10_000;
+const MS_PER_EPOCH = 10_000;
+
+/** How far ids skip ahead: by a number of fixed gaps, and with time, so that two restores never share any. */
+export interface Headroom {
+  readonly gaps: number;
+  readonly ms: number;
+}
 
 /** Returns a replacement for the value of a key's newest record, or undefined to keep it. */
 export type Amend = (key: string, value: Uint8Array) => Uint8Array | undefined;
@@ -47,6 +54,7 @@ export interface RestoreShardOptions {
   readonly now: number;
   /** Time since the snapshot was taken, which does not count towards retention. */
   readonly elapsedMs: number;
+  readonly headroom: Headroom;
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly amend: Amend | undefined;
@@ -87,16 +95,16 @@ export async function restoreShard(
     else if (part.isAdopted) chain.adopt(part, source);
     else await chain.add(part, archived.chunks(part, trim));
   }
-  const { index: shard, topic, elapsedMs } = options;
+  const { index: shard, topic, headroom } = options;
   const empty = { ...bounds, shard, id: '', instance: topic.settings.engine, base: 0, appendedAt: 0, chunks: [] };
   const last = parts.at(-1) ?? empty;
   fillTo(bounds.end, last);
   await chain.addAmendments(last);
   if (options.skipsOffsets)
-    fillTo(unusedOffset(Math.max(chain.end, listed.reserved), elapsedMs), { ...empty, epoch: last.epoch });
+    fillTo(unusedOffset(Math.max(chain.end, listed.reserved), headroom.ms), { ...empty, epoch: last.epoch });
+  const epoch = parts.reduce((highest, part) => Math.max(highest, part.epoch), Math.max(bounds.epoch, listed.epoch));
   const head = {
-    epoch:
-      parts.reduce((highest, { epoch }) => Math.max(highest, epoch), Math.max(bounds.epoch, listed.epoch)) + EPOCH_GAP,
+    epoch: epoch + headroom.gaps * EPOCH_GAP + Math.floor(headroom.ms / MS_PER_EPOCH),
     owner: 0,
     logStart,
     reserved: chain.end,

@@ -1,5 +1,5 @@
 /**
- * Restores a snapshot into an empty Meta and empty engines. The store is only read, and the new cluster gets its own id
+ * Restores a snapshot into an empty Meta and empty engines. The snapshot is only read, and the new cluster gets its own id
  * and, unless it takes the archives over, its own storage.
  * The steps are ordered so that an interrupted restore can be repeated: write the restore marker to Meta
  * -> for each topic its segments, its chains, then its row -> the other rows -> delete the marker. A node refuses to
@@ -27,10 +27,12 @@ import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedRow, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
-import { originRow } from './origin.ts';
-import { type Continuation, type PlannedShard, RestoreArchives, type Unrestored } from './restore-archives.ts';
-import { type Amend, restoreShard } from './restore-shard.ts';
+import { nextOrigin, originRow } from './origin.ts';
+import { type Continuation, type PlannedShard, RestoreArchives } from './restore-archives.ts';
+import type { Unrestored } from './restore-plan.ts';
+import { type Amend, type Headroom, restoreShard } from './restore-shard.ts';
 import { durableEngine, restoredOverrides } from './restored-settings.ts';
+import { withPin } from './scheduled/pins.ts';
 import { restoredTableRows, type TableRestore } from './table-rows.ts';
 
 /** Headroom for producer ids that the old cluster may have issued since, to producers that are still running. */
@@ -92,12 +94,23 @@ const WITHOUT_ARCHIVES: Continuation = {
 
 /** @throws DATA_NOT_EMPTY, RESTORE_UNFINISHED, SNAPSHOT_DAMAGED; what engines and the store throw */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<TopicRestored[]> {
+  const { folder, manifest, clock, continuation } = options;
+  if (manifest.scheduled === undefined || continuation?.takesOver) return await restoreAll(options);
+  return await withPin(folder, manifest.name, clock, () => restoreAll(options));
+}
+
+async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestored[]> {
   const { folder, manifest, meta, clock, random } = options;
   const { continuation = manifest.scheduled === undefined ? undefined : WITHOUT_ARCHIVES } = options;
   const archives = await RestoreArchives.read(clock, continuation ?? WITHOUT_ARCHIVES);
   const saved = archives.withLaterTopics(await collect(folder.topics(manifest)), manifest.takenAt);
   if (continuation !== undefined) await archives.check(folder, saved);
   const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : [], manifest.takenAt - CLOCK_SKEW_MS);
+  const { gaps, ...origin } = await nextOrigin(options, continuation?.takesOver === true);
+  const headroom = (): Headroom => ({
+    gaps,
+    ms: continuation ? Math.max(0, Math.floor(clock.wall()) - origin.since) : 0,
+  });
   const { engines, tries } = await begin(options, archives);
   let bytes = 0;
   const restored = (more: number): void => {
@@ -111,6 +124,7 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
     engines,
     tries,
     restored,
+    headroom,
     policy: policyFor(options.policy, engines),
   };
   const topics: TopicRestored[] = [];
@@ -125,12 +139,10 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
     if (continuation !== undefined) yield* restoredTableRows(tables, saved, options);
   };
   await putAll(options, rows());
-  // the gaps grow with time, so that two restores of one snapshot do not share ids either
-  const elapsedMs = continuation ? Math.max(0, Math.floor(clock.wall()) - manifest.takenAt) : 0;
-  await skipProducerIds(meta, random, PRODUCER_GAP + elapsedMs);
-  if (continuation !== undefined) await resumeSchemas(meta, random, schemas, 1 + elapsedMs / SCHEMA_GAP_MS);
-  const puts = [originRow(manifest, continuation?.takesOver === true)];
-  await meta.commit({ id: random.uuid(), puts, deletes: [RESTORE_MARKER_KEY] });
+  const { ms } = headroom();
+  await skipProducerIds(meta, random, gaps * PRODUCER_GAP + ms);
+  if (continuation !== undefined) await resumeSchemas(meta, random, schemas, gaps + ms / SCHEMA_GAP_MS);
+  await meta.commit({ id: random.uuid(), puts: [originRow(origin)], deletes: [RESTORE_MARKER_KEY] });
   return topics;
 }
 
@@ -180,6 +192,7 @@ async function begin(options: RestoreSnapshotOptions, archives: RestoreArchives)
 interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
   readonly archives: RestoreArchives;
   restored(bytes: number): void;
+  headroom(): Headroom;
 }
 
 async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
@@ -236,6 +249,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
       firstSeq: (archives.tiers.length > 0 ? listed.nextSeq + SEQ_GAP : 1) + tries * SEQS_PER_ATTEMPT,
       now,
       elapsedMs,
+      headroom: parts.headroom(),
       random,
       signal,
       engineFor,

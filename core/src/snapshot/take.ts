@@ -14,7 +14,7 @@ import type { Meta } from '../meta/port.ts';
 import type { Storage } from '../storage-interface.ts';
 import type { Clock, Random } from '../world.ts';
 import { isUnreadable, snapshotsIn } from './catalog.ts';
-import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError } from './cut.ts';
+import { type AskNodes, type Cut, cutLogs, isDisturbed, shardKey, snapshotDisturbedError, whileHeld } from './cut.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
 import { nameAt, type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
@@ -32,7 +32,6 @@ const COPY_CONCURRENCY = 4;
 /** Together, the attempts take longer than a cluster needs to detect that a node is down. */
 const MAX_TRIES = 5;
 const BETWEEN_TRIES_MS = 1000;
-const ROUND_MS = 5;
 
 export interface TakeOptions {
   readonly storage: Storage;
@@ -175,11 +174,11 @@ class SnapshotAttempt {
   }
 
   async run(): Promise<Omit<SnapshotManifest, 'name' | 'cluster' | 'server'>> {
-    const { meta, clock, signal, nodes, blobs } = this.#parts;
+    const { meta, clock, nodes, blobs } = this.#parts;
     const before = await readTopics(this.#parts);
     await this.#openShards(before);
     const tables = await readTableRows(meta);
-    const cut = await cutLogs(nodes.ask, nodes.holder, () => sleep({ clock, signal }, ROUND_MS));
+    const cut = await cutLogs(nodes.ask, nodes.holder, whileHeld(this.#parts));
     const takenAt = Math.floor(clock.wall());
     // read after the cut, so that everything its records refer to exists
     const topics = await readTopics(this.#parts, before);

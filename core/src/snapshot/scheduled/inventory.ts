@@ -8,7 +8,8 @@ import { isUnreadable } from '../catalog.ts';
 import type { SnapshotFolder } from '../folder.ts';
 import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
 import { DAY_MS } from './merge.ts';
-import { isIntact, isOrphan } from './packs.ts';
+import { type CheckStore, isIntact, isOrphan } from './packs.ts';
+import { readPin } from './pins.ts';
 
 const HOUR_MS = 3_600_000;
 const DELETE_CONCURRENCY = 16;
@@ -32,6 +33,7 @@ export class Inventory {
   readonly #snapshots = new Map<string, number | undefined>();
   readonly #files = new Map<string, Use>();
   #toVerify: string[] = [];
+  #pinned: readonly string[] = [];
 
   constructor(world: { readonly clock: Clock; readonly random: Random }) {
     this.#world = world;
@@ -48,23 +50,32 @@ export class Inventory {
     }
   }
 
-  /** Reads the snapshots that other processes have taken. @throws FORMAT_TOO_NEW, since their files must be kept */
+  /**
+   * Reads the snapshots that other processes have taken.
+   * @param names all files in the folder of the manifests
+   * @throws FORMAT_TOO_NEW, since their files must be kept
+   */
   async update(folder: SnapshotFolder, names: ReadonlySet<string>): Promise<void> {
     for (const name of this.#snapshots.keys()) if (!names.has(name)) this.#snapshots.delete(name);
     const byPage = new Map<string, string[]>();
+    const pinned: string[] = [];
     for (const name of names) {
+      const pin = readPin(name, this.#world.clock.wall());
+      if (pin?.isExpired) await folder.store.delete(folder.path('manifests', name));
+      else if (pin !== undefined) pinned.push(pin.snapshot);
       if (this.#snapshots.has(name) || !SCHEDULED_NAME.test(name)) continue;
       let manifest: SnapshotManifest | undefined;
       const files: string[][] = [];
       try {
         manifest = await folder.manifest(name);
-        for await (const some of folder.files(manifest, byPage)) files.push(some);
+        for await (const some of folder.files(manifest, byPage, skipDamage)) files.push(some);
       } catch (error) {
-        if (!isUnreadable(error) || error.code === 'FORMAT_TOO_NEW') throw error;
+        skipDamage(error);
       }
       if (manifest?.scheduled === undefined) this.#snapshots.set(name, undefined);
       else this.add(manifest, files.flat());
     }
+    this.#pinned = pinned;
   }
 
   /** Finds the files that are missing, and those that interrupted snapshots have left. */
@@ -89,6 +100,7 @@ export class Inventory {
     // an older snapshot may be the last good one
     const kept =
       newest !== undefined && this.#isRestorable(newest) ? [newest.takenAt, ...timesToKeep(times, now, keepMs)] : times;
+    kept.push(...this.#pinned.flatMap((name) => this.#snapshots.get(name) ?? []));
     const remove = (kind: 'manifests' | 'packs', names: string[], known: Map<string, unknown>): Promise<unknown> => {
       const one = async (name: string): Promise<void> => {
         await folder.store.delete(folder.path(kind, name));
@@ -109,10 +121,10 @@ export class Inventory {
   }
 
   /** Reads this share of the files, and at least one. Each has its turn, in an order that differs after a restart. */
-  async verify(folder: SnapshotFolder, share: number): Promise<void> {
+  async verify(folder: SnapshotFolder, share: number, checkStore: CheckStore): Promise<void> {
     // a read may have failed only once
     const [suspect] = this.damaged;
-    if (suspect !== undefined) await this.#verifyFile(folder, suspect);
+    if (suspect !== undefined) await this.#verifyFile(folder, suspect, checkStore);
     for (let left = Math.min(Math.ceil(share * this.#files.size), MAX_VERIFIED); left > 0; ) {
       if (this.#toVerify.length === 0) {
         const all = [...this.#files.keys()];
@@ -121,7 +133,7 @@ export class Inventory {
       const file = this.#toVerify.pop() ?? '';
       if (!this.#files.has(file)) continue;
       left--;
-      await this.#verifyFile(folder, file);
+      await this.#verifyFile(folder, file, checkStore);
     }
   }
 
@@ -129,12 +141,15 @@ export class Inventory {
     return this.#snapshots.has(name) && ![...this.damaged].some((file) => this.#files.get(file)?.last === takenAt);
   }
 
-  /** The store has just taken a snapshot, so an error counts against the file. */
-  async #verifyFile(folder: SnapshotFolder, file: string): Promise<void> {
-    const isGood = await isIntact(folder, file).catch(() => false);
+  async #verifyFile(folder: SnapshotFolder, file: string, checkStore: CheckStore): Promise<void> {
+    const isGood = await isIntact(folder, file).catch(checkStore);
     this.damaged.delete(file);
     if (!isGood) this.damaged.add(file);
   }
+}
+
+function skipDamage(error: unknown): undefined {
+  if (!isUnreadable(error) || error.code === 'FORMAT_TOO_NEW') throw error;
 }
 
 /** All of the last hour, the first of each hour for a day, and the first of each day. */

@@ -4,7 +4,7 @@
  */
 import { fileOf, type SnapshotFolder } from '../folder.ts';
 import type { Chunk, SavedSegment } from '../format.ts';
-import { LARGE_BYTES, type PackWriter } from './packs.ts';
+import { type CheckStore, LARGE_BYTES, type PackWriter } from './packs.ts';
 
 export const DAY_MS = 86_400_000;
 /** From this level on, days are counted instead of snapshots. */
@@ -18,6 +18,7 @@ export interface MergeOptions {
   /** The packs to empty. */
   readonly packs: ReadonlySet<string>;
   readonly damaged: Set<string>;
+  readonly checkStore: CheckStore;
 }
 
 /** Packs below this level are due. @param before the time of the previous snapshot */
@@ -28,7 +29,7 @@ export function dueLevel(sequence: number, wall: number, before: number): number
 }
 
 export async function mergeChunks(segment: SavedSegment, options: MergeOptions): Promise<SavedSegment> {
-  const { folder, writer, packs, damaged } = options;
+  const { folder, writer, packs, damaged, checkStore } = options;
   if (!segment.chunks.some((chunk) => packs.has(fileOf(chunk)))) return segment;
   const chunks: Chunk[] = [];
   const parts: Uint8Array[] = [];
@@ -38,7 +39,7 @@ export async function mergeChunks(segment: SavedSegment, options: MergeOptions):
     bytes = 0;
   };
   const read = (chunk: Chunk): Promise<Uint8Array | undefined> =>
-    folder.blob(chunk).catch(() => void damaged.add(fileOf(chunk)));
+    folder.blob(chunk).catch(() => checkStore().then(() => void damaged.add(fileOf(chunk))));
   for (const chunk of segment.chunks) {
     const part = packs.has(fileOf(chunk)) && !damaged.has(fileOf(chunk)) ? await read(chunk) : undefined;
     if (part === undefined || bytes >= LARGE_BYTES) await store();

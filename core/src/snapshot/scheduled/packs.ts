@@ -19,6 +19,9 @@ export interface PackWriterOptions {
   store(name: string, bytes: Uint8Array, contentBytes: number): Promise<void>;
 }
 
+/** Rejects if the store cannot be read at all. Otherwise a failed read counts against its file. */
+export type CheckStore = () => Promise<undefined>;
+
 interface Pack {
   readonly name: string;
   readonly blobs: Uint8Array[];

@@ -117,7 +117,7 @@ export class ShardCopier {
       const reached = segments.at(-1)?.end ?? 0;
       if (isCompacted(topic) || reached < Math.max(copy.bounds.end, logStart + 1))
         copy.unused = [...segments, ...(copy.unused ?? copy.segments).filter(({ base }) => base >= reached)];
-      else Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch }, unused: undefined });
+      else Object.assign(copy, { segments, bounds: { logStart, end: reached, epoch, openFrom }, unused: undefined });
     };
     const saved = await saveShard(
       storage.shard(topic, index),

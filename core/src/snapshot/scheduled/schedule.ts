@@ -46,6 +46,7 @@ export class SnapshotSchedule {
   #series: Series | undefined;
   #folder: SnapshotFolder | undefined;
   #failures = 0;
+  #isStarted = false;
   /** In monotonic ms. */
   #dueAt = 0;
 
@@ -61,12 +62,13 @@ export class SnapshotSchedule {
   }
 
   get isWorking(): boolean {
-    return this.#failures < MAX_FAILURES && !this.#options.signal.aborted;
+    return this.#isStarted && this.#failures < MAX_FAILURES && !this.#options.signal.aborted;
   }
 
   /** Resolves when the signal has aborted. */
   async run(): Promise<void> {
     const { clock, signal, logger, everyMs } = this.#options;
+    this.#isStarted = true;
     while (!signal.aborted) {
       await this.#step().catch((error: unknown) =>
         logger.debug({ err: error }, 'the snapshot schedule cannot be read'),
@@ -77,8 +79,10 @@ export class SnapshotSchedule {
   }
 
   #savedAt(name: string): number {
-    const { newest } = this.row ?? {};
-    return newest?.stale.find(({ topic }) => topic === name)?.savedAt ?? newest?.takenAt ?? 0;
+    const { stale = [], staleShards = 0, takenAt = 0 } = this.row?.newest ?? {};
+    // the shards that are not named are no further behind than the last one that is
+    const unnamed = staleShards > stale.length ? stale.at(-1) : undefined;
+    return (stale.find(({ topic }) => topic === name) ?? unnamed)?.savedAt ?? takenAt;
   }
 
   async #step(): Promise<void> {
@@ -178,7 +182,7 @@ export class SnapshotSchedule {
   ): Promise<Set<string>> {
     this.#options.signal.throwIfAborted();
     await folder.putManifest(manifest);
-    const names = new Set([manifest.name, ...(await folder.names())]);
+    const names = new Set([manifest.name, ...(await folder.store.list(folder.path('manifests')))]);
     if (previous === undefined || names.has(previous.name)) return names;
     this.#series = undefined;
     await folder.store.delete(folder.path('manifests', manifest.name));

@@ -20,7 +20,7 @@ import { readTableRows } from '../table-rows.ts';
 import { Inventory } from './inventory.ts';
 import { ownArchives } from './left-out.ts';
 import { DAILY_LEVEL, DAY_MS, dueLevel, mergeChunks } from './merge.ts';
-import { isShared, levelOf, PackWriter } from './packs.ts';
+import { type CheckStore, isShared, levelOf, PackWriter } from './packs.ts';
 import { Pages } from './pages.ts';
 import type { StaleShard } from './row.ts';
 import { loadCopies, ShardCopier, type ShardCopies } from './saved-shards.ts';
@@ -138,8 +138,9 @@ export class Series {
     await inventory.update(folder, names);
     inventory.addOrphans(dropped);
     const known = inventory.damaged.size;
-    await this.#merge(folder);
-    await inventory.verify(folder, everyMs / VERIFY_ALL_MS);
+    const checkStore: CheckStore = async () => void (await folder.manifest(manifest.name));
+    await this.#merge(folder, checkStore);
+    await inventory.verify(folder, everyMs / VERIFY_ALL_MS, checkStore);
     // one missing file suggests more
     if (isDaily || !this.#hasListed || inventory.damaged.size > known)
       await inventory.compareWithListing(folder, manifest.takenAt);
@@ -150,7 +151,7 @@ export class Series {
   /** After a failure, since the store may be full. Meta must still name this node. */
   async prune(folder: SnapshotFolder, isAbandoned: boolean): Promise<void> {
     const now = deletionTime(this.#options.clock);
-    await this.inventory.update(folder, new Set(await folder.names()));
+    await this.inventory.update(folder, new Set(await folder.store.list(folder.path('manifests'))));
     if (isAbandoned) await this.inventory.compareWithListing(folder, now);
     await this.inventory.prune(folder, this.previous, now, this.#options.keepMs);
   }
@@ -235,11 +236,11 @@ export class Series {
   }
 
   /** Takes at most a quarter of the interval, and continues after the next snapshot. */
-  async #merge(folder: SnapshotFolder): Promise<void> {
+  async #merge(folder: SnapshotFolder, checkStore: CheckStore): Promise<void> {
     const { clock, everyMs, signal } = this.#options;
     const { level, packs } = this.#merging;
     const until = clock.monotonic() + everyMs / 4;
-    const options = { folder, writer: this.#chunkWriter, packs, damaged: this.inventory.damaged };
+    const options = { folder, writer: this.#chunkWriter, packs, damaged: this.inventory.damaged, checkStore };
     this.#chunkWriter.level = level;
     for (const copy of packs.size > 0 ? this.#copies.values() : []) {
       if (signal.aborted || clock.monotonic() > until) return;

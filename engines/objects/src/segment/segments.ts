@@ -157,7 +157,9 @@ export class Segments {
   /** A segment of an earlier release never counts as empty, because a restore cannot find its later appends. */
   async isEmpty(id: string): Promise<boolean> {
     const row = (await this.find(id))?.row;
-    return row?.hasLabel === true && (await this.#environment.meta.get(pointerKey(row.uid, row.base))) === undefined;
+    // recovery has found it empty, and deleted it
+    if (row === undefined) return true;
+    return row.hasLabel === true && (await this.#environment.meta.get(pointerKey(row.uid, row.base))) === undefined;
   }
 
   log(id: string, base: number, pointers: readonly PointerRow[]): PointerLog {

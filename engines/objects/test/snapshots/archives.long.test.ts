@@ -1,7 +1,7 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { linkParticipants } from '../../../../core/src/transactions/links.ts';
-import { DAY, MINUTE } from '../year/skipping-clock.ts';
+import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Backup } from './backup.ts';
 import { ARCHIVED, keysOf, ON_BUCKET, open } from './world.ts';
 
@@ -205,26 +205,58 @@ test('records stay in the archive while the backup is failing', async () => {
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
 });
 
-test.each(['merged', 'deleted'])('a drill follows the segments that production has %s meanwhile', async (what) => {
-  const { cluster, backup, clock, write, pass } = await archivedWorld(ARCHIVED);
-  const attempt = async (restore, drill) => {
-    const { objects } = drill.stores.get('lake').bucket;
-    const later = cluster.stores.get('lake').bucket.objects;
-    const [segment] = [...objects.keys()].filter((key) => key.includes('/seg/'));
-    if (what === 'deleted') await clock.run(cluster.shard('orders', 0).shard.trim(2));
-    while (later.has(segment)) await write('orders', 'later').then(() => pass());
-    const openEngines = drill.openEngines.bind(drill);
-    drill.openEngines = (...given) => {
-      drill.openEngines = openEngines;
-      objects.clear();
-      for (const [key, object] of later) objects.set(key, object);
-      return openEngines(...given);
+test.each(['merged', 'trimmed', 'dropped'].flatMap((what) => ['check', 'copy'].map((step) => [what, step])))(
+  'a drill follows a topic that production has %s before its %s',
+  async (what, step) => {
+    const { cluster, backup, clock, storage, write, pass } = await archivedWorld(ARCHIVED);
+    const attempt = async (restore, drill) => {
+      const { objects } = drill.stores.get('lake').bucket;
+      const later = cluster.stores.get('lake').bucket.objects;
+      const [segment] = [...objects.keys()].filter((key) => key.includes('/seg/'));
+      if (what === 'trimmed') await clock.run(cluster.shard('orders', 0).shard.trim(2));
+      if (what === 'dropped') await clock.run(storage().deleteTopic('orders'));
+      for (; later.has(segment); await pass()) if (what !== 'dropped') await write('orders', 'later');
+      const method = step === 'check' ? 'tiers' : 'openEngines';
+      drill[method] = async (...given) => {
+        delete drill[method];
+        const result = await drill[method](...given);
+        objects.delete(segment);
+        for (const [key, object] of later) objects.set(key, object);
+        return result;
+      };
+      await restore();
     };
-    await restore();
+    const restored = await backup.restored({ takesOver: false, findsDamage: step === 'check', attempt });
+    expect(await keysOf(restored, 'orders')).toEqual(what === 'merged' ? ['first', 'second'] : []);
+    const { logStart } = await restored.cluster.clock.run(restored.cluster.shard('orders', 0).shard.offsets());
+    expect(logStart).toBe(what === 'merged' ? 0 : 2);
+    const cause = what === 'trimmed' ? 'deleted' : 'lost';
+    expect(restored.unrestored).toMatchObject(what === 'merged' ? [] : [{ base: 0, end: 2, cause }]);
+  },
+);
+
+test.each(['key', 'other'])('a value is named if a dropped transaction may have replaced it: %s', async (key) => {
+  const world = await open({ orders: { ...ON_BUCKET, cleanup: 'compact', minDirtyRatio: 0 } }, { everyMs: HOUR });
+  await world.skip(HOUR + 2000);
+  await world.write('orders', 'key');
+  await begin(world, key);
+  await end(world, 'commit');
+  for (let minute = 0; minute < 6; minute++) await world.write('orders', 'filler', 900).then(() => world.pass());
+  const restored = await world.backup.restored();
+  expect((await keysOf(restored, 'orders')).includes('key')).toBe(key === 'other');
+  expect(restored.unrestored).toMatchObject(key === 'other' ? [] : [{ base: 0, end: 1, cause: 'replaced' }]);
+});
+
+test('records stay in the archive while their shard is one of many stale ones', async () => {
+  const { cluster, backup, clock, storage, append, alter, pass } = await archivedWorld(ON_BUCKET);
+  const fail = (name, index) => {
+    cluster.shard(name, index).shard.read = () => Promise.reject(new StorageError('CORRUPT', 'bad'));
   };
-  const restored = await backup.restored({ takesOver: false, attempt });
-  expect(await keysOf(restored, 'orders')).toEqual(what === 'merged' ? ['first', 'second'] : []);
-  const { logStart } = await restored.cluster.clock.run(restored.cluster.shard('orders', 0).shard.offsets());
-  expect(logStart).toBe(what === 'merged' ? 0 : 2);
-  expect(restored.unrestored).toMatchObject(what === 'merged' ? [] : [{ base: 0, end: 2, cause: 'deleted' }]);
+  await clock.run(storage().createTopic('many', { overrides: { shards: 20 } }));
+  for (let index = 0; index < 20; index++)
+    await clock.run(append('many', 'key', index)).then(() => fail('many', index));
+  fail('orders', 0);
+  await alter({ engine: 'hot' });
+  await pass(5 * MINUTE);
+  expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
 });

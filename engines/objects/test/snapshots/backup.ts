@@ -55,13 +55,14 @@ export class Backup {
     return (await readSchedule(this.cluster.meta)).row;
   }
 
-  async snapshots() {
-    return await snapshotsIn(await foldersIn(this.store()));
+  async snapshots(cluster?) {
+    return await snapshotsIn(await foldersIn(this.store(), cluster));
   }
 
   /** Restores a node from copies of all stores. It takes scheduled snapshots too. */
   async restored({
     until = Infinity,
+    from = undefined,
     takesOver = true,
     findsDamage = false,
     attempt = (restore, _cluster) => restore(),
@@ -69,7 +70,7 @@ export class Backup {
     const cluster = await this.cluster.withCopiedStores(this.cluster.random);
     const { clock } = cluster;
     const backup = new Backup(cluster, {}, new Map(this.files));
-    const chosen = newestSnapshot(await backup.snapshots(), until);
+    const chosen = newestSnapshot(await backup.snapshots(from), until);
     let unrestored = [];
     const restore = async () => {
       const report = (found) => {

@@ -18,7 +18,8 @@ const KINDS = [
   { archive: { to: 'lake', within: MINUTE, tiers: [{ to: 'cold', after: 3 * MINUTE }] } },
   { ...SMALL, archive: { to: 'lake', after: 2 * MINUTE } },
 ];
-const SEEDS = Array.from({ length: cases(12) }, (_, at) => seed + at);
+/** With seed 8, recovery deletes an empty segment while a manifest is being written. */
+const SEEDS = [...new Set([8, ...Array.from({ length: cases(12) }, (_, at) => seed + at)])];
 const MAX_LOSS_MS = 90_000;
 
 test.each(SEEDS)('a cluster carries on after two disasters (seed %i)', { timeout: 5 * MINUTE }, async (from) => {

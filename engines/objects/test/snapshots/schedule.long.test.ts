@@ -1,6 +1,7 @@
 import { StorageError } from '@robustmq/core';
-import { pruneSnapshots, verifySnapshot } from '@robustmq/core/snapshot';
+import { pruneSnapshots, restoreSnapshot, verifySnapshot } from '@robustmq/core/snapshot';
 import { expect, test } from 'vitest';
+import { ProducerIds } from '../../../../core/src/topics/producer-ids.ts';
 import { consume } from '../../../../core/test/storage/consume.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { keysOf, open } from './world.ts';
@@ -240,4 +241,71 @@ test('a damaged list of segments costs only its topic if the loss is accepted', 
   const restored = await backup.restored({ findsDamage: true });
   expect(restored.unrestored).toEqual([{ topic: 'bad', shard: 0, base: 0, end: 1, cause: 'damaged' }]);
   expect(await keysOf(restored, 'good')).toEqual(['key']);
+});
+
+test('a damaged list of segments does not get the files of other topics pruned', async () => {
+  const { cluster, backup, clock, storage, write, pass, skip, holding } = await open({ bad: {}, good: {} });
+  await write('bad', 'key');
+  await skip(HOUR);
+  await write('good', 'precious');
+  await skip(HOUR);
+  const until = clock.wall();
+  const id = storage().topic('bad').id.replaceAll('-', '');
+  for (const name of ['bad', 'good']) await clock.run(storage().deleteTopic(name));
+  await skip(2 * HOUR);
+  for (const bytes of holding(id).map((name) => backup.files.get(name))) bytes[bytes.indexOf(id)] ^= 1;
+  cluster.running[0].process.kill();
+  await cluster.start(1);
+  await pass();
+  expect(await keysOf(await backup.restored({ until, findsDamage: true }), 'good')).toEqual(['precious']);
+});
+
+test('a store that denies all reads is reported, and nothing is uploaded again', async () => {
+  const { backup, write, pass } = await open({ orders: {} });
+  await write('orders', 'key', 200_000);
+  await pass();
+  backup.before = (method) => method === 'get' && Promise.reject(new StorageError('STORE_DENIED', 'denied'));
+  await pass(6 * MINUTE);
+  expect(backup.bytesPut).toBeLessThan(300_000);
+  expect((await backup.row()).error).toContain('denied');
+});
+
+test.each(['ends', 'is killed'])('a slow drill keeps its snapshot until it %s', async (how) => {
+  const { cluster, backup, clock, write, skip } = await open({ orders: {} }, { keepMs: 5 * MINUTE });
+  await write('orders', 'precious');
+  await skip();
+  const { folder, manifest, name } = (await backup.snapshots()).at(-1);
+  const wait = async (minutes) => {
+    for (let left = minutes; left > 0; left -= 5) await skip(5 * MINUTE);
+  };
+  const engines = Promise.withResolvers();
+  const target = await cluster.withCopiedStores(cluster.random);
+  const drill = restoreSnapshot({ ...target, clock, folder, manifest, openEngines: () => engines.promise });
+  await wait(100);
+  const [oldest] = await backup.snapshots();
+  expect([oldest.name, await verifySnapshot(oldest.folder, manifest)]).toEqual([name, []]);
+  if (how === 'is killed') folder.store.delete = async () => {};
+  engines.reject(new Error('stopped'));
+  await expect(drill).rejects.toThrow('stopped');
+  await wait(how === 'ends' ? 5 : 65);
+  expect([...backup.files.keys()].filter((file) => file.includes(name))).toEqual([]);
+});
+
+test('a second takeover continues above a regretted one, and prunes its snapshots', async () => {
+  const { backup, clock, write, skip } = await open({ orders: {} });
+  await write('orders', 'key');
+  await skip(HOUR);
+  const until = clock.wall();
+  await skip(HOUR);
+  const numbersOf = async ({ cluster }) => {
+    const { committed, epoch } = await cluster.clock.run(cluster.shard('orders', 0).shard.offsets());
+    return [committed, epoch, await cluster.clock.run(new ProducerIds(cluster.meta, cluster.random).next())];
+  };
+  const regretted = await backup.restored({ until });
+  await regretted.cluster.clock.advance(2 * MINUTE);
+  const before = await numbersOf(regretted);
+  const last = await regretted.backup.restored({ from: backup.id });
+  for (const [at, number] of (await numbersOf(last)).entries()) expect(number).toBeGreaterThan(before[at] + 1000);
+  for (let day = 1; day <= 9; day++) await last.cluster.clock.skipTo(day * DAY);
+  expect([...last.backup.files.keys()].filter((name) => !name.startsWith(last.backup.id))).toEqual([]);
 });

@@ -81,8 +81,11 @@ export class NodeSnapshots {
     }
   }
 
-  /** @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it. */
-  async startSchedule(signal: AbortSignal, leases: StoreLeases): Promise<void> {
+  /**
+   * From now on, records leave an archive only when a snapshot has them.
+   * @param signal ends the schedule. An interrupted snapshot does no harm, so nothing waits for it.
+   */
+  async prepareSchedule(signal: AbortSignal, leases: StoreLeases): Promise<void> {
     const { config, node, nodes, clock, random, logger } = this.#options;
     const { every: everyMs, keep: keepMs = DEFAULT_KEEP_MS, copyArchives = false } = config.snapshots ?? {};
     if (everyMs === undefined) return;
@@ -109,7 +112,6 @@ export class NodeSnapshots {
     });
     service.serve(() => schedule.isWorking);
     this.schedule = schedule;
-    void schedule.run();
   }
 
   async #engines(): Promise<Pick<TakeOptions, 'addedEngines' | 'archives'>> {

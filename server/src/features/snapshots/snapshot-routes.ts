@@ -41,21 +41,22 @@ const PROGRESS_MS = 200;
 export const feature: NodeFeature = (app, context, parts) => {
   snapshotRoutes(app, context);
   parts.featureSteps.push({
-    prepare({ common, storage, node, engines: { instances } }) {
+    async prepare({ common, storage, node, engines: { instances } }) {
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
       parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));
       monitorBackup(context, config.snapshots);
-    },
-    async start() {
       if (parts.config.snapshots?.every === undefined) return;
       const stopping = new AbortController();
       parts.shutdown.addStorageClient('scheduled snapshots', async () => stopping.abort());
       const leases = parts.services.get(StoreLeases);
       // the snapshots of a copy would pass for those of the original
       leases.onLateRefusal(() => stopping.abort());
-      await parts.services.get(NodeSnapshots).startSchedule(AbortSignal.any([stopping.signal, context.signal]), leases);
+      await parts.services
+        .get(NodeSnapshots)
+        .prepareSchedule(AbortSignal.any([stopping.signal, context.signal]), leases);
     },
+    start: async () => void parts.services.get(NodeSnapshots).schedule?.run(),
   });
 };
 

@@ -23,6 +23,7 @@ import { STORE_FLAGS, withStore } from './store.ts';
 
 const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   deleted: 'deleted since the snapshot',
+  replaced: 'compaction has removed some, perhaps for a later transaction, which counts as aborted',
   compacted: 'compaction may have removed some since the snapshot',
   lost: 'not in the archive: lost, or the topic was deleted or moved',
   damaged: "the snapshot's copy is damaged; transactions that were open there are hidden",
@@ -168,7 +169,8 @@ async function continuationOf(
     report(unrestored) {
       findings.unrestored = unrestored;
       const isUnknown = takesOver && Object.keys(findings.unread).length > 0;
-      if (flags.has('accept-loss') || (!isUnknown && unrestored.every(({ cause }) => cause === 'deleted'))) return;
+      const isIntended = unrestored.every(({ cause }) => cause === 'deleted' || cause === 'replaced');
+      if (flags.has('accept-loss') || (!isUnknown && isIntended)) return;
       io.out(flags.has('json') ? `${JSON.stringify(findings)}\n` : findingsText(findings));
       throw new StorageError(
         'SEGMENT_LOST',
