@@ -1,5 +1,6 @@
 /** What the store has of each shard, and how to bring that up to a new cut. */
 import type { Topic } from '../../adapter.ts';
+import { sleep } from '../../async/sleep.ts';
 import { settlesWithin } from '../../async/timeout.ts';
 import { errorMessage } from '../../error-message.ts';
 import { isStorageError, StorageError } from '../../errors.ts';
@@ -17,6 +18,10 @@ import type { PackWriter } from './packs.ts';
 const OPEN_CONCURRENCY = 64;
 const COPY_CONCURRENCY = 4;
 const READ_TIMEOUT_MS = 10_000;
+/** Copies start this far apart, because a burst of them delays the clients' requests. */
+const SPACING_MS = 8;
+/** The share of the interval that the spacing may take. */
+const MAX_SPACING_SHARE = 1 / 30;
 
 export interface ShardCopy {
   bounds: SavedShard;
@@ -33,6 +38,7 @@ export interface ShardCopy {
 }
 
 export interface CopyOptions extends LiveCluster {
+  readonly everyMs: number;
   readonly writer: PackWriter;
   readonly damaged: ReadonlySet<string>;
   leavesOut(instance: string): boolean;
@@ -97,7 +103,13 @@ export class ShardCopier {
       job.copy.savedAt = takenAt;
       return false;
     });
+    const { clock, everyMs } = this.#options;
+    const spacingMs = Math.min(SPACING_MS, (MAX_SPACING_SHARE * everyMs) / jobs.length);
+    let startAt = Number.NEGATIVE_INFINITY;
     await this.#forEach(jobs, COPY_CONCURRENCY, async (job, signal) => {
+      const now = clock.monotonic();
+      startAt = Math.max(now, startAt + spacingMs);
+      if (startAt - now >= 1) await sleep({ clock, signal }, Math.floor(startAt - now));
       const found = cut.get(job.key);
       if (found === undefined) throw snapshotDisturbedError('it changed its owner');
       await this.#save(job, found, signal);
