@@ -1,15 +1,26 @@
+import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Logger } from '../world.ts';
 import { registeredNodes } from './cluster.ts';
 import { type DepartureOptions, lossesOfRemoval } from './departure.ts';
-import { isSendingHeartbeats } from './member.ts';
 import { healthyOf, quorumsOf } from './quorums.ts';
 import { countSegments } from './replica-census.ts';
-import { CLUSTER_KEY, NODES, type NodeRow, nodeCodec, unconfirmedMembers } from './rows.ts';
+import {
+  CLUSTER_KEY,
+  HEARTBEAT_INTERVAL_MS,
+  HEARTBEATS,
+  heartbeatCodec,
+  NODES,
+  type NodeRow,
+  nodeCodec,
+  unconfirmedMembers,
+} from './rows.ts';
 
 /** How long a refusal is repeated without a new check, which reads the row of every segment. */
 const RECHECK_MS = 5000;
+const HEARTBEAT_TIMEOUT_MS = 3 * HEARTBEAT_INTERVAL_MS;
+const POLL_MS = 100;
 
 type Options = DepartureOptions & { readonly logger: Logger };
 
@@ -125,9 +136,32 @@ export class Replacements {
 
   /** A node that has lost its disk in the same incident may still be listed as up. */
   async #runningNodes(): Promise<number[]> {
-    const { meta, clock } = this.#options;
-    const listed = healthyOf(await registeredNodes(meta));
-    const isRunning = await Promise.all(listed.map((node) => isSendingHeartbeats(meta, node, clock)));
+    const listed = healthyOf(await registeredNodes(this.#options.meta));
+    const isRunning = await Promise.all(listed.map((node) => this.#isRunning(node)));
     return listed.filter((_, index) => isRunning[index]);
+  }
+
+  /**
+   * Waits for two heartbeats, because the last one of a killed process may arrive late. A node raises the count only
+   * after a heartbeat is stored, so it sent the second one after this call began.
+   */
+  async #isRunning(node: number): Promise<boolean> {
+    const { meta, clock } = this.#options;
+    const readCount = async (): Promise<number | undefined> => {
+      const found = await meta.get(`${HEARTBEATS}${node}`);
+      return found && heartbeatCodec.decode(found.value, found.key).count;
+    };
+    let count = await readCount();
+    for (let heartbeats = 0; heartbeats < 2; heartbeats++) {
+      const before = count;
+      const deadline = clock.monotonic() + HEARTBEAT_TIMEOUT_MS;
+      for (let isLast = false; count === before && !isLast; ) {
+        await sleep({ clock }, POLL_MS);
+        isLast = clock.monotonic() >= deadline;
+        count = await readCount();
+      }
+      if (count === before) return false;
+    }
+    return true;
   }
 }

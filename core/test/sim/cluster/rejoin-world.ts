@@ -110,6 +110,15 @@ export const REJOINS = {
     world.addWhileUnconfirmed({ shards: 3, engine: 'disk' }),
   'a topic with one replica is created while a member runs without its volume': (world) =>
     world.addWhileUnconfirmed({ shards: 3, engineSettings: { replicas: 1 } }),
+  'a member is replaced as soon as the others have sent two heartbeats': async (world, cluster) => {
+    await world.begin(3);
+    await cluster.stop(1);
+    const startedAt = cluster.clock.monotonic();
+    const obstacle = await cluster.machines.get(2).storage.cluster.removeReplaced(1, cluster.nextId);
+    const ms = cluster.clock.monotonic() - startedAt;
+    if (obstacle !== undefined || ms > 2000) cluster.violation(obstacle ?? `the check took ${ms} ms`);
+    await world.untilReady(await world.rejoin(1));
+  },
 };
 
 /** Members return with empty disks. Each is replaced if no record is lost, and is ready once it has its replicas. */
