@@ -30,6 +30,8 @@ interface Call {
 /** The Meta port on the main thread of a node whose member runs in a worker thread. */
 export class RaftClient implements Meta {
   refusedPeers: readonly RefusedPeer[] = [];
+  /** False during startup, when a removed member either rejoins on its own or fails with the same advice. */
+  logsRemoval = false;
   readonly #port: MessagePort;
   readonly #outbox: PortBatcher<ToMember>;
   readonly #commits: NumberedCommits;
@@ -158,6 +160,7 @@ export class RaftClient implements Meta {
         return;
       case 'health':
         this.#health = message.detail;
+        if (this.logsRemoval && message.ended?.code === 'MEMBER_REMOVED') this.#logger.warn({}, message.detail);
         if (message.ended !== undefined) this.end(unpackError({ ...message.ended, retryable: false }));
         return;
       case 'refusals':

@@ -536,7 +536,8 @@ export class MemberHost {
       others: () => this.#others().map(({ id }) => id),
     });
     if (detail === this.#health) return;
-    if (this.#health === '' && this.#member !== undefined) this.#options.logger.warn({}, detail);
+    // the main thread reports a removal
+    if (this.#health === '' && this.#member !== undefined && !this.#isRemoved) this.#options.logger.warn({}, detail);
     this.#health = detail;
     const ended = this.#isRemoved ? removed(this.#identity.id) : permanentFailure(this.#failure);
     this.#service.tell({ kind: 'health', detail, ...(ended && { ended }) });

@@ -66,6 +66,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   } finally {
     options.signal?.removeEventListener('abort', interrupt);
   }
+  client.logsRemoval = true;
   const fence = new JoinFence(clock);
   return {
     member: {

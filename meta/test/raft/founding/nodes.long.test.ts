@@ -123,8 +123,12 @@ it.each(['addrs', 'join'])('with %s, only a node that listens at the address of 
   });
   const elsewhere = start(aside({ ...unmounted, nodeId: 4, port: await freePort() }));
   await expect(elsewhere.opened).rejects.toMatchObject({ code: 'NODE_ID_CHANGED' });
-  const returned = await start(aside({ ...unmounted, nodeId: how === 'addrs' ? third.member.nodeId : 4 })).opened;
+  const warnings: string[] = [];
+  const logger = { ...unmounted.logger, warn: (_: object, text: string) => warnings.push(text) };
+  const returned = await start(aside({ ...unmounted, logger, nodeId: how === 'addrs' ? third.member.nodeId : 4 }))
+    .opened;
   await expect.poll(() => votersOf(first)).toEqual([1, second.member.nodeId, 5]);
+  expect(warnings.join()).not.toContain('was removed');
   await returned.close();
 
   // what an operator has removed stays out, whether or not it was replaced before
@@ -132,4 +136,13 @@ it.each(['addrs', 'join'])('with %s, only a node that listens at the address of 
   await expectRefusal(empty);
   await first.member.remove(5);
   await expectRefusal(unmounted);
+});
+
+it('a member that is removed while it runs logs how it can join again', async () => {
+  const { nodes } = await listed(2);
+  const warnings: string[] = [];
+  const logger = { ...nodes[1].logger, warn: (_: object, text: string) => warnings.push(text) };
+  const [first, second] = await Promise.all(nodes.map((one) => start({ ...one, logger }).opened));
+  await first.member.remove(second.member.nodeId);
+  await expect.poll(() => warnings.join()).toContain('node 2 was removed from the cluster. It can join again');
 });
