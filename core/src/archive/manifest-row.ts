@@ -16,6 +16,8 @@ export interface ManifestRow {
   readonly urgentUpTo?: number;
   /** The value of `next` at the last restore or takeover. */
   readonly era?: number;
+  /** A check found that this manifest, or one of its pages or additions, is missing or damaged. */
+  readonly lost?: number;
 }
 
 export interface DurableManifest {
@@ -37,13 +39,18 @@ export interface DurableAdditions {
 export const NEW_MANIFESTS: ManifestRow = { next: 1, durable: [], cleared: 1 };
 
 export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, (json) => {
-  const { next, durable, cleared, added, movesUpTo, urgentUpTo, era } = json;
+  const { next, durable, cleared, added, movesUpTo, urgentUpTo, era, lost } = json;
   if (!Number.isSafeInteger(next) || !Number.isSafeInteger(cleared) || !Array.isArray(durable))
     throw new Error('a field is missing');
-  const numbers = Object.entries({ movesUpTo, urgentUpTo, era }).filter(([, value]) => typeof value === 'number');
+  const numbers = Object.entries({ movesUpTo, urgentUpTo, era, lost }).filter(([, value]) => typeof value === 'number');
   const optional = { ...(typeof added === 'object' && { added }), ...Object.fromEntries(numbers) };
   return { next, durable, cleared, ...optional } as ManifestRow; // every field was checked above
 });
+
+/** Whether a full manifest must be written even if nothing has changed. */
+export function isNewestLost({ durable, lost }: ManifestRow): boolean {
+  return lost !== undefined && lost === durable.at(-1)?.number;
+}
 
 export const MANIFEST_ROWS = 'manifests/';
 

@@ -14,7 +14,7 @@ import { ListedShards } from './listed-shards.ts';
 import { type ArchivedTopic, encodeDocument, type MetaPosition, paginate } from './manifest.ts';
 import { digestOf, idsOf, ManifestContents, type ManifestSource, shardNamesOf } from './manifest-contents.ts';
 import { ManifestLedger } from './manifest-ledger.ts';
-import type { DurableManifest, ManifestRow } from './manifest-row.ts';
+import { type DurableManifest, isNewestLost, type ManifestRow } from './manifest-row.ts';
 import { UrgentChanges } from './urgent-changes.ts';
 
 export interface ManifestUpdaterOptions extends ManifestSource {
@@ -308,7 +308,7 @@ export class ManifestUpdater {
     // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && next === newest.number + 1 && newest.digest === digest;
     const isUnused = newest === undefined && next === 1 && topics.length === 0;
-    if (isUrgent || (!isKnown && !isUnused))
+    if (isUrgent || isNewestLost(ledger.row) || (!isKnown && !isUnused))
       await this.#put(ledger, { topics, otherArchives, writtenAt, digest, movesUpTo, urgentUpTo, asOf });
     else if (movesUpTo > (ledger.row.movesUpTo ?? 0)) await ledger.change({ movesUpTo });
     this.#newest = ledger.row.durable.at(-1);

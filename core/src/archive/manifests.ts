@@ -14,7 +14,7 @@ import { isCopy } from './additions-writer.ts';
 import { SCHEMA_HEAD } from './archived-schemas.ts';
 import { shardNameOf } from './chains.ts';
 import { LinkedTopics } from './linked-topics.ts';
-import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
+import { isNewestLost, MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 import { RestoreChecks } from './restore-checks.ts';
 import { SchemaCopies } from './schema-copies.ts';
@@ -279,10 +279,11 @@ export class Manifests {
 
   #manifestsChanged(event: MetaEvent): void {
     if (event.type !== 'put') return;
-    const { movesUpTo, urgentUpTo } = manifestRowCodec.decode(event.value, event.key);
+    const row = manifestRowCodec.decode(event.value, event.key);
     const instance = event.key.slice(MANIFEST_ROWS.length);
-    this.#unlisted.listed(instance, movesUpTo);
-    this.#updaters.get(instance)?.urgent.listed(urgentUpTo);
+    this.#unlisted.listed(instance, row.movesUpTo);
+    this.#updaters.get(instance)?.urgent.listed(row.urgentUpTo);
+    if (isNewestLost(row)) this.#updaters.get(instance)?.markTopicsChanged();
   }
 
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {

@@ -1,12 +1,12 @@
 /** Runs a dry run of a restore on a live cluster's stores, and compares it with Meta. See decision 101. */
 import type { Topic } from '../adapter.ts';
 import type { ArchiveReader } from '../engine.ts';
-import { RobustError } from '../errors.ts';
+import { isStorageError, RobustError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { firstAppendAt, segmentCodec } from '../shard/chain.ts';
 import type { TopicTable } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
-import type { Random } from '../world.ts';
+import type { Logger, Random } from '../world.ts';
 import { acknowledgedEnds, type EndsOptions } from './acknowledged-ends.ts';
 import { isCopy } from './additions-writer.ts';
 import { manifestToRestore } from './appended-segments.ts';
@@ -15,8 +15,10 @@ import { dryRunRestore } from './dry-run.ts';
 import { joinTiers } from './join-tiers.ts';
 import type { LinkedTopics } from './linked-topics.ts';
 import type { ArchivedSegment } from './manifest.ts';
-import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
+import { ManifestLedger } from './manifest-ledger.ts';
+import { isNewestLost, MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import type { MissingRange } from './missing-ranges.ts';
+import { manifestNumbers } from './open-archive.ts';
 import type { RestoreOptions } from './restore.ts';
 import type { SchemaCopies } from './schema-copies.ts';
 import { overlap } from './shard-scan.ts';
@@ -26,6 +28,7 @@ export interface ForecastOptions extends EndsOptions {
   readonly linked: LinkedTopics;
   readonly schemas: SchemaCopies;
   readonly random: Random;
+  readonly logger: Logger;
 }
 
 export interface TopicForecast {
@@ -98,7 +101,8 @@ export async function forecastRestore(options: ForecastOptions, open: Open): Pro
 }
 
 /** A store is `outdated` if it has lost the newest document that Meta knows of. */
-async function readStores({ meta, engines, table, schemas }: ForecastOptions, open: Open) {
+async function readStores(options: ForecastOptions, open: Open) {
+  const { meta, engines, table, schemas } = options;
   const used = [...table.all()].flatMap(({ settings }) => instancesOf(settings));
   const written = new Map(used.filter((name) => engines.get(name)?.engine.shelf).map((name) => [name, 0]));
   for await (const { key, value } of rowsOf(meta, MANIFEST_ROWS)) {
@@ -110,17 +114,47 @@ async function readStores({ meta, engines, table, schemas }: ForecastOptions, op
   const found = { tiers: [] as Tier[], outdated: new Set<string>(), unreadable: new Set<string>() };
   for (const [instance, newest] of written) {
     const store = await open(instance);
-    const reader: ArchiveReader = { ...store, manifests: (page) => store.manifests({ ...page, newest }) };
-    const manifest = await manifestToRestore(reader, instance).catch((error: unknown): Tier['manifest'] => {
+    const reader: ArchiveReader = {
+      ...store,
+      manifests: (page) => store.manifests({ ...page, newest }),
+      readManifest: (number) =>
+        store.readManifest(number).catch(async (error: unknown) => {
+          // the error does not tell a missing document from an outage
+          if (!(await manifestNumbers(reader)).includes(number)) await requestManifest(options, instance, newest);
+          throw error;
+        }),
+    };
+    const manifest = await manifestToRestore(reader, instance).catch(async (error): Promise<Tier['manifest']> => {
+      if (isStorageError(error, 'CORRUPT')) await requestManifest(options, instance, newest);
       if (!(error instanceof RobustError && error.code === 'ARCHIVE_EMPTY')) throw error;
       return { number: 0, pages: 0, writtenAt: 0, cluster: '', instance, topics: [] };
     });
-    if ((manifest.additions ?? manifest).number < newest) found.outdated.add(instance);
+    if ((manifest.additions ?? manifest).number < newest) {
+      found.outdated.add(instance);
+      await requestManifest(options, instance, newest);
+    }
     if (await reader.appendedAfter?.(manifest.number)) found.unreadable.add(instance);
     if (used.includes(instance)) await schemas.repair(instance, reader);
     found.tiers.push({ instance, manifest, reader });
   }
   return found;
+}
+
+/**
+ * Has the controller write a full manifest, unless one has followed the document `checked`. Like any other manifest,
+ * it is refused if another cluster has taken the store over.
+ */
+async function requestManifest(options: ForecastOptions, instance: string, checked: number): Promise<void> {
+  const ledger = await ManifestLedger.read({ ...options, instance });
+  const lost = ledger.row.durable.at(-1)?.number;
+  if (lost === undefined || lost > checked || isNewestLost(ledger.row)) return;
+  try {
+    await ledger.change({ lost });
+    options.logger.warn({ engine: instance }, 'a manifest is missing or damaged: a new one was requested');
+  } catch (error) {
+    // a document is being written, and the next check shows whether that was enough
+    if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;
+  }
 }
 
 /** The segments in Meta, each with what the manifests say about it. */

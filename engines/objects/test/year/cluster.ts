@@ -191,17 +191,17 @@ export class YearCluster {
     return copy;
   }
 
-  /** Runs a method of the first node's `RestoreChecks`. */
-  check(method = 'request') {
+  /** Runs a method of a node's `RestoreChecks`. */
+  check(method = 'request', node = this.running[0]) {
     const { clock, random } = this;
     const open = async (name, signal) => {
       const ctx = { config: settingsOf(), clock, random, logger: silentLogger, signal };
-      const cluster = this.running[0].engines.get(name).engine.incarnation;
+      const cluster = node.engines.get(name).engine.incarnation;
       const reader = await openArchive(objectEngine(this.#backend(name, new Process())), name, { ...ctx, cluster });
       signal.addEventListener('abort', () => reader.close());
       return reader;
     };
-    return this.running[0].storage.services.get(RestoreChecks)[method](open);
+    return node.storage.services.get(RestoreChecks)[method](open);
   }
 
   async tiers() {

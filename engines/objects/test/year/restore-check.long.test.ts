@@ -1,6 +1,7 @@
 import { sleep } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
+import { decodeDocument, encodeDocument } from '../../../../core/src/archive/manifest.ts';
 import { NO_FAULTS } from '../support/fault-profile.ts';
 import { lakeWorld } from './lake-world.ts';
 import { HOUR, MINUTE } from './skipping-clock.ts';
@@ -8,8 +9,8 @@ import { HOUR, MINUTE } from './skipping-clock.ts';
 const ARCHIVED = { archive: { to: 'lake', within: MINUTE, keepLocal: 0 } };
 const INTACT = { checkedAt: expect.any(Number), topics: [expect.objectContaining({ missing: [], isBehind: false })] };
 
-async function archivedWorld(overrides: object = ARCHIVED) {
-  const world = await lakeWorld();
+async function archivedWorld(overrides: object = ARCHIVED, size = 1) {
+  const world = await lakeWorld('objects', size);
   await world.create('t', overrides);
   for (const value of ['value-a', 'value-b', 'value-c']) {
     await world.write('t', [value]);
@@ -50,6 +51,60 @@ test('the loss of the newest manifests is reported, although a restore cannot no
   expect((await world.check()).topics).toMatchObject([{ missing: [{ base: 3, end: 4 }] }]);
   expect(world.warnings()).toEqual(['ARCHIVE_OVERDUE', 'SEGMENT_LOST']);
   expect(await (await world.restore()).read('t')).toHaveLength(3);
+});
+
+const HARMS = {
+  'all are deleted': (objects, keys) => keys.map((key) => objects.delete(key)),
+  'the newest is deleted': (objects, keys) => objects.delete(keys.at(-1)),
+  'the newest is damaged': (objects, keys) =>
+    objects.set(keys.at(-1), { ...objects.get(keys.at(-1)), bytes: Buffer.from('damaged') }),
+};
+
+test.each(Object.keys(HARMS))('an idle cluster writes one manifest again if %s', async (harm) => {
+  const world = await archivedWorld(ARCHIVED, 3);
+  await world.skip(HOUR);
+  HARMS[harm](world.bucket.objects, world.manifests());
+  const left = world.manifests();
+  // the node that checks need not be the one that writes manifests
+  const statuses = await world.run(Promise.all(world.cluster.running.map(({ storage }) => storage.archiveStatus())));
+  const checker = world.cluster.running[statuses.findIndex(({ manifests }) => manifests[0].number === 0)];
+  const check = () => world.run(world.cluster.check('request', checker));
+  await check();
+  await world.run(sleep(world.cluster, 2 * MINUTE));
+  expect(await check()).toEqual(INTACT);
+  expect(await (await world.restore()).read('t')).toEqual(['0:value-a', '1:value-b', '2:value-c']);
+  await world.skip(HOUR);
+  expect(world.manifests().filter((key) => !left.includes(key))).toHaveLength(1);
+});
+
+test('a manifest is written again if one of its pages is deleted', async () => {
+  const world = await archivedWorld();
+  await world.skip(HOUR);
+  // makes the previous document a page of the newest manifest
+  const [page, key] = world.manifests().slice(-2);
+  const object = world.bucket.objects.get(key);
+  const bytes = encodeDocument({ ...decodeDocument(object.bytes, Number(key.split('/').at(-1))), pages: 1 });
+  world.bucket.objects.set(key, { ...object, bytes });
+  world.bucket.objects.delete(page);
+  expect((await world.check()).error?.message).toContain('no such manifest');
+  await world.run(sleep(world.cluster, 2 * MINUTE));
+  expect(await (await world.restore()).read('t')).toEqual(['0:value-a', '1:value-b', '2:value-c']);
+});
+
+test('no manifest is written again in a store that another cluster has taken over', async () => {
+  const world = await archivedWorld();
+  await world.skip(HOUR);
+  const copy = await world.cluster.copy();
+  const [{ process }] = world.cluster.running;
+  process.pause();
+  await copy.pass(MINUTE);
+  await copy.boot(copy.clock.wall() + 1);
+  copy.kill();
+  process.resume();
+  HARMS['all are deleted'](world.bucket.objects, world.manifests());
+  expect((await world.check()).topics[0].missing).not.toEqual([]);
+  await world.skip(HOUR);
+  expect(world.manifests()).toEqual([]);
 });
 
 test('a hung store gives no answer, and does not clear a known loss', async () => {

@@ -34,7 +34,7 @@ export function storeChecks(context: AdminContext, parts: NodeParts): () => Prom
       loop.start();
       parts.shutdown.addStorageClient('restore checks', async () => {
         stop.abort();
-        void loop.stop(); // a check changes nothing, so a hung store need not delay the stop
+        void loop.stop(); // a check may end at any point, so a hung store need not delay the stop
       });
     },
   });
