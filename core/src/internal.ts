@@ -144,6 +144,7 @@ export { SharedServices, servicesOf } from './shared-services.ts';
 export { hasOtherStores, readWithDeadline } from './slow-stores/deadline.ts';
 export { backlogOf, type InstanceBacklog } from './slow-stores/instance-backlog.ts';
 export { LateReads, withInstances } from './slow-stores/late-reads.ts';
+export { FirstCluster, readOrigin } from './snapshot/origin-row.ts';
 export { splitBySize } from './split-by-size.ts';
 export { openInternalStorage } from './storage.ts';
 export type { InternalStorage } from './storage-interface.ts';

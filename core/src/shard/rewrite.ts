@@ -5,7 +5,6 @@
  * is swept in the shard's next maintenance round.
  */
 
-import { sleep } from '../async/sleep.ts';
 import { forEachBatch } from '../batch/check.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
@@ -23,8 +22,6 @@ import { appendedFrom } from './grouping.ts';
 import type { LogView } from './log-view.ts';
 import { markMoved } from './moved-segments.ts';
 import { useSegment } from './reading.ts';
-
-const PAUSE_POLL_MS = 50;
 
 const READ_BYTES: number = 1024 * 1024;
 
@@ -110,8 +107,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
       appendMinTs: options.appendMinTs ?? Math.min(...rows.map(appendedFrom)),
       erasedTo: options.start?.offset ?? first.erasedTo,
     });
-    while (environment.pause.isBrieflyPaused && environment.pause.isRewritingPaused(log) && !environment.signal.aborted)
-      await sleep(environment, PAUSE_POLL_MS);
+    if (environment.pause.isRewritingPaused(log)) await environment.pause.briefPauseEnded(environment.signal);
     const isSwapped = await log.change(() => {
       if (environment.pause.isRewritingPaused(log)) return undefined;
       const at = log.rows.indexOf(first);

@@ -1,25 +1,14 @@
 /** Which cluster a restored one comes from, and which snapshot `--latest` and `--at` therefore mean. */
 import { RobustError } from '../errors.ts';
-import type { Meta } from '../meta/port.ts';
-import { rowCodec } from '../meta/row.ts';
 import { foldersIn, type ListedSnapshot, onlyFolder, snapshotsIn } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { Origin, SnapshotManifest } from './format.ts';
 
-const ORIGIN_KEY = 'cluster/restored-from';
 const MAX_REPLACED = 16;
-
-// only `originRow` writes it
-const originCodec = rowCodec<Origin>('o', 1, (json) => json as unknown as Origin);
 
 export interface ChosenSnapshot {
   readonly folder: SnapshotFolder;
   readonly manifest: SnapshotManifest;
-}
-
-export async function readOrigin(meta: Meta): Promise<Origin | undefined> {
-  const found = await meta.get(ORIGIN_KEY);
-  return found && originCodec.decode(found.value, found.key);
 }
 
 /**
@@ -42,10 +31,6 @@ export async function nextOrigin(
   }
   const all = [...line, ...others.keys()].slice(-MAX_REPLACED);
   return { root, isDrill, replaces: all, since: Math.min(takenAt, ...others.values()), gaps: 1 + others.size };
-}
-
-export function originRow(origin: Origin): { key: string; value: Uint8Array } {
-  return { key: ORIGIN_KEY, value: originCodec.encode(origin) };
 }
 
 /**

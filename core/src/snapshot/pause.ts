@@ -3,6 +3,7 @@
  * have died.
  */
 import type { Topic } from '../adapter.ts';
+import { sleep } from '../async/sleep.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import type { Clock, Timer } from '../world.ts';
 
@@ -10,6 +11,7 @@ import type { Clock, Timer } from '../world.ts';
 export const PAUSE_LEASE_MS = 15_000;
 /** The longest time that an append to an internal topic is held back. */
 export const MAX_HOLD_MS = 2000;
+const POLL_MS = 50;
 
 /** Sent to every node by the node that takes the snapshot identified by `holder`. */
 export type PauseRequest = {
@@ -88,6 +90,10 @@ export class SnapshotPause {
   isRewritingPaused({ topic }: PausedShard): boolean {
     if (topic.settings.cleanup === 'delete') return false;
     return this.isBrieflyPaused || (this.#isLeased && this.#lease?.compaction === true);
+  }
+
+  async briefPauseEnded(signal: AbortSignal): Promise<void> {
+    while (this.isBrieflyPaused && !signal.aborted) await sleep({ clock: this.#clock, signal }, POLL_MS);
   }
 
   /** Runs an append to an internal topic immediately, or in call order once the hold is released. */

@@ -31,6 +31,8 @@ export interface Continuation {
   readonly isLatest: boolean;
   /** Reads all that must be copied beforehand, to report damage instead of failing at it. */
   readonly findsDamage?: boolean;
+  /** By internal topic: whether to delete a key. */
+  readonly drops?: ReadonlyMap<string, (key: string) => boolean>;
   /** Called before anything is changed, and may throw to stop the restore. Called again if the list grows. */
   report(unrestored: readonly Unrestored[]): void;
 }

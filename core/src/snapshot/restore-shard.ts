@@ -58,6 +58,7 @@ export interface RestoreShardOptions {
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly amend: Amend | undefined;
+  readonly drops: ((key: string) => boolean) | undefined;
   /** The target for a segment that was stored on `instance`. */
   engineFor(instance: string): EngineInstance;
   restored(bytes: number): void;
@@ -124,7 +125,7 @@ async function* chunksOf({ chunks }: SavedSegment, options: RestoreShardOptions)
 class Chain {
   readonly rows: SegmentRow[] = [];
   readonly #options: RestoreShardOptions;
-  readonly #amendments = new Map<string, Uint8Array>();
+  readonly #amendments = new Map<string, Uint8Array | null>();
   readonly #start: number;
   #state = new ShardState();
   /** The last segment, if it was adopted: the state after it is read only when it is needed. */
@@ -234,11 +235,11 @@ class Chain {
   }
 
   #noteAmendments(batch: Uint8Array): void {
-    const { amend } = this.#options;
-    if (amend === undefined) return;
+    const { amend, drops } = this.#options;
+    if (amend === undefined && drops === undefined) return;
     for (const record of decodeRecords(batch)) {
       const key = Buffer.from(record.key ?? []).toString();
-      const value = record.value === null ? undefined : amend(key, record.value);
+      const value = record.value === null ? undefined : drops?.(key) ? null : amend?.(key, record.value);
       if (value === undefined) this.#amendments.delete(key);
       else this.#amendments.set(key, value);
     }

@@ -27,7 +27,8 @@ import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedRow, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
-import { nextOrigin, originRow } from './origin.ts';
+import { nextOrigin } from './origin.ts';
+import { originRow } from './origin-row.ts';
 import { type Continuation, type PlannedShard, RestoreArchives } from './restore-archives.ts';
 import type { Unrestored } from './restore-plan.ts';
 import { type Amend, type Headroom, restoreShard } from './restore-shard.ts';
@@ -254,6 +255,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
       signal,
       engineFor,
       amend: parts.amend?.get(name),
+      drops: parts.continuation?.drops?.get(name),
       restored: parts.restored,
     });
     await putAll(parts, [

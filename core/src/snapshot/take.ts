@@ -21,7 +21,7 @@ import { forEachConcurrently } from './jobs.ts';
 import { indexesOf, isCompacted, readTopics, type TopicAtCut, unlessDeleted, withRetries } from './live-topics.ts';
 import { withLock } from './lock.ts';
 import { saveRows } from './meta-rows.ts';
-import { readOrigin } from './origin.ts';
+import { readOrigin } from './origin-row.ts';
 import { PausedNodes } from './paused-nodes.ts';
 import { type ShardInSnapshot, saveShard } from './save-shard.ts';
 import { readTableRows } from './table-rows.ts';

@@ -12,6 +12,7 @@ import {
 import {
   type BridgeInfo,
   Condition,
+  FirstCluster,
   heldTopicOf,
   JSON_CODEC,
   Loop,
@@ -70,7 +71,7 @@ export class Bridges {
   constructor(ctx: BrokerContext<MqttSettings>) {
     const { bridges = [] } = ctx.config;
     this.#ctx = ctx;
-    this.#marks = new LoopMarks(ctx.node.clusterId);
+    this.#marks = new LoopMarks(servicesOf(ctx.storage).get(FirstCluster)?.id ?? ctx.node.clusterId);
     this.#service = this.#serviceOf(ctx.instance);
     const shared = servicesOf(ctx.storage);
     (shared.get(BridgesByBroker) ?? shared.set(BridgesByBroker, new BridgesByBroker())).set(ctx.instance, this);

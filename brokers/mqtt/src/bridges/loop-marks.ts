@@ -16,10 +16,13 @@ interface Marked {
  * properties to its response without the response being dropped.
  */
 export class LoopMarks {
+  /** Eight characters that stand for the cluster's id. */
+  readonly shortId: string;
   readonly #cluster: string;
 
   constructor(clusterId: string) {
-    this.#cluster = `${shortId(clusterId)}:`;
+    this.shortId = hex(crc32(clusterId));
+    this.#cluster = `${this.shortId}:`;
   }
 
   /** Whether a message that is about to be stored under `localName` has been here before. */
@@ -45,11 +48,6 @@ export class LoopMarks {
 
 export function isLoopMark([name]: UserProperty): boolean {
   return name === PROPERTY;
-}
-
-/** Eight characters that stand for a cluster's id. */
-export function shortId(clusterId: string): string {
-  return hex(crc32(clusterId));
 }
 
 function hex(value: number): string {

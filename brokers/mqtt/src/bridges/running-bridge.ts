@@ -8,7 +8,7 @@ import type { BridgeCounters } from './counters.ts';
 import { BridgeDeadLetters } from './dead-letters.ts';
 import { HeldLog } from './held/log.ts';
 import type { LocalClient } from './local-client.ts';
-import { type LoopMarks, shortId } from './loop-marks.ts';
+import type { LoopMarks } from './loop-marks.ts';
 import { Progress } from './progress.ts';
 import { Refusals } from './refusals.ts';
 import { RemoteSession } from './remote-session.ts';
@@ -138,7 +138,7 @@ export class RunningBridge {
       storage: ctx.storage,
       settings,
       version: settings.protocolVersion === 'mqttv50' ? 5 : 4,
-      clientId: settings.remoteClientId ?? `robustmq.${shortId(ctx.node.clusterId)}.${settings.name}`,
+      clientId: settings.remoteClientId ?? `robustmq.${marks.shortId}.${settings.name}`,
       maxPacketBytes: ctx.config.maxPacketBytes,
       maxInflight: settings.maxInflight,
       maxRetryMs: settings.maxRestartDelayMs,

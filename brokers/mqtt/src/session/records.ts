@@ -138,6 +138,10 @@ export function receivedRecord(client: string, packetId: number, isThere: boolea
   return { key: keyOf('i', client, packetId), value: isThere ? EMPTY : null };
 }
 
+export function isReceivedKey(key: string): boolean {
+  return key.startsWith(`i${SEPARATOR}`);
+}
+
 export function flightRecord(client: string, packetId: number, flight: StoredFlight | null): StateRecord {
   return { key: keyOf('u', client, packetId), value: flight && flightCodec.encode(flight) };
 }

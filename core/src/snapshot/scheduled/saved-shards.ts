@@ -147,9 +147,12 @@ export class ShardCopier {
         saved: () => {},
       },
     );
-    // a consumer has deleted records that it had not processed at the cut
-    this.isWorthRetrying ||= saved.bounds.logStart > logStart;
     Object.assign(copy, saved, { version: versionOf(topic, found), unused: undefined, hasTimedOut: false });
+    if (saved.bounds.logStart === logStart) return;
+    this.isWorthRetrying = true;
+    // its consumer may not have processed those records at the cut
+    if (!mayLeaveOut && (await this.#inTime(() => storage.shard(topic, index).offsets())).logStart > logStart)
+      throw snapshotDisturbedError('records were deleted before they were copied');
   }
 
   #isSaved({ topic, copy }: Job, found: ShardEnd | undefined): boolean {
@@ -172,9 +175,9 @@ export class ShardCopier {
     );
   }
 
-  /** Compacted shards come first, because the pause is short. */
+  /** Shards that are compacted or purged come first, because the pause is short. */
   #forEach(jobs: Job[], atOnce: number, work: (job: Job, signal: AbortSignal) => Promise<void>): Promise<void> {
-    const rank = ({ topic, copy }: Job): number => (copy.hasTimedOut ? 2 : Number(!isCompacted(topic)));
+    const rank = ({ topic, copy }: Job): number => (copy.hasTimedOut ? 2 : Number(!isAlwaysCopied(topic)));
     // by engines, so that a hung store does not cost a timeout for each of its shards
     const timeouts = new Map<string, number>();
     jobs.sort((a, b) => rank(a) - rank(b));

@@ -1,4 +1,4 @@
-import { StorageError } from '@robustmq/core';
+import { StorageError, sleep } from '@robustmq/core';
 import { pruneSnapshots, restoreSnapshot, verifySnapshot } from '@robustmq/core/snapshot';
 import { expect, test } from 'vitest';
 import { ProducerIds } from '../../../../core/src/topics/producer-ids.ts';
@@ -308,4 +308,27 @@ test('a second takeover continues above a regretted one, and prunes its snapshot
   for (const [at, number] of (await numbersOf(last)).entries()) expect(number).toBeGreaterThan(before[at] + 1000);
   for (let day = 1; day <= 9; day++) await last.cluster.clock.skipTo(day * DAY);
   expect([...last.backup.files.keys()].filter((name) => !name.startsWith(last.backup.id))).toEqual([]);
+});
+
+test.each([100, 6000])('a purge never overtakes a copy unreported (%i ms for each read)', async (ms) => {
+  const name = 'app-repartition';
+  const { cluster, backup, clock, append, pass } = await open({ [name]: {} });
+  const { shard } = cluster.shard(name, 0);
+  const cuts = [];
+  const read = shard.read.bind(shard);
+  const segments = shard.segments.bind(shard);
+  shard.read = (...given) => sleep(cluster, ms).then(() => read(...given));
+  await pass(5000);
+  let unprocessed = await clock.run(append(name, '0'));
+  // the copy begins with this call, just after the cut
+  shard.segments = async () => {
+    cuts.push(`${unprocessed.base}`);
+    void shard.trim(unprocessed.next);
+    unprocessed = await append(name, `${unprocessed.next}`);
+    return sleep(cluster, ms).then(segments);
+  };
+  await pass(100_000);
+  const restored = await backup.restored();
+  expect(await keysOf(restored, name)).toEqual(ms === 100 ? cuts.slice(-1) : []);
+  expect(restored.unrestored).toMatchObject(ms === 100 ? [] : [{ topic: name, cause: 'unread' }]);
 });

@@ -1,5 +1,5 @@
 import { type JsonSchema, RobustError } from '@robustmq/core';
-import { errorToJson, StoreLeases } from '@robustmq/core/internal';
+import { errorToJson, FirstCluster, readOrigin, StoreLeases, servicesOf } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -42,6 +42,7 @@ export const feature: NodeFeature = (app, context, parts) => {
   snapshotRoutes(app, context);
   parts.featureSteps.push({
     async prepare({ common, storage, node, engines: { instances } }) {
+      servicesOf(storage).set(FirstCluster, new FirstCluster(await readOrigin(common.meta)));
       // the list of open engines has the latest credentials
       const config = { ...parts.config, engines: parts.nodeEngines };
       parts.services.add(new NodeSnapshots({ ...common, config, storage, instances, node, nodes: parts.links?.nodes }));

@@ -1,5 +1,6 @@
 import { type BlobStore, type EngineInstance, RobustError, StorageError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { clientPorts } from '@robustmq/core/internal';
 import {
   type ChosenSnapshot,
   type Continuation,
@@ -109,6 +110,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
         continuation === undefined ? '' : modeText(continuation, opened) + findingsText(findings),
         ...tables.map(restoredTableText),
         settingsText(topics),
+        continuation?.takesOver === false ? linksText(config) : '',
         `Start with: robust-server start --data ${config.data} and the same configuration\n`,
         commands.length === 0 ? '' : "Then repeat the old cluster's changes to its engine instances:\n",
         ...commands.map((command) => `  ${command}\n`),
@@ -161,11 +163,14 @@ async function continuationOf(
   for (const { instance, reader, manifest } of isLatest ? tiers : [])
     if (await reader.appendedAfter?.(manifest.number))
       findings.unread[instance] = 'some of its latest appends are unreadable';
+  const { isReceivedKey } = await import('@robustmq/broker-mqtt/internal');
   return {
     tiers,
     takesOver,
     isLatest,
     findsDamage: flags.has('accept-loss'),
+    // publishers have released their QoS 2 packet ids since, and a new message with such an id is no duplicate
+    drops: new Map([['__sessions', isReceivedKey]]),
     report(unrestored) {
       findings.unrestored = unrestored;
       const isUnknown = takesOver && Object.keys(findings.unread).length > 0;
@@ -199,6 +204,18 @@ function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines
     .filter(({ manifest }) => manifest.writtenAt > 0)
     .map(({ instance }) => `Took over ${instance}. Its records from after the snapshot ${later}\n`)
     .join('');
+}
+
+function linksText(config: Config): string {
+  const settings = [
+    ...(config.meta.use === 'raft' && config.meta.addrs?.length ? ['meta.addrs'] : []),
+    ...clientPorts(config).flatMap(({ section, advertised }) => (advertised ? `${section}.advertised` : [])),
+    ...config.brokers.flatMap(({ name, config: { bridges } }) =>
+      Array.isArray(bridges) && bridges.length > 0 ? `brokers.${name}.bridges` : [],
+    ),
+  ];
+  if (settings.length === 0) return '';
+  return `Before you start the drill, make sure that these settings do not lead to production: ${[...new Set(settings)].join(', ')}\n`;
 }
 
 function findingsText({ unrestored, unread }: Findings): string {

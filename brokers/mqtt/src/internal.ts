@@ -1,0 +1,3 @@
+/** For the server. Not public API. */
+
+export { isReceivedKey } from './session/records.ts';
