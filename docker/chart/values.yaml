@@ -122,6 +122,9 @@ serviceMonitor:
 # The text of robust.yaml for all nodes. The chart sets roles, addresses, listeners and the data directory.
 # For a backup, add a bucket to engines, and: snapshots: { engine: NAME, every: 1m, keep: 7d }
 config: ""
+# Arguments of `snapshot restore` for a new installation, such as [--latest, --old-cluster-is-gone]. No brokers run
+# while it is set.
+restore: []
 # Environment variables for all nodes, as NAME: "text". They override the chart's own.
 env: {}
 # Kubernetes envFrom entries, such as a Secret with the keys of S3.

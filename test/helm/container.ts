@@ -34,6 +34,7 @@ export class Container {
     this.#user = [spec.securityContext.runAsUser, spec.securityContext.runAsGroup];
     this.#launcher = [
       ...['/usr/bin/env', '-i', '-C', instruction('WORKDIR'), 'PATH=/usr/local/bin:/usr/bin'],
+      'HOME=/', // as container runtimes set it for a user who is not in /etc/passwd
       ...instruction('ENV').split(' '),
       ...Object.entries(env).map(([name, value]) => `${name}=${value}`),
     ];

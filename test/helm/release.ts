@@ -68,8 +68,10 @@ export class Release {
       const voters = meta.members.filter(({ isVoter }) => isVoter);
       return voters.length === members && nodes.filter(({ state }) => state === 'up').length === members + brokers;
     });
-    for (const running of this.kubelet.pods.values())
-      assert.ok(await passes(running, running.pod.spec.containers[0].livenessProbe));
+    for (const running of this.kubelet.pods.values()) {
+      const [{ livenessProbe }] = running.pod.spec.containers;
+      if (livenessProbe) assert.ok(await passes(running, livenessProbe));
+    }
   }
 
   async status() {

@@ -1,6 +1,6 @@
 /**
  * Installs docker/chart on a real Kubernetes control plane, and runs its pods as processes. Arguments select parts:
- * `values`, `plain`, `tls`, `resize`, `upgrade`.
+ * `values`, `plain`, `tls`, `resize`, `restore`, `upgrade`.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -12,11 +12,12 @@ import { Kubelet } from './kubelet.ts';
 import { plain } from './plain.ts';
 import { Release } from './release.ts';
 import { resize } from './resize.ts';
+import { restore } from './restore.ts';
 import { tls } from './tls.ts';
 import { upgrade } from './upgrade.ts';
 import { values } from './values.ts';
 
-const PARTS = { values, plain, tls, resize, upgrade };
+const PARTS = { values, plain, tls, resize, restore, upgrade };
 /** Stands in for the Prometheus Operator's definition, and accepts any fields. */
 const SERVICE_MONITOR = {
   metadata: { name: 'servicemonitors.monitoring.coreos.com' },

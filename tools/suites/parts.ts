@@ -119,7 +119,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   helm: {
     what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',
     needs: ['commands kcat mosquitto_pub openssl ip', 'kubernetes', 'release a633bc55'],
-    inputs: [...PRODUCT, 'docs', 'docker', 'test/helm', 'test/chaos'],
+    inputs: [...PRODUCT, 'docs', 'docker', 'test/helm', 'test/chaos', 'server/test/engine-stores.ts'],
     // the image's entry point runs server/dist, which may be outdated
     run: 'tsc -b && node test/helm/run.ts',
   },

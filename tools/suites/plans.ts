@@ -133,7 +133,7 @@ export const ALL: readonly Step[] = [
     env: { ROBUST_TEST_RELEASE: 'a633bc55' },
     minutes: 20,
   },
-  { suite: 'helm', minutes: 20 },
+  { suite: 'helm', minutes: 25 },
   { suite: 'three-hosts', minutes: 16 },
   { suite: 'crash-tiers', minutes: 10 },
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },

@@ -65,14 +65,16 @@ name: robustmq
 image: {{ printf "%s:%s" $values.image.repository $values.image.tag | quote }}
 imagePullPolicy: {{ $values.image.pullPolicy }}
 {{- if $isBroker }}
-# Kubernetes has no field for a pod's IP address with dashes, as DNS names contain it
 command:
   - bash
   - -c
   - |
-    ROBUST_BROKERS__KAFKA__LISTENERS=${ROBUST_BROKERS__KAFKA__LISTENERS//'{podIPDashed}'/${POD_IP//./-}}
+    {{ include "robustmq.expandPodIP" . }}
     exec robust-server "$@"
   - bash
+{{- else if $values.restore }}
+command:
+  {{- include "robustmq.restore.command" $root | nindent 2 }}
 {{- end }}
 args: [start, -c, /etc/robustmq/config/robust.yaml]
 env:
@@ -92,12 +94,15 @@ ports:
   {{- end }}
   {{- end }}
   {{- end }}
+{{- /* nothing listens during a restore */}}
+{{- if not $values.restore }}
 # /livez answers from the start, so a member that waits for the others is not restarted
 livenessProbe:
   httpGet: { path: /livez, port: admin, scheme: {{ $scheme }} }
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 6
+{{- end }}
 readinessProbe:
   httpGet: { path: /readyz/node, port: admin, scheme: {{ $scheme }} }
   periodSeconds: 2
@@ -123,6 +128,11 @@ volumeMounts:
   {{- range $values.extraVolumeMounts }}
   - {{ toJson . }}
   {{- end }}
+{{- end -}}
+
+{{/* Kubernetes has no field for a pod's IP address with dashes, as DNS names contain it. */}}
+{{- define "robustmq.expandPodIP" -}}
+ROBUST_BROKERS__KAFKA__LISTENERS=${ROBUST_BROKERS__KAFKA__LISTENERS//'{podIPDashed}'/${POD_IP//./-}}
 {{- end -}}
 
 {{- define "robustmq.env" -}}

@@ -43,6 +43,9 @@ ROBUST_USER: admin
 ROBUST_ADMIN_URL: https://{{ $host }}:9644
 NODE_EXTRA_CA_CERTS: /etc/robustmq/client-tls/ca.crt
 {{- end }}
+{{- if .Values.restore }}
+{{ include "robustmq.restore.settings" . }}
+{{- end }}
 {{- end -}}
 
 {{- define "robustmq.settings.broker" -}}

@@ -1,3 +1,5 @@
+{{- /* No clients are served until restore is unset, so it cannot be forgotten and repeat when a volume is lost. */ -}}
+{{- if not .Values.restore -}}
 {{- $external := .Values.kafka.external -}}
 {{- $hasStableNames := eq (include "robustmq.brokers.kind" .) "StatefulSet" -}}
 apiVersion: apps/v1
@@ -33,3 +35,4 @@ spec:
       {{- include "robustmq.selector" (list . "broker") | nindent 6 }}
   template:
     {{- include "robustmq.pod" (list . "broker") | nindent 4 }}
+{{- end }}

@@ -3,10 +3,16 @@
 {{- if gt (int (dig "spec" "replicas" 0 $installed)) (int .Values.members.replicas) -}}
   {{- fail "members.replicas cannot be lowered, because the members hold data and votes. Remove them from the cluster first: see docs/kubernetes.md" -}}
 {{- end -}}
+{{- if and .Values.restore $installed (not (dig "metadata" "labels" "robustmq/restore" "" $installed)) -}}
+  {{- fail "restore needs a new installation with empty volumes: see docs/kubernetes.md" -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "robustmq.metadata" (list . "member" "-members") | nindent 2 }}
+    {{- if .Values.restore }}
+    robustmq/restore: "true"
+    {{- end }}
 spec:
   serviceName: {{ quote $name }}
   replicas: {{ .Values.members.replicas }}

@@ -1,0 +1,30 @@
+{{/*
+The members' command while the value restore is set. Only the first node of meta.addrs can found a cluster, so the
+others wait for its restore. It needs the role broker to move the restored records from its disk to the journal.
+*/}}
+{{- define "robustmq.restore.command" -}}
+- bash
+- -ec
+- |
+  if [[ $POD_NAME == *-0 ]]; then
+    {{ include "robustmq.expandPodIP" . }}
+    export ROBUST_ROLES='[meta, journal, broker]'
+    if [[ ! -e /data/restored ]]; then
+      robust-server snapshot restore -c /etc/robustmq/config/robust.yaml {{- range .Values.restore }} {{ squote . }}{{ end }}
+      touch /data/restored
+      sync /data
+    fi
+  fi
+  exec robust-server "$@"
+- bash
+{{- end -}}
+
+{{/* The brokers' listeners, because the first member still owns shards when the first brokers start. */}}
+{{- define "robustmq.restore.settings" -}}
+{{- $name := include "robustmq.name" . -}}
+{{- range $key, $text := include "robustmq.settings.broker" . | fromYaml }}
+{{- if hasPrefix "ROBUST_BROKERS__" $key }}
+{{ $key }}: {{ replace (printf ".%s-brokers." $name) (printf ".%s-members." $name) $text | quote }}
+{{- end }}
+{{- end }}
+{{- end -}}
