@@ -3,7 +3,7 @@ import type { Topic } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 
 /** The annotations that a restore gives the topic. Undefined if no queue holds it. */
-export function annotationsToRestore(topic: Topic): Topic['annotations'] {
+export function annotationsToRestore(topic: Pick<Topic, 'annotations'>): Topic['annotations'] {
   const hold = getTopicHold(topic);
   if (hold === undefined) return undefined;
   const kept = Object.entries(topic.annotations ?? {}).filter(([name]) => hold.keeps?.includes(name));

@@ -1,11 +1,18 @@
 /** An archive has no consumer positions, so after a restore every consumer looks new, even one with a backlog. */
-import type { Shard, ShardOffsets } from '../adapter.ts';
+import type { Shard, ShardOffsets, Topic } from '../adapter.ts';
 
 const ANNOTATION = 'robust.restored';
+const STARTS_ANNOTATION = 'robust.restored-from';
 
-/** Marks a topic as restored. `nextOffsets` has each shard's offset for the first record after the restore. */
-export function restoreAnnotations(nextOffsets: readonly number[]): Readonly<Record<string, string>> {
-  return { [ANNOTATION]: JSON.stringify(nextOffsets) };
+/**
+ * Marks a topic as restored. `nextOffsets` has each shard's offset for the first record after the restore.
+ * Consumers skip the records before `starts`.
+ */
+export function restoreAnnotations(
+  nextOffsets: readonly number[],
+  starts?: readonly number[],
+): Readonly<Record<string, string>> {
+  return { [ANNOTATION]: JSON.stringify(nextOffsets), ...(starts && { [STARTS_ANNOTATION]: JSON.stringify(starts) }) };
 }
 
 /**
@@ -13,6 +20,16 @@ export function restoreAnnotations(nextOffsets: readonly number[]): Readonly<Rec
  * default applies: the shard was not restored, or has since dropped a record that was written after the restore.
  */
 export function startAfterRestore({ topic, index }: Shard, { logStart }: ShardOffsets): number | undefined {
+  return restoredStartOf(topic, index, logStart);
+}
+
+/** {@link startAfterRestore} for a shard that is not open. */
+export function restoredStartOf(
+  topic: Pick<Topic, 'annotations'>,
+  index: number,
+  logStart: number,
+): number | undefined {
   const next: number | undefined = JSON.parse(topic.annotations?.[ANNOTATION] ?? '[]')[index];
-  return next !== undefined && logStart <= next ? logStart : undefined;
+  if (next === undefined || logStart > next) return undefined;
+  return Math.max(logStart, JSON.parse(topic.annotations?.[STARTS_ANNOTATION] ?? '[]')[index] ?? 0);
 }
