@@ -17,17 +17,18 @@ const POLL_OPTIONS = { timeout: 20_000 };
 
 /**
  * Archives two messages in the topic `jobs`, which `prepare` creates, and restores them without the node's disk.
- * `bySnapshot` uses a snapshot that is older than the topic.
+ * `bySnapshot` uses a snapshot from before `prepare`, and after `beforeCut`.
  */
-async function restoredAfter(prepare, { bySnapshot = false } = {}) {
+async function restoredAfter(prepare, { bySnapshot = false, beforeCut = async (_old) => {} } = {}) {
   const site = await Site.open(bySnapshot ? [...SETS, 'snapshots.dir=./snapshots'] : SETS);
   const lake = `engines.lake=${JSON.stringify({ use: DIRECTORY_ENGINE, path: join(site.cwd, 'lake') })}`;
   const archive = (line) => command(['archive', ...line.split(' '), '--engine', 'lake', '--set', lake], site);
   const old = await site.start('old', [lake]);
+  await beforeCut(old);
   if (bySnapshot) await site.create(old);
   await prepare(old);
   await append(old, 'jobs', ['a', 'b']);
-  await expect.poll(async () => (await archive('cat jobs')).out, POLL_OPTIONS).toBe('a\nb\n');
+  await expect.poll(async () => (await archive('cat jobs')).out, POLL_OPTIONS).toMatch(/^(history\n)?a\nb\n$/);
   await old.stop();
   const { out, error } = await (bySnapshot
     ? site.run('restore', '--latest', '--data', 'new', '--old-cluster-is-gone', '--set', lake)
@@ -157,4 +158,40 @@ test('a queue reads the restored records of a topic that is newer than the snaps
 test('an AMQP queue that is newer than the snapshot delivers its restored messages', async () => {
   const { start } = await restoredAfter(withQueue, { bySnapshot: true });
   expect(await drain(await start(), 'c')).toEqual(['a', 'b', 'c']);
+});
+
+const OLDER_TOPIC = {
+  bySnapshot: true,
+  async beforeCut(old) {
+    await old.storage.createTopic('jobs');
+    await append(old, 'jobs', ['trimmed', 'history']);
+    await shardOf(old, 'jobs').trim(1);
+  },
+};
+
+test('an AMQP queue from after the cut starts at the cut of an older topic, and its successor at the end', async () => {
+  const node = await (await restoredAfter(withQueue, OLDER_TOPIC)).start();
+  expect(await drain(node, 'c')).toEqual(['a', 'b', 'c']);
+  await withQueue(node, (channel) => channel.deleteQueue('jobs'));
+  expect(await drain(node, 'd')).toEqual(['d']);
+});
+
+test('a queue and a RocketMQ group from after the cut start at the cut of an older topic', async () => {
+  const { start } = await restoredAfter((old) => receive(old, 'default'), OLDER_TOPIC);
+  const node = await start('brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0');
+  const wire = new RemotingWire(portOf(node, 'rocketmq-remoting'));
+  onTestFinished(() => wire.close());
+  expect.soft(await backlogOf(node, 'default')).toEqual(['a', 'b']);
+  const queue = { topic: 'jobs', queueId: 0, consumerGroup: 'g' };
+  expect((await wire.must(CODES.queryOffset, queue)).extFields).toEqual({ offset: '2' });
+});
+
+test('an AMQP queue from before the cut keeps its position in an older topic', async () => {
+  const beforeCut = async (old) => {
+    await old.storage.createTopic('jobs');
+    await withQueue(old);
+    await append(old, 'jobs', ['history']);
+  };
+  const { start } = await restoredAfter(() => {}, { bySnapshot: true, beforeCut });
+  expect(await drain(await start(), 'c')).toEqual(['history', 'a', 'b', 'c']);
 });

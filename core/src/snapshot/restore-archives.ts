@@ -1,6 +1,7 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { type JoinedShard, type JoinedTopic, joinTiers, tierLookup } from '../archive/join-tiers.ts';
+import { withStartAtCut } from '../archive/later-consumers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
@@ -118,6 +119,7 @@ export class RestoreArchives {
       byName.set(topic.name, {
         ...own,
         shards,
+        ...(own === known && { overrides: withStartAtCut(own.overrides, shards, topic) }),
         ...(isLater && { settings: { ...own.settings, ...keptByEither(own.settings, topic.settings) } }),
         ...(topic.promoted && { mirror: undefined, promoted: topic.promoted }),
       });
