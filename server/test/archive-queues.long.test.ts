@@ -156,7 +156,8 @@ test('a queue reads the restored records of a topic that is newer than the snaps
 });
 
 test('an AMQP queue that is newer than the snapshot delivers its restored messages', async () => {
-  const { start } = await restoredAfter(withQueue, { bySnapshot: true });
+  const { start, out } = await restoredAfter(withQueue, { bySnapshot: true });
+  expect(out).toMatch(/lacks their access rules: jobs$/m);
   expect(await drain(await start(), 'c')).toEqual(['a', 'b', 'c']);
 });
 

@@ -4,6 +4,7 @@ import { settlesWithin } from '../async/timeout.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { errorMessage } from '../error-message.ts';
 import { isStorageError } from '../errors.ts';
+import type { StoreEvent } from '../lease/store-lease.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import { listOfTopics } from '../topics/policy-risks.ts';
 import type { MissingRange } from './missing-ranges.ts';
@@ -67,6 +68,13 @@ export class RestoreChecks {
     this.#roundAt = now;
     await this.#run(open);
     if (this.#isBad) this.#badRounds++;
+  }
+
+  /** Makes the next round check again if the event outdates the last result. @returns whether it does */
+  repeatAfter(event: StoreEvent): boolean {
+    if (event === 'recovered' && this.#last.error === undefined) return false;
+    this.#roundAt = Number.NEGATIVE_INFINITY;
+    return true;
   }
 
   /** Call instead of {@link round} while another node runs the checks. */

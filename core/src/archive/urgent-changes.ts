@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic, TopicEvent } from '../adapter.ts';
 import { Condition } from '../async/condition.ts';
+import { getTopicHold } from '../topics/hold.ts';
 import type { Clock } from '../world.ts';
 import { Allowance } from './allowance.ts';
 
@@ -93,6 +94,7 @@ export class UrgentChanges {
 }
 
 /** A mirror stores some records as sealed segments, which a restore finds only through a manifest. */
-function essentialsOf({ settings, promoted }: Topic): unknown[] {
-  return [settings.retention, settings.cleanup, promoted?.at];
+function essentialsOf(topic: Topic): unknown[] {
+  const { settings, promoted } = topic;
+  return [settings.retention, settings.cleanup, promoted?.at, getTopicHold(topic)?.id];
 }

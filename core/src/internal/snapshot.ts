@@ -1,5 +1,6 @@
 /** Scheduled snapshots, for the server. Not public API. */
 
+export { allSnapshotsIn } from '../snapshot/catalog.ts';
 export type { ArchiveTier } from '../snapshot/live-archives.ts';
 export { type ChosenSnapshot, newestSnapshot } from '../snapshot/origin.ts';
 export type { Continuation } from '../snapshot/restore-archives.ts';

@@ -49,6 +49,9 @@ export interface LeaseOptions extends Omit<Holder, 'state'> {
   readonly logger: Logger;
 }
 
+/** `emptied`: the store has lost the lease's values, and perhaps its data. */
+export type StoreEvent = 'emptied' | 'recovered';
+
 export interface LeaseHost {
   readonly rows: FollowedRows<LeaseRow>;
   /** The row as Meta has it now. `rows` may lag. */
@@ -58,6 +61,7 @@ export interface LeaseHost {
   /** The first refusal by any of the node's stores. */
   refusal(): StorageError | undefined;
   refused(error: StorageError): void;
+  noticed(event: StoreEvent): void;
   closed(): void;
 }
 
@@ -81,6 +85,8 @@ export class StoreLease {
   #ended: StorageError | undefined;
   #answeredClaim: string | undefined;
   #hasChanges = false;
+  /** The monotonic start of the first poll since the last successful one. */
+  #unansweredSince: number | undefined;
   /** Undefined until the store has a generation from this process. */
   #advancedAt: number | undefined;
 
@@ -91,8 +97,17 @@ export class StoreLease {
     this.#checked = new RecentCheck(options.clock);
     this.#pollMs = Math.ceil(Math.max(POLL_MS, store.minPollMs ?? 0));
     // those who need the store report its failures
-    const round = (): Promise<void> =>
-      this.#poll().catch((err: unknown) => options.logger.debug({ err }, "a store's generation was not checked"));
+    const round = async (): Promise<void> => {
+      const hadFailed = this.#unansweredSince !== undefined;
+      this.#unansweredSince ??= options.clock.monotonic();
+      try {
+        await this.#poll();
+        if (hadFailed || this.isFailing) host.noticed('recovered');
+        this.#unansweredSince = undefined;
+      } catch (err) {
+        options.logger.debug({ err }, "a store's generation was not checked");
+      }
+    };
     this.#loop = new Loop({ ...options, name: 'store-lease', intervalMs: this.#pollMs, round });
   }
 
@@ -105,6 +120,11 @@ export class StoreLease {
       throw error;
     });
     await this.#acquiring;
+  }
+
+  /** Whether the polls of a store that once worked fail or hang. */
+  get isFailing(): boolean {
+    return this.#isHeld && this.#options.clock.monotonic() - (this.#unansweredSince ?? Infinity) > POLL_MS;
   }
 
   /** False once this Meta has used the store after the time in the setting. */
@@ -263,6 +283,7 @@ export class StoreLease {
     // a lifecycle rule has taken it offline, and will do so with each generation that is not renewed
     if (claim === '') claim = await this.#put('claim', this.#options.random.uuid());
     if (claim !== this.#answeredClaim) await this.#advance(found, 'running');
+    if (claim === undefined && this.#answeredClaim !== undefined) this.#host.noticed('emptied');
     this.#answeredClaim = claim;
     succeeded();
     return found;

@@ -4,7 +4,7 @@ import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { type LeaseRow, leaseCodec } from './generation.ts';
-import { type LeasedStore, type LeaseOptions, StoreLease } from './store-lease.ts';
+import { type LeasedStore, type LeaseOptions, type StoreEvent, StoreLease } from './store-lease.ts';
 
 /** What a node adds to the context of engines, for the libraries in this repository. */
 export interface LeaseContext {
@@ -18,6 +18,7 @@ const LEASES = 'cluster/stores/';
 export class StoreLeases {
   /** The first refusal by any store. */
   refusal: StorageError | undefined;
+  onEvent: ((event: StoreEvent) => void) | undefined;
   readonly #options: LeaseOptions & { readonly meta: Meta };
   readonly #leases = new Map<StoreLease, string>();
   readonly #changed = new Condition();
@@ -40,6 +41,7 @@ export class StoreLeases {
       refused: (error) => {
         this.refusal ??= error;
       },
+      noticed: (event) => this.onEvent?.(event),
       closed: () => this.#leases.delete(lease),
     });
     this.#leases.set(lease, store.id);
@@ -75,6 +77,10 @@ export class StoreLeases {
     await this.#changed.until(
       () => rows.revisionOf(last.id) > last.revision && rows.get(last.id)?.takenBy === undefined,
     );
+  }
+
+  get hasFailingStore(): boolean {
+    return [...this.#leases.keys()].some(({ isFailing }) => isFailing);
   }
 
   /** Whether the store with this id keeps all of its data, in case it is given back to its previous owner. */

@@ -1,6 +1,6 @@
 /** Lists the snapshots in a store, across all clusters that use it. */
 import type { BlobStore } from '../engine.ts';
-import { RobustError, StorageError } from '../errors.ts';
+import { isStorageError, RobustError, StorageError } from '../errors.ts';
 import { SnapshotFolder, unknownSnapshot } from './folder.ts';
 import type { SnapshotManifest } from './format.ts';
 
@@ -20,14 +20,31 @@ export async function foldersIn(store: BlobStore, cluster?: string): Promise<Sna
 }
 
 /** Oldest first; those whose manifest is unreadable come before all others. */
-export async function snapshotsIn(folders: readonly SnapshotFolder[]): Promise<ListedSnapshot[]> {
+export function snapshotsIn(folders: readonly SnapshotFolder[]): Promise<ListedSnapshot[]> {
+  return list(folders, isUnreadable);
+}
+
+/** Like {@link snapshotsIn}, but also lists a manifest that the store refuses to read, such as a frozen one. */
+export function allSnapshotsIn(folders: readonly SnapshotFolder[]): Promise<ListedSnapshot[]> {
+  return list(folders, (error): error is RobustError => isUnreadable(error) || isRefused(error));
+}
+
+/** The store works, but does not give access to this file or folder. */
+export function isRefused(error: unknown): boolean {
+  return isStorageError(error, 'IO_ERROR', 'STORE_DENIED', 'STORE_MISCONFIGURED');
+}
+
+async function list(
+  folders: readonly SnapshotFolder[],
+  isListed: (error: unknown) => error is RobustError,
+): Promise<ListedSnapshot[]> {
   const found: ListedSnapshot[] = [];
   for (const folder of folders)
     for (const name of await folder.names())
       try {
         found.push({ folder, name, manifest: await folder.manifest(name) });
       } catch (error) {
-        if (isUnreadable(error)) found.push({ folder, name, manifest: error });
+        if (isListed(error)) found.push({ folder, name, manifest: error });
         // SNAPSHOT_UNKNOWN means that it was deleted meanwhile
         else if (!(error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN')) throw error;
       }

@@ -1,6 +1,6 @@
 /** Which cluster a restored one comes from, and which snapshot `--latest` and `--at` therefore mean. */
 import { RobustError } from '../errors.ts';
-import { foldersIn, type ListedSnapshot, onlyFolder, snapshotsIn } from './catalog.ts';
+import { allSnapshotsIn, foldersIn, isRefused, type ListedSnapshot, onlyFolder } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { Origin, SnapshotManifest } from './format.ts';
 
@@ -25,7 +25,10 @@ export async function nextOrigin(
   const line = [...replaces, cluster];
   const others = new Map<string, number>();
   const folders = (await foldersIn(folder.store)).filter((one) => !line.includes(one.cluster));
-  for (const { manifest: other } of await snapshotsIn(folders)) {
+  // another team's folder may be closed to these credentials
+  const read = (one: SnapshotFolder): Promise<ListedSnapshot[]> =>
+    allSnapshotsIn([one]).catch((error: unknown) => (isRefused(error) ? [] : Promise.reject(error)));
+  for (const { manifest: other } of (await Promise.all(folders.map(read))).flat()) {
     if (other instanceof RobustError || !other.origin?.replaces.some((one) => line.includes(one))) continue;
     others.set(other.cluster, other.origin.since ?? takenAt);
   }

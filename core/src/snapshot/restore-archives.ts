@@ -146,13 +146,14 @@ export class RestoreArchives {
   }
 
   /** Reports what the restore would lack. */
-  async check(folder: SnapshotFolder, topics: readonly SavedTopic[]): Promise<void> {
+  async check(folder: SnapshotFolder, topics: readonly SavedTopic[], takenAt: number): Promise<void> {
     for (const topic of this.#mode.findsDamage ? topics : [])
       for (const part of (await this.plan(folder, topic)).flatMap(({ parts }) => parts))
         await this.#findDamage(folder, part);
     await this.#join();
     const missing = Map.groupBy(missingRanges(this.tiers, this.#lost), ({ topic, shard }) => `${topic}/${shard}`);
     const found = this.#unrestored;
+    const laterMs = Math.max(...this.tiers.map(({ manifest }) => (manifest.additions ?? manifest).writtenAt)) - takenAt;
     for (const topic of topics)
       for (const [shard, { bounds, parts, absent }] of (await this.plan(folder, topic)).entries()) {
         const at = { topic: topic.name, shard };
@@ -162,6 +163,10 @@ export class RestoreArchives {
         const fromArchive = parts.filter(({ source, end }) => source && end <= bounds.end);
         if (fromArchive[0] && isCompacted(this.#topics.get(topic.id) ?? topic))
           found.push({ ...at, base: fromArchive[0].base, end: fromArchive.at(-1)?.end ?? 0, cause: 'compacted' });
+        const compacted = parts.findLast(({ isAfterCut, source }) => isAfterCut && source?.compacted);
+        // the snapshot may have a key whose tombstone has expired since
+        if (compacted && bounds.end > 0 && laterMs >= topic.settings.deleteRetentionMs)
+          found.push({ ...at, base: bounds.end, end: compacted.end, cause: 'replaced' });
         if (bounds.staleSince !== undefined) found.push({ ...at, base: bounds.end, cause: 'unread' });
         const later: MissingRange[] = (this.#extends(topic) && missing.get(`${topic.name}/${shard}`)) || [];
         for (const { base, end } of later)

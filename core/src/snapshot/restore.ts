@@ -73,6 +73,8 @@ export interface TopicRestored {
   readonly internal: boolean;
   readonly shards: number;
   readonly engine: string;
+  /** Set if the topic is newer than the snapshot, and comes from an archive. */
+  readonly isAfterCut?: true;
   /** Set if the topic was on a different engine. */
   readonly formerEngine?: string;
   /** Set if the topic's table was turned off, because this instance is not configured. */
@@ -104,8 +106,10 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
   const { folder, manifest, meta, clock, random } = options;
   const { continuation = manifest.scheduled === undefined ? undefined : WITHOUT_ARCHIVES } = options;
   const archives = await RestoreArchives.read(clock, continuation ?? WITHOUT_ARCHIVES);
-  const saved = archives.withLaterTopics(await collect(folder.topics(manifest)), manifest.takenAt);
-  if (continuation !== undefined) await archives.check(folder, saved);
+  const atCut = await collect(folder.topics(manifest));
+  const ids = new Set(atCut.map(({ id }) => id));
+  const saved = archives.withLaterTopics(atCut, manifest.takenAt);
+  if (continuation !== undefined) await archives.check(folder, saved, manifest.takenAt);
   const schemas = await readSchemas(continuation?.takesOver ? archives.tiers : [], manifest.takenAt - CLOCK_SKEW_MS);
   const { gaps, ...origin } = await nextOrigin(options, continuation?.takesOver === true);
   const headroom = (): Headroom => ({
@@ -130,7 +134,10 @@ async function restoreAll(options: RestoreSnapshotOptions): Promise<TopicRestore
   };
   const topics: TopicRestored[] = [];
   await forEachConcurrently([...saved.entries()], TOPIC_CONCURRENCY, options, async ([at, topic], signal) => {
-    topics[at] = await restoreTopic(topic, { ...parts, signal });
+    topics[at] = {
+      ...(await restoreTopic(topic, { ...parts, signal })),
+      ...(!ids.has(topic.id) && { isAfterCut: true }),
+    };
   });
   const rows = async function* (): AsyncGenerator<Put> {
     const tables: SavedRow[] = [];

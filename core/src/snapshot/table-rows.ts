@@ -6,7 +6,7 @@ import type { Meta } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, headCodec, headKey, NEW_HEAD, segmentCodec } from '../shard/chain.ts';
-import { TABLE_ROWS, tableSettingsOf } from '../tables/settings.ts';
+import { TABLE_DIRECTORY, TABLE_ROWS, tableSettingsOf } from '../tables/settings.ts';
 import type { SavedRow, SavedTopic } from './format.ts';
 
 export interface TableRestored {
@@ -42,6 +42,10 @@ export async function readTableRows(meta: Meta): Promise<SavedRow[]> {
   for await (const { key, value } of rowsOf(meta, TABLE_ROWS))
     rows.push({ key, value: Buffer.from(value).toString('base64') });
   return rows;
+}
+
+export function usesTableDirectory(rows: readonly SavedRow[]): boolean {
+  return rows.map(decode).some((row) => row?.store === TABLE_DIRECTORY && !row.isDropping);
 }
 
 /** Call it once the topics are restored. It also reports the topics whose tables are not among `rows`. */

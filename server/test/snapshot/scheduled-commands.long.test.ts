@@ -1,4 +1,4 @@
-import { readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
@@ -6,6 +6,7 @@ import { codeBlocksOf } from '../../../test/support/manual-section.ts';
 import { run, withNodes } from '../engine-nodes.ts';
 import { connectionTo, withStore } from '../engine-stores.ts';
 import { command, urlOf } from '../node-fixture.ts';
+import { tableWith } from '../table-stores/tables.ts';
 import { append, nextSnapshot, recordsOf, Site } from './site.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
@@ -200,6 +201,35 @@ test('every node withdraws its figure while the archive has lost records, or the
     }),
   ));
 
+test('the figure is withdrawn soon after an idle archive refuses requests or is emptied', () =>
+  withStore((archive) =>
+    withStore(async (backup) => {
+      const own = `engines.backup=${JSON.stringify({ ...connectionTo(backup), bucket: 'archive' })}`;
+      const node = await (await Site.open([...inBucket(archive), own, 'snapshots.engine=backup'])).start();
+      const status = async () => (await command(['status'], { node })).out;
+      await node.storage.createTopic('orders', ARCHIVED);
+      await append(node, 'orders', ['a']);
+      await expect.poll(() => run(node, 'archive status'), POLL).toMatch(/^orders +5s +nothing$/m);
+      archive.keys.clear();
+      await expect.poll(status, POLL).toMatch(/could not tell: a store/);
+      archive.keys.add('first');
+      await expect.poll(status, POLL).toMatch(/died now: the last \d+s$/m);
+      archive.bucket.objects.clear();
+      await expect.poll(status, POLL).toMatch(/could not tell: records are lost/);
+    }),
+  ));
+
+test("the status names tables.dir while it has a deleted topic's table", () =>
+  withStore(async (store) => {
+    const node = await (await Site.open(inBucket(store))).start();
+    await run(node, 'topic create t --table-every 1s');
+    await append(node, 't', ['a']);
+    await tableWith(node, 1);
+    await node.storage.deleteTopic('t');
+    await nextSnapshot(node);
+    await expect.poll(async () => (await command(['status'], { node })).out, POLL).toMatch(/lack tables.dir/);
+  }));
+
 test('cost --load prices the records that the kept snapshots hold', () =>
   withStore(async (store) => {
     const cost = async (sets, ...flags) => {
@@ -216,3 +246,16 @@ test('cost --load prices the records that the kept snapshots hold', () =>
     expect(await hours(...archived)).toBe(1 + 24 + 6);
     expect(await hours(...archived, 'snapshots.copyArchives=true')).toBe(10 * 24);
   }));
+
+test('a manifest that cannot be read is listed, and stops only a restore that may have meant it', async () => {
+  const site = await Site.open(IN_DIRECTORY);
+  const cluster = await runUntilSnapshot(site, 'old');
+  const add = (folder, name) => mkdir(join(site.cwd, 'snapshots', folder, 'manifests', name), { recursive: true });
+  const name = (await site.names()).at(-1);
+  await add(cluster, 'frozen');
+  await add('0'.repeat(36), 'foreign');
+  expect((await site.run('ls')).out).toMatch(/frozen.*IO_ERROR/);
+  expect(await restore(site, 'new', '--latest', '--old-cluster-is-gone')).toMatchObject({ name });
+  await add(cluster, 'auto-29990101-000000-000');
+  expect((await site.run('restore', '--latest', '--data', 'other')).error).toContain('IO_ERROR');
+});

@@ -11,7 +11,6 @@ import type { BlobStore } from '../../engine.ts';
 import { errorMessage } from '../../error-message.ts';
 import { isStorageError, messageWithHint, RobustError } from '../../errors.ts';
 import { servicesOf } from '../../shared-services.ts';
-import { TABLE_DIRECTORY, tableSettingsOf } from '../../tables/settings.ts';
 import type { Logger } from '../../world.ts';
 import { foldersIn, isUnreadable, snapshotsIn } from '../catalog.ts';
 import { snapshotDisturbedError } from '../cut.ts';
@@ -19,8 +18,10 @@ import { SnapshotFolder } from '../folder.ts';
 import { SCHEDULED_NAME, type SnapshotManifest } from '../format.ts';
 import { SnapshotPause } from '../pause.ts';
 import { pruneSnapshots } from '../prune.ts';
+import { readTableRows, usesTableDirectory } from '../table-rows.ts';
 import { clusterFields, type TakeOptions } from '../take.ts';
 import { DAILY_LEVEL } from './merge.ts';
+import { readPin } from './pins.ts';
 import { putSchedule, readSchedule, type ScheduleRow, type StoredSchedule } from './row.ts';
 import { Series, type SeriesOptions, type Taken } from './series.ts';
 
@@ -132,9 +133,7 @@ export class SnapshotSchedule {
     const stale = { staleShards: taken.stale.length, stale: taken.stale.slice(0, MAX_NAMED) };
     const { damaged } = series.inventory;
     const hasDamage = (): boolean => [...damaged].some((file) => taken.files.has(file));
-    const hasFiles = [...this.#options.storage.topics()].some(
-      ({ settings }) => tableSettingsOf(settings)?.to === TABLE_DIRECTORY,
-    );
+    const hasFiles = usesTableDirectory(await readTableRows(this.#options.meta));
     const omits = hasFiles ? 'tables.dir, which may be on one of those disks' : undefined;
     const newest = { name, takenAt, bytes, newBytes, omits, ...stale, isDamaged: hasDamage() };
     const names = await this.#publish(folder, taken.manifest, series.previous);
@@ -196,6 +195,8 @@ export class SnapshotSchedule {
     if (level < DAILY_LEVEL || manifest.scheduled === 1 || manifest.staleShards !== undefined) return;
     for (const cluster of manifest.origin?.replaces ?? [])
       for (const folder of await foldersIn(store, cluster)) {
+        const files = await store.list(folder.path('manifests'));
+        if (files.some((file) => readPin(file, clock.wall())?.isExpired === false)) continue;
         const expired = (await snapshotsIn([folder])).flatMap(({ name, manifest: old }) =>
           'scheduled' in old && old.takenAt < deletionTime(clock) - keepMs ? name : [],
         );

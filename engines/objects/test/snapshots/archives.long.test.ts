@@ -1,5 +1,6 @@
 import { encodeBatch, StorageError } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { getTopicHold, holdAnnotations } from '../../../../core/src/topics/hold.ts';
 import { linkParticipants } from '../../../../core/src/transactions/links.ts';
 import { DAY, HOUR, MINUTE } from '../year/skipping-clock.ts';
 import { Backup } from './backup.ts';
@@ -259,4 +260,28 @@ test('records stay in the archive while their shard is one of many stale ones', 
   await alter({ engine: 'hot' });
   await pass(5 * MINUTE);
   expect(await keysOf(await backup.restored(), 'orders')).toEqual(['first', 'second']);
+});
+
+test('a queue that was declared just before the disaster holds its records', async () => {
+  const { backup, alter, write } = await archivedWorld({ engine: 'lake' });
+  await alter({ annotations: holdAnnotations({ id: 'queue', name: 'queue orders', from: [2] }) });
+  await write('orders', 'job');
+  const { cluster } = await backup.restored();
+  expect(getTopicHold(cluster.running[0].storage.topic('orders'))).toMatchObject({ id: 'queue', from: [2] });
+});
+
+test('a range is named if its tombstones may have expired since the cut', async () => {
+  const quickly = { cleanup: 'compact', minDirtyRatio: 0, deleteRetentionMs: MINUTE };
+  const { cluster, backup, clock, write, pass, skip } = await open(
+    { orders: { ...ON_BUCKET, ...quickly } },
+    { everyMs: HOUR },
+  );
+  await write('orders', 'key');
+  await skip(HOUR + 2000);
+  const tombstone = encodeBatch([{ timestamp: 1, key: Buffer.from('key'), value: null }]);
+  await clock.run(cluster.shard('orders', 0).shard.append([tombstone]));
+  for (let minute = 0; minute < 8; minute++) await write('orders', 'filler', 900).then(() => pass());
+  const restored = await backup.restored();
+  expect(await keysOf(restored, 'orders')).toEqual(['key', 'filler']);
+  expect(restored.unrestored).toMatchObject([{ base: 1, cause: 'replaced' }]);
 });

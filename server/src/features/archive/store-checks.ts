@@ -1,6 +1,6 @@
 /** Checks what a restore would miss. The live node with the lowest id does so for the whole cluster. */
 import { type ArchiveReader, openArchive, StorageError } from '@robustmq/core';
-import { errorMessage, Loop, type RestoreCheck, RestoreChecks, servicesOf } from '@robustmq/core/internal';
+import { errorMessage, Loop, type RestoreCheck, RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
 import type { AdminContext } from '../../admin/context.ts';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';
@@ -31,6 +31,9 @@ export function storeChecks(context: AdminContext, parts: NodeParts): () => Prom
       const intervalMs = parts.config.snapshots?.every === undefined ? ROUND_MS : BACKUP_ROUND_MS;
       const loop = new Loop({ ...node.common, name: 'restore checks', intervalMs, round });
       request = () => checks.request(open);
+      parts.services.get(StoreLeases).onEvent = (event) => {
+        if (checks.repeatAfter(event)) loop.run();
+      };
       loop.start();
       parts.shutdown.addStorageClient('restore checks', async () => {
         stop.abort();

@@ -20,6 +20,7 @@ export interface BackupEvidence {
 /** What one node knows about the archives. */
 export interface ArchiveEvidence {
   readonly checkedAt: number | undefined;
+  readonly isFailing: boolean;
   readonly hasDamage: boolean;
 }
 
@@ -43,6 +44,7 @@ export function backupStatus(evidence: BackupEvidence, archives: readonly Archiv
   // a snapshot from before this start may have had other settings
   if (!settings.copyArchives || now - takenAt > uptimeMs) {
     if (archives.some(({ hasDamage }) => hasDamage)) return unknown('records are lost or damaged; run archive status');
+    if (archives.some(({ isFailing }) => isFailing)) return unknown('a store does not answer; run archive status');
     if (!archives.some(({ checkedAt = 0 }) => now - checkedAt < MAX_CHECK_AGE_MS))
       return unknown('the archives have not passed a recent check; run archive status');
   }

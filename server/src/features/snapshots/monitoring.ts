@@ -1,4 +1,4 @@
-import { RestoreChecks, servicesOf } from '@robustmq/core/internal';
+import { RestoreChecks, StoreLeases, servicesOf } from '@robustmq/core/internal';
 import { DAMAGE_CODES } from '@robustmq/core/internal/cli';
 import type { AdminContext } from '../../admin/context.ts';
 import { SlowReading } from '../../metrics/slow-reading.ts';
@@ -49,6 +49,7 @@ function archiveEvidence(context: AdminContext): ArchiveEvidence {
   const { problems, warnings } = context.status();
   return {
     checkedAt: servicesOf(context.storage()).get(RestoreChecks)?.passedAt,
+    isFailing: context.services.get(StoreLeases).hasFailingStore,
     hasDamage: [...problems, ...warnings].some(({ code }) => DAMAGE_CODES.some((damage) => damage === code)),
   };
 }

@@ -2,13 +2,14 @@ import { type BlobStore, type EngineInstance, RobustError, StorageError, systemC
 import type { Config } from '@robustmq/core/config';
 import { clientPorts } from '@robustmq/core/internal';
 import {
+  allSnapshotsIn,
   type ChosenSnapshot,
   type Continuation,
   newestSnapshot,
   type TableRestored,
   type Unrestored,
 } from '@robustmq/core/internal/snapshot';
-import { folderOf, foldersIn, snapshotsIn, type TopicRestored } from '@robustmq/core/snapshot';
+import { folderOf, foldersIn, type TopicRestored } from '@robustmq/core/snapshot';
 import { type Call, type Command, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
 import { roughSize, withProgress } from '../../../cli/progress.ts';
@@ -24,7 +25,7 @@ import { STORE_FLAGS, withStore } from './store.ts';
 
 const CAUSES: Readonly<Record<Unrestored['cause'], string>> = {
   deleted: 'deleted since the snapshot',
-  replaced: 'compaction has removed some, perhaps for a later transaction, which counts as aborted',
+  replaced: 'compaction has removed some: perhaps a tombstone, or a value that a dropped transaction replaced',
   compacted: 'compaction may have removed some since the snapshot',
   lost: 'not in the archive: lost, or the topic was deleted or moved',
   damaged: "the snapshot's copy is damaged; transactions that were open there are hidden",
@@ -98,6 +99,7 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
     }),
   );
   const snapshot = snapshotJson(manifest);
+  const later = topics.flatMap(({ name, isAfterCut }) => (isAfterCut ? name : []));
   // the manifest's decoder has checked the shape
   const commands = engineCommands((manifest.addedEngines ?? { instances: [] }) as SavedEngines, config);
   return printResult(
@@ -105,9 +107,15 @@ async function restoreAndPrint(call: Call, config: Config, store: BlobStore, unt
     { snapshot, topics, engineCommands: commands, ...(continues && { ...findings, damaged, tables }) },
     () =>
       [
-        ...damaged.map((name) => `Snapshot ${name} is damaged, and may have been newer\n`),
+        ...damaged.map((name) => `Snapshot ${name} is damaged or unreadable, and may have been newer\n`),
         `Restored snapshot ${manifest.name} of ${snapshot.takenAt}: ${topics.length} topics, ${roughSize(manifest.bytes)}\n`,
         continuation === undefined ? '' : modeText(continuation, opened) + findingsText(findings),
+        continuation?.takesOver
+          ? 'Before clients connect, repeat the changes to users and access rules since the snapshot\n'
+          : '',
+        later.length === 0
+          ? ''
+          : `These topics are newer than the snapshot, which lacks their access rules: ${later.join(', ')}\n`,
         ...tables.map(restoredTableText),
         settingsText(topics),
         continuation?.takesOver === false ? linksText(config) : '',
@@ -127,11 +135,14 @@ async function choose(
     const folder = await folderOf(store, name, flags.get('cluster'));
     return { folder, manifest: await folder.manifest(name), damaged: [] };
   }
-  const listed = await snapshotsIn(await foldersIn(store, flags.get('cluster')));
+  const listed = await allSnapshotsIn(await foldersIn(store, flags.get('cluster')));
   const chosen = newestSnapshot(listed, until);
   const unreadable = listed.filter(({ manifest }) => manifest instanceof RobustError);
-  for (const { manifest } of unreadable)
-    if (!chosen || ('code' in manifest && manifest.code === 'FORMAT_TOO_NEW')) throw manifest;
+  for (const { name: other, manifest } of unreadable) {
+    const code = 'code' in manifest && manifest.code;
+    const isNewer = other.startsWith('auto-') && other > (chosen?.manifest.name ?? '') && !flags.has('at');
+    if (!chosen || code === 'FORMAT_TOO_NEW' || (isNewer && code !== 'SNAPSHOT_DAMAGED')) throw manifest;
+  }
   if (chosen !== undefined) return { ...chosen, damaged: unreadable.map((one) => one.name) };
   throw new RobustError('SNAPSHOT_UNKNOWN', `${store.where} has no snapshot${flags.has('at') ? ' that old' : ''}`, {
     hint: '`robust-server snapshot ls` lists the available snapshots',
@@ -192,8 +203,7 @@ function modeText({ takesOver, isLatest, tiers }: Continuation, engines: Engines
   const folders = [...engines.values()]
     .filter(({ engine }) => engine.shelf !== undefined)
     .map(
-      ({ name, engine }) =>
-        `Its records on ${name} are in the new folder ${engine.incarnation}; delete that after the drill\n`,
+      ({ name, engine }) => `On ${name} it uses the new folder ${engine.incarnation}; delete that after the drill\n`,
     );
   if (!takesOver)
     return `This was a drill: the old cluster keeps its stores. To replace it, use --old-cluster-is-gone\n${folders.join('')}`;

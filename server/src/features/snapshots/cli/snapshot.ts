@@ -1,6 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { RobustError, systemClock } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { allSnapshotsIn } from '@robustmq/core/internal/snapshot';
 import {
   foldersIn,
   onlyFolder,
@@ -79,7 +80,7 @@ const ls: Command = {
   flags: STORE_FLAGS,
   run: (call) =>
     withStore(call, async (store) => {
-      const all = (await snapshotsIn(await foldersIn(store, call.flags.get('cluster')))).map(
+      const all = (await allSnapshotsIn(await foldersIn(store, call.flags.get('cluster')))).map(
         ({ folder: { cluster }, name, manifest }) =>
           manifest instanceof RobustError ? { name, cluster, problem: manifest.code } : snapshotJson(manifest),
       );
