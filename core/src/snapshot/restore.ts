@@ -242,8 +242,9 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   };
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
-  // clients do not see the offsets of internal topics, and a mirror's are those of its source
-  const skipsOffsets = parts.continuation !== undefined && !topic.internal && mirror === undefined;
+  // clients see internal offsets only in the ids of delayed messages, and a mirror's are those of its source
+  const skipsOffsets =
+    parts.continuation !== undefined && (!topic.internal || name === '__later') && mirror === undefined;
   await forEachConcurrently([...plans.entries()], SHARD_CONCURRENCY, parts, async ([index, plan], signal) => {
     const { bounds, listed } = plan;
     if (bounds.end === 0 && bounds.epoch === 0 && !skipsOffsets) return; // the shard was never used

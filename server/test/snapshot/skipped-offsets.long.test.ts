@@ -5,19 +5,24 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connectKafka } from '../../../test/access/kafka-client.ts';
 import { messagesOf, RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
-import { append, Site } from './site.ts';
+import { append, recordsOf, Site } from './site.ts';
 
 const SETS = ['snapshots.dir=./snapshots', 'brokers.amqp.port=0'];
 const QUERY_MESSAGE = 12;
 const DAY_MS = 86_400_000;
 
 /** Restores the topic `jobs` with two records. The snapshot is old, which makes the gap large. */
-async function restored(create = (old) => old.storage.createTopic('jobs'), sets: string[] = []) {
+async function restored(
+  create = (old) => old.storage.createTopic('jobs'),
+  sets: string[] = [],
+  afterCut = async (_old) => {},
+) {
   const site = await Site.open([...SETS, ...sets]);
   const old = await site.start();
   await create(old);
   await append(old, 'jobs', ['a', 'b']);
   await site.create(old);
+  await afterCut(old);
   await old.stop();
   const wall = vi.spyOn(systemClock, 'wall').mockReturnValue(Date.now() + DAY_MS);
   const result = await site.run('restore', '--latest', '--data', 'new').finally(() => wall.mockRestore());
@@ -66,4 +71,23 @@ test('a RocketMQ lookup finds a message before the skipped offsets', async () =>
 test("a topic's layout does not show skipped offsets as lost", async () => {
   const response = await fetch(`${urlOf(await restored())}/api/v1/topics/jobs/layout`);
   expect(await response.json()).toMatchObject({ lostOffsets: 0 });
+});
+
+test('a delayed message never gets the id of one that was scheduled after the cut', async () => {
+  const schedule = async (node, value, delay) => {
+    const body = JSON.stringify({ delay, records: [{ key: 'key', value }] });
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+    return (await (await fetch(`${urlOf(node)}/api/v1/topics/jobs/later`, request)).json()).scheduled[0].id;
+  };
+  let lost = '';
+  const create = (old) => old.storage.createTopic('jobs').then(() => schedule(old, 'saved', '1h'));
+  const node = await restored(create, [], async (old) => {
+    lost = await schedule(old, 'lost', '1h');
+  });
+  const cancel = async (id) =>
+    (await fetch(`${urlOf(node)}/api/v1/topics/jobs/later/${id}`, { method: 'DELETE' })).status;
+  const id = await schedule(node, 'cancelled', '1h');
+  expect([await cancel(lost), await cancel(id)]).toEqual([404, 204]);
+  await schedule(node, 'due', '1s');
+  await expect.poll(async () => (await recordsOf(node, 'jobs')).at(-1)).toMatch(/due$/);
 });
