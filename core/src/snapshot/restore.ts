@@ -18,6 +18,7 @@ import { headCodec, headKey, liveKey, segmentCodec, segmentIdPrefix, segmentKey 
 import type { EngineInstance } from '../storage-options.ts';
 import { TABLE_ROWS, tableSettingsOf } from '../tables/settings.ts';
 import { type ChangedSetting, changedSettings } from '../topics/changed-settings.ts';
+import { PRESENCE_TOPIC } from '../topics/internal-names.ts';
 import { policyFor, type TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
@@ -42,6 +43,8 @@ const PRODUCER_GAP = 10 ** 9;
 const SEQS_PER_ATTEMPT = 10 ** 6;
 /** The gap in schema ids doubles after this time, which adds one id per second. */
 const SCHEMA_GAP_MS = 10 ** 8;
+/** The internal topics whose offsets clients see. Those of `__later` are in the ids of delayed messages. */
+const WITH_VISIBLE_OFFSETS: readonly string[] = ['__later', PRESENCE_TOPIC];
 const CLOCK_SKEW_MS = 2000;
 const TOPIC_CONCURRENCY = 4;
 /** Per topic. Each shard holds one chunk in memory. */
@@ -242,9 +245,11 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   };
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
-  // clients see internal offsets only in the ids of delayed messages, and a mirror's are those of its source
+  // a mirror's offsets are those of its source
   const skipsOffsets =
-    parts.continuation !== undefined && (!topic.internal || name === '__later') && mirror === undefined;
+    parts.continuation !== undefined &&
+    (!topic.internal || WITH_VISIBLE_OFFSETS.includes(name)) &&
+    mirror === undefined;
   await forEachConcurrently([...plans.entries()], SHARD_CONCURRENCY, parts, async ([index, plan], signal) => {
     const { bounds, listed } = plan;
     if (bounds.end === 0 && bounds.epoch === 0 && !skipsOffsets) return; // the shard was never used
