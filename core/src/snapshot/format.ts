@@ -147,6 +147,12 @@ export function nameAt(wall: number): string {
   return new Date(wall).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-');
 }
 
+/** NaN unless the name ends with the result of {@link nameAt}. */
+export function timeOfName(name: string): number {
+  const pattern = /^.*(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d)-(\d{3})$/;
+  return pattern.test(name) ? Date.parse(name.replace(pattern, '$1-$2-$3T$4:$5:$6.$7Z')) : Number.NaN;
+}
+
 function checksumLine(line: string): string {
   return `${JSON.stringify({ sha256: createHash('sha256').update(line).digest('hex') })}\n`;
 }

@@ -248,14 +248,19 @@ test('cost --load prices the records that the kept snapshots hold', () =>
   }));
 
 test('a manifest that cannot be read is listed, and stops only a restore that may have meant it', async () => {
-  const site = await Site.open(IN_DIRECTORY);
-  const cluster = await runUntilSnapshot(site, 'old');
+  const site = await Site.open();
+  const node = await site.start();
+  const cluster = node.clusterId;
+  const { name } = await site.create(node, 'first');
+  await node.stop();
   const add = (folder, name) => mkdir(join(site.cwd, 'snapshots', folder, 'manifests', name), { recursive: true });
-  const name = (await site.names()).at(-1);
   await add(cluster, 'frozen');
   await add('0'.repeat(36), 'foreign');
   expect((await site.run('ls')).out).toMatch(/frozen.*IO_ERROR/);
   expect(await restore(site, 'new', '--latest', '--old-cluster-is-gone')).toMatchObject({ name });
+  const before = new Date().toISOString();
   await add(cluster, 'auto-29990101-000000-000');
-  expect((await site.run('restore', '--latest', '--data', 'other')).error).toContain('IO_ERROR');
+  for (const which of [['--latest'], ['--at', '2999-01-02T00:00Z']])
+    expect((await site.run('restore', ...which, '--data', 'other')).error).toContain('IO_ERROR');
+  expect(await restore(site, 'other', '--at', before)).toMatchObject({ name });
 });

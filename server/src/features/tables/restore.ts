@@ -12,7 +12,7 @@ const MAX_MARK_BYTES = 4096;
 const TABLE_OUTCOMES: Readonly<Record<TableRestored['outcome'], string>> = {
   continued: 'continues in its folder; rows from after the snapshot stay only if their records were restored',
   lost: 'its files are gone; a new table has only the records of the restored log',
-  new: 'a new table has only the records of the restored log; the old folder is left unchanged. `table drop` on this node deletes the new one',
+  new: 'a new table has only the records of the restored log; the old folder is left unchanged',
 };
 
 /** Adds the outcomes to `restored`. */

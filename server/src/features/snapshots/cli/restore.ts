@@ -7,6 +7,7 @@ import {
   type Continuation,
   newestSnapshot,
   type TableRestored,
+  timeOfName,
   type Unrestored,
 } from '@robustmq/core/internal/snapshot';
 import { folderOf, foldersIn, type TopicRestored } from '@robustmq/core/snapshot';
@@ -140,7 +141,8 @@ async function choose(
   const unreadable = listed.filter(({ manifest }) => manifest instanceof RobustError);
   for (const { name: other, manifest } of unreadable) {
     const code = 'code' in manifest && manifest.code;
-    const isNewer = other.startsWith('auto-') && other > (chosen?.manifest.name ?? '') && !flags.has('at');
+    const takenAt = timeOfName(other);
+    const isNewer = takenAt > (chosen?.manifest.takenAt ?? 0) && takenAt <= until;
     if (!chosen || code === 'FORMAT_TOO_NEW' || (isNewer && code !== 'SNAPSHOT_DAMAGED')) throw manifest;
   }
   if (chosen !== undefined) return { ...chosen, damaged: unreadable.map((one) => one.name) };
