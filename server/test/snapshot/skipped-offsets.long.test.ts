@@ -91,3 +91,9 @@ test('a delayed message never gets the id of one that was scheduled after the cu
   await schedule(node, 'due', '1s');
   await expect.poll(async () => (await recordsOf(node, 'jobs')).at(-1)).toMatch(/due$/);
 });
+
+test('a queue may still take a topic that never had a record as its own', async () => {
+  const node = await restored((old) => Promise.all(['jobs', 'idle'].map((name) => old.storage.createTopic(name))));
+  await withChannel(node, (channel) => Promise.all(['jobs', 'idle'].map((name) => channel.assertQueue(name))));
+  expect(['jobs', 'idle'].map((name) => node.storage.topic(name).settings.retention.ms === -1)).toEqual([false, true]);
+});

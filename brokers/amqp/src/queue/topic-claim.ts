@@ -3,7 +3,7 @@
  * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
 import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
-import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
+import { lagFrom, type StorageAdapter, type Topic, type TopicOverrides, type TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
@@ -199,7 +199,11 @@ async function retentionChange(
  */
 async function isUnused(storage: StorageAdapter, topic: Topic): Promise<boolean> {
   if (Object.entries(topic.origins).some(([path, origin]) => origin === 'topic' && path !== 'shards')) return false;
-  for (const shard of storage.shards(topic)) if ((await shard.offsets()).committed > 0) return false;
+  for (const shard of storage.shards(topic)) {
+    const offsets = await shard.offsets();
+    // a restore skips offsets in empty shards too
+    if (offsets.logStart > 0 || lagFrom(0, offsets) > 0) return false;
+  }
   return true;
 }
 
