@@ -51,6 +51,8 @@ export class Manifests {
   readonly #options: ManifestsOptions;
   readonly #updaters = new Map<string, ManifestUpdater>();
   readonly #unlisted: UnlistedRecords;
+  /** The instances whose newest manifest is lost. */
+  readonly #awaitingRepair = new Set<string>();
   /** Loads one topic at a time into `#unlisted`. */
   #loading: Promise<void> = Promise.resolve();
   #watching: Promise<unknown> = Promise.resolve();
@@ -283,7 +285,10 @@ export class Manifests {
     const instance = event.key.slice(MANIFEST_ROWS.length);
     this.#unlisted.listed(instance, row.movesUpTo);
     this.#updaters.get(instance)?.urgent.listed(row.urgentUpTo);
-    if (isNewestLost(row)) this.#updaters.get(instance)?.markTopicsChanged();
+    if (isNewestLost(row)) {
+      this.#awaitingRepair.add(instance);
+      this.#updaters.get(instance)?.markTopicsChanged();
+    } else if (this.#awaitingRepair.delete(instance)) this.checks.repeatAfter('repaired');
   }
 
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic, signal: AbortSignal): void {

@@ -71,7 +71,7 @@ export class RestoreChecks {
   }
 
   /** Makes the next round check again if the event outdates the last result. @returns whether it does */
-  repeatAfter(event: StoreEvent): boolean {
+  repeatAfter(event: StoreEvent | 'repaired'): boolean {
     if (event === 'recovered' && this.#last.error === undefined) return false;
     this.#roundAt = Number.NEGATIVE_INFINITY;
     return true;

@@ -1,4 +1,5 @@
 import { sleep } from '@robustmq/core';
+import { RestoreChecks } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
 import { SchemaStore } from '../../../../brokers/common/src/schemas/store.ts';
 import { decodeDocument, encodeDocument } from '../../../../core/src/archive/manifest.ts';
@@ -205,4 +206,17 @@ test.each(['c', 'abc'])("the loss of a shard's last write-ahead objects is repor
   const { length: base } = await (await world.restore()).read('t');
   expect((await world.check()).topics).toMatchObject([{ missing: [{ base }] }]);
   expect([base, world.warnings()]).toEqual([3 - lost.length, ['SEGMENT_LOST']]);
+});
+
+test('the warning about a lost manifest ends with the next round after its repair', async () => {
+  const world = await archivedWorld();
+  await world.skip(HOUR);
+  HARMS['all are deleted'](world.bucket.objects, world.manifests());
+  const warnings = async () => {
+    await world.run(world.cluster.check('round'));
+    return world.cluster.running[0].storage.services.get(RestoreChecks).warnings();
+  };
+  expect(await warnings()).toMatchObject([{ code: 'SEGMENT_LOST' }]);
+  await world.run(sleep(world.cluster, 2 * MINUTE));
+  expect(await warnings()).toEqual([]);
 });
