@@ -33,7 +33,11 @@ export const OPERATOR_MUTANTS = [
   ),
   {
     name: 'a disposable broker stores records on its own disk',
-    changes: [{ file: 'shard/environment.ts', from: 'traits?.isDisposable !== true ||', to: 'true ||' }],
+    // Placement prevents this first. disposable.long.test.ts covers the shard's own check alone.
+    changes: [
+      { file: 'cluster/cluster.ts', from: 'this.isDisposable(node) ? localInstanceOf', to: 'false ? localInstanceOf' },
+      { file: 'shard/environment.ts', from: 'traits?.isDisposable !== true ||', to: 'true ||' },
+    ],
   },
 ];
 

@@ -207,6 +207,8 @@ export class OperatorWorld {
 
   async #switchEngine() {
     const engine = this.#cluster.pick(['journal', 'journal', 'journal', 'disk']);
-    await this.#command(`alter local to ${engine}`, (storage) => storage.alterTopic('local', { engine }));
+    await this.#command(`alter local to ${engine}`, (storage) =>
+      storage.alterTopic('local', { engine }, { allowWeakerDurability: true }),
+    );
   }
 }
