@@ -145,7 +145,9 @@ async function choose(
     const isNewer = takenAt > (chosen?.manifest.takenAt ?? 0) && takenAt <= until;
     if (!chosen || code === 'FORMAT_TOO_NEW' || (isNewer && code !== 'SNAPSHOT_DAMAGED')) throw manifest;
   }
-  if (chosen !== undefined) return { ...chosen, damaged: unreadable.map((one) => one.name) };
+  // a name may have no time
+  const damaged = unreadable.flatMap((one) => (timeOfName(one.name) < (chosen?.manifest.takenAt ?? 0) ? [] : one.name));
+  if (chosen !== undefined) return { ...chosen, damaged };
   throw new RobustError('SNAPSHOT_UNKNOWN', `${store.where} has no snapshot${flags.has('at') ? ' that old' : ''}`, {
     hint: '`robust-server snapshot ls` lists the available snapshots',
   });
