@@ -9,9 +9,12 @@ others wait for its restore. It needs the role broker to move the restored recor
   if [[ $POD_NAME == *-0 ]]; then
     {{ include "robustmq.expandPodIP" . }}
     export ROBUST_ROLES='[meta, journal, broker]'
-    if [[ ! -e /data/restored ]]; then
+    marker=/data/restored-{{ toJson .Values.restore | sha256sum | trunc 8 }}
+    if [[ -e $marker ]]; then
+      echo "This volume was restored on $(date -r $marker). To restore again, delete the members' volume claims"
+    else
       robust-server snapshot restore -c /etc/robustmq/config/robust.yaml {{- range .Values.restore }} {{ squote . }}{{ end }}
-      touch /data/restored
+      touch $marker
       sync /data
     fi
   fi
