@@ -1,9 +1,11 @@
 import { join } from 'node:path';
+import { encodeBatch, systemClock } from '@robustmq/core';
 import amqp from 'amqplib';
-import { expect, onTestFinished, test } from 'vitest';
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
 import { command, portOf, urlOf } from './node-fixture.ts';
-import { append, Site, shardOf } from './snapshot/site.ts';
+import { append, recordsOf, Site, shardOf } from './snapshot/site.ts';
 
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 const SETS = [
@@ -19,8 +21,8 @@ const POLL_OPTIONS = { timeout: 20_000 };
  * Archives two messages in the topic `jobs`, which `prepare` creates, and restores them without the node's disk.
  * `bySnapshot` uses a snapshot from before `prepare`, and after `beforeCut`.
  */
-async function restoredAfter(prepare, { bySnapshot = false, beforeCut = async (_old) => {} } = {}) {
-  const site = await Site.open(bySnapshot ? [...SETS, 'snapshots.dir=./snapshots'] : SETS);
+async function restoredAfter(prepare, { bySnapshot = false, sets = [], beforeCut = async (_old) => {} } = {}) {
+  const site = await Site.open([...SETS, ...sets, ...(bySnapshot ? ['snapshots.dir=./snapshots'] : [])]);
   const lake = `engines.lake=${JSON.stringify({ use: DIRECTORY_ENGINE, path: join(site.cwd, 'lake') })}`;
   const archive = (line) => command(['archive', ...line.split(' '), '--engine', 'lake', '--set', lake], site);
   const old = await site.start('old', [lake]);
@@ -195,4 +197,84 @@ test('an AMQP queue from before the cut keeps its position in an older topic', a
   };
   const { start } = await restoredAfter(() => {}, { bySnapshot: true, beforeCut });
   expect(await drain(await start(), 'c')).toEqual(['history', 'a', 'b', 'c']);
+});
+
+test("a queue that was deleted after the cut does not apply its TTL to its successor's messages", async () => {
+  const onChannel = async (node, use) => {
+    const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
+    await use(await connection.createChannel()).finally(() => connection.close());
+  };
+  const { start } = await restoredAfter(
+    (old) => onChannel(old, (channel) => channel.deleteQueue('jobs').then(() => channel.assertQueue('jobs'))),
+    {
+      bySnapshot: true,
+      beforeCut: (old) => onChannel(old, (channel) => channel.assertQueue('jobs', { messageTtl: 1 })),
+    },
+  );
+  const node = await start();
+  expect(await drain(node, 'c')).toEqual(['a', 'b', 'c']);
+  await withQueue(node, (channel) => channel.deleteQueue('jobs'));
+  await expect.poll(() => node.storage.topic('jobs'), POLL_OPTIONS).toBeUndefined();
+});
+
+test('a restored later.topic schedules new messages, and none of its old ones', async () => {
+  const schedule = (node, value) => {
+    const headers = Object.entries({ 'robust.to': 'due', 'robust.delay': '1ms' }).map(([key, text]) => ({
+      key,
+      value: Buffer.from(text),
+    }));
+    return shardOf(node, 'jobs').append([
+      encodeBatch([{ key: null, value: Buffer.from(value), headers, timestamp: Date.now() }]),
+    ]);
+  };
+  const { start } = await restoredAfter((old) => old.storage.createTopic('jobs').then(() => schedule(old, 'history')));
+  const before = await start();
+  await before.storage.createTopic('due');
+  await before.stop();
+  const node = await start('later.topic=jobs');
+  await expect.poll(() => node.storage.topic('jobs').annotations, POLL_OPTIONS).toHaveProperty(['later.intake']);
+  await schedule(node, 'new');
+  await expect.poll(() => recordsOf(node, 'due'), POLL_OPTIONS).toEqual([expect.stringMatching(/new$/)]);
+});
+
+test.each([
+  ['an archive', {}],
+  ['a snapshot', { bySnapshot: true, beforeCut: (old) => old.storage.createTopic('jobs') }],
+])('a first retained MQTT message is served after a restore from %s', async (_, options) => {
+  const connect = async (node) => {
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, { reconnectPeriod: 0 });
+    onTestFinished(() => client.endAsync(true));
+    return client;
+  };
+  const publish = async (old) => (await connect(old)).publishAsync('state', 'history', { qos: 1, retain: true });
+  const { start } = await restoredAfter(publish, { ...options, sets: ['brokers.mqtt.catchAll=jobs'] });
+  const client = await connect(await start());
+  const values = [];
+  await client.on('message', (_topic, value) => values.push(String(value))).subscribeAsync('state');
+  await expect.poll(() => values, POLL_OPTIONS).toEqual(['history']);
+});
+
+test('an instance without records can be removed between two takeovers', async () => {
+  const site = await Site.open([...SETS, 'snapshots.dir=./snapshots']);
+  const [lake, idle, retired] = ['lake', 'idle', 'retired'].map(
+    (name) => `engines.${name}=${JSON.stringify({ use: DIRECTORY_ENGINE, path: join(site.cwd, name) })}`,
+  );
+  const takeOver = async (from, to, sets) => {
+    const node = await site.start(from, sets);
+    await site.create(node);
+    await node.stop();
+    return site.run(
+      'restore',
+      '--latest',
+      '--data',
+      to,
+      '--old-cluster-is-gone',
+      ...sets.flatMap((one) => ['--set', one]),
+    );
+  };
+  expect(await takeOver('old', 'new', [lake, idle, retired])).toMatchObject({ code: 0 });
+  await (await site.start('new', [lake, idle, retired])).stop();
+  const wall = vi.spyOn(systemClock, 'wall').mockImplementation(() => Date.now() + 10_000);
+  onTestFinished(() => wall.mockRestore());
+  expect(await takeOver('new', 'newest', [lake, idle])).toMatchObject({ code: 0, error: '' });
 });

@@ -40,6 +40,7 @@ export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
+export { isEnrolled } from './mqtt/retained/enrolled-topics.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';

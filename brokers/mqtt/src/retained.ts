@@ -5,6 +5,7 @@ import {
   RetainedMessages,
   type RetainedMessagesOptions,
 } from '@robustmq/broker-common';
+import { isEnrolled } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
 import type { RetainedBranch, RetainedQuery } from '@robustmq/core/internal';
 
@@ -12,9 +13,12 @@ import type { RetainedBranch, RetainedQuery } from '@robustmq/core/internal';
 export class Retained {
   readonly #options: RetainedMessagesOptions;
   readonly #messages = new Lazy(() => RetainedMessages.open(this.#options));
+  /** A restore can bring back such a topic without `__retained`. */
+  readonly #hasEnrolledTopic: boolean;
 
   constructor(options: RetainedMessagesOptions) {
     this.#options = options;
+    this.#hasEnrolledTopic = [...options.storage.topics()].some(isEnrolled);
     // in a cluster, other nodes may publish messages that this node has to copy
     if (this.isUsed || options.cluster !== undefined)
       this.#messages.get().catch((err) => options.logger.warn({ err }, 'retained messages cannot be read yet'));
@@ -56,6 +60,6 @@ export class Retained {
   }
 
   get isUsed(): boolean {
-    return this.#options.storage.topic('__retained') !== undefined;
+    return this.#hasEnrolledTopic || this.#options.storage.topic('__retained') !== undefined;
   }
 }

@@ -3,8 +3,8 @@ import type { TopicOverrides } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 import { restoreAnnotations, restoredStartOf } from '../topics/restored-start.ts';
 import { mergeOverrides } from '../topics/settings.ts';
+import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import type { ArchivedTopic } from './manifest.ts';
-import { annotationsToRestore } from './queue-annotations.ts';
 
 /** Makes them start at the cut, if the archive has later records of the topic. `cut` has every shard. */
 export function withStartAtCut(
@@ -16,15 +16,32 @@ export function withStartAtCut(
   const ends = cut.map(({ end }, shard) => Math.max(end, lastEnds.get(shard) ?? 0));
   // a mirror's later records are not restored
   if (archived.mirror !== undefined || cut.every(({ end }, shard) => end === ends[shard])) return overrides;
-  // stored annotations contain no null
-  const saved = { annotations: (overrides.annotations ?? {}) as Record<string, string> };
+  const saved = annotated(overrides);
   // consumers may not have returned since an earlier restore
   const starts = cut.map(({ logStart, end }, shard) => restoredStartOf(saved, shard, logStart) ?? end);
-  const marked = mergeOverrides(overrides, { annotations: restoreAnnotations(ends, starts) });
+  const marked = mergeOverrides(overrides, {
+    annotations: { ...retainedAnnotations(archived), ...restoreAnnotations(ends, starts) },
+  });
   const hold = getTopicHold(archived);
   if (hold === undefined || getTopicHold(saved) !== undefined) return marked;
   const from = cut.map(({ end }, shard) => Math.max(end, hold.from?.[shard] ?? 0));
   return mergeOverrides(marked, {
-    annotations: { ...annotationsToRestore(archived), ...holdAnnotations({ ...hold, from }) },
+    annotations: { ...claimAnnotations(archived), ...holdAnnotations({ ...hold, from }) },
   });
+}
+
+/** The annotations of a topic that has replaced one of the snapshot's, with the queue that was deleted in between. */
+export function withReplacedQueue(
+  archived: Pick<ArchivedTopic, 'annotations'>,
+  replaced: TopicOverrides | undefined,
+): TopicOverrides['annotations'] {
+  const hold = getTopicHold(archived);
+  const replaces = getTopicHold(annotated(replaced))?.id;
+  if (hold === undefined || replaces === undefined || replaces === hold.id) return archived.annotations;
+  return { ...archived.annotations, ...holdAnnotations({ ...hold, replaces }) };
+}
+
+function annotated(overrides: TopicOverrides | undefined): Pick<ArchivedTopic, 'annotations'> {
+  // stored annotations contain no null
+  return { annotations: (overrides?.annotations ?? {}) as Record<string, string> };
 }

@@ -10,11 +10,11 @@ import { getTopicHold } from '../topics/hold.ts';
 import { topicKey } from '../topics/table.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
+import { claimAnnotations, retainedAnnotations } from './archived-annotations.ts';
 import { headsOf, type OpenRow } from './chains.ts';
 import type { ArchivedSegment, ArchivedShard, ArchivedTopic } from './manifest.ts';
 import { MANIFEST_ROWS, manifestRowCodec } from './manifest-row.ts';
 import { OtherInstances } from './other-instances.ts';
-import { annotationsToRestore } from './queue-annotations.ts';
 
 export interface ManifestSource {
   readonly instance: string;
@@ -121,7 +121,11 @@ export class ManifestContents {
 
 export function describeTopic(topic: Topic, wall: number): Omit<ArchivedTopic, 'shards'> {
   const { id, name, shards: shardCount, settings, mirror, promoted } = topic;
-  const annotations = { ...annotationsToRestore(topic), ...retentionAnnotations(topic, wall) };
+  const annotations = {
+    ...claimAnnotations(topic),
+    ...retainedAnnotations(topic),
+    ...retentionAnnotations(topic, wall),
+  };
   return {
     name,
     id,

@@ -1,7 +1,7 @@
 /** The archives of a snapshot's cluster, as they are at the time of the restore. */
 import { withAppendedSegments } from '../archive/appended-segments.ts';
 import { type JoinedShard, type JoinedTopic, joinTiers, segmentsIn, tierLookup } from '../archive/join-tiers.ts';
-import { withStartAtCut } from '../archive/later-consumers.ts';
+import { withReplacedQueue, withStartAtCut } from '../archive/later-consumers.ts';
 import type { ArchivedSegment } from '../archive/manifest.ts';
 import { type MissingRange, missingRanges } from '../archive/missing-ranges.ts';
 import { checkSegment } from '../archive/read-segments.ts';
@@ -108,7 +108,7 @@ export class RestoreArchives {
       const known = byName.get(topic.name);
       const isLater = (listedAt.get(topic.id) ?? takenAt) >= takenAt - (known ? 0 : MAX_LISTING_MS);
       if (isInternal(topic.name) || (known?.id !== topic.id && (!isLater || topic.mirror !== undefined))) continue;
-      const own = known?.id === topic.id ? known : emptyTopic(topic);
+      const own = known?.id === topic.id ? known : emptyTopic(topic, withReplacedQueue(topic, known?.overrides));
       for (const [shard, { logStart: base, end }] of (own === known ? [] : (known?.shards ?? [])).entries())
         if (base < end) this.#unrestored.push({ topic: topic.name, shard, base, end, cause: 'deleted' });
       const length = Math.max(own.shards.length, topic.shardCount);
@@ -238,14 +238,10 @@ export class RestoreArchives {
 }
 
 /** The snapshot has no positions in this topic, so its consumers start as after an archive restore. */
-function emptyTopic({
-  name,
-  id,
-  settings,
-  annotations,
-  shards,
-  shardCount,
-}: JoinedTopic<ArchiveTier>['topic']): SavedTopic {
+function emptyTopic(
+  { name, id, settings, shards, shardCount }: JoinedTopic<ArchiveTier>['topic'],
+  annotations: SavedTopic['overrides']['annotations'],
+): SavedTopic {
   const ends = Array<number>(shardCount).fill(0);
   for (const { shard, reserved, segments } of shards) ends[shard] = Math.max(reserved, segments.at(-1)?.end ?? 0);
   const overrides = mergeOverrides({}, { annotations: { ...annotations, ...restoreAnnotations(ends) } });

@@ -1,6 +1,6 @@
 /**
- * Restores a snapshot into an empty Meta and empty engines. The snapshot is only read, and the new cluster gets its own id
- * and, unless it takes the archives over, its own storage.
+ * Restores a snapshot into an empty Meta and empty engines. The snapshot is only read, and the new cluster gets its own
+ * id and, unless it takes the archives over, its own storage.
  * The steps are ordered so that an interrupted restore can be repeated: write the restore marker to Meta
  * -> for each topic its segments, its chains, then its row -> the other rows -> delete the marker. A node refuses to
  * start while the marker exists.
@@ -45,7 +45,7 @@ const SEQS_PER_ATTEMPT = 10 ** 6;
 const SCHEMA_GAP_MS = 10 ** 8;
 /** The internal topics whose offsets clients see. Those of `__later` are in the ids of delayed messages. */
 const WITH_VISIBLE_OFFSETS: readonly string[] = ['__later', PRESENCE_TOPIC];
-const CLOCK_SKEW_MS = 2000;
+export const CLOCK_SKEW_MS = 2000;
 const TOPIC_CONCURRENCY = 4;
 /** Per topic. Each shard holds one chunk in memory. */
 const SHARD_CONCURRENCY = 4;

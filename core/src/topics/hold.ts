@@ -20,6 +20,8 @@ export interface TopicHold {
   readonly keeps?: readonly string[];
   /** The reader was lost with its cluster. The reader that replaces it starts at the first held offset. */
   readonly isRestored?: true;
+  /** The id of a reader that the restored snapshot has, although it was deleted with its topic after the cut. */
+  readonly replaces?: string;
 }
 
 /** A running reader that keeps its position outside the topic's row. */

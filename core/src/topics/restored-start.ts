@@ -29,7 +29,12 @@ export function restoredStartOf(
   index: number,
   logStart: number,
 ): number | undefined {
-  const next: number | undefined = JSON.parse(topic.annotations?.[ANNOTATION] ?? '[]')[index];
+  const next = restoredEndsOf(topic)[index];
   if (next === undefined || logStart > next) return undefined;
   return Math.max(logStart, JSON.parse(topic.annotations?.[STARTS_ANNOTATION] ?? '[]')[index] ?? 0);
+}
+
+/** By shard: the offset that follows its restored records. Empty unless the topic was restored from an archive. */
+export function restoredEndsOf(topic: Pick<Topic, 'annotations'>): readonly number[] {
+  return JSON.parse(topic.annotations?.[ANNOTATION] ?? '[]');
 }

@@ -1,6 +1,6 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Meta, Pace } from '@robustmq/core';
-import { Loop } from '@robustmq/core/internal';
+import { holdOn, Loop } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
@@ -115,7 +115,9 @@ export class Topology {
   }
 
   async open(): Promise<void> {
+    const replaced: QueueEntry[] = [];
     await this.#rows.follow(this.#meta, (key, entry) => {
+      if (entry?.kind === 'queue' && this.#wasReplaced(entry)) return void replaced.push(entry);
       const changed = this.catalog.set(key, entry) ?? entry;
       if (changed?.kind === 'policy') this.#policyUpdates.start(changed.vhost);
     });
@@ -129,6 +131,7 @@ export class Topology {
       change: ({ key, entry }) => this.#changeLocal(key, entry ?? undefined),
     });
     await Promise.all([this.#peers?.callAll('hello', null), this.#memory.broadcast()]);
+    for (const entry of replaced.splice(0)) await this.deleteQueue(this.catalog.identityOf(entry));
     if (this.#peers !== undefined) this.#peerCheck.start();
     this.#repairs.start(0);
   }
@@ -480,6 +483,12 @@ export class Topology {
       await commit();
     });
     await Promise.all([this.#policyUpdates.finished(), this.#peers?.callAll('applied', null)]);
+  }
+
+  /** Whether a restore has brought back a deleted queue, and the messages of the next one with that name. */
+  #wasReplaced({ vhost, name, id }: QueueEntry): boolean {
+    const topic = this.#ctx.storage.topic(this.store.topicOf(vhost, name));
+    return topic !== undefined && holdOn(topic)?.replaces === id;
   }
 
   #hasBothEnds({ source, destination }: Pick<BindingEntry, 'source' | 'destination'>): boolean {

@@ -16,7 +16,7 @@ import { notCoordinator } from '../state/errors.ts';
 import { deliverAnswer } from '../state/reply.ts';
 import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
-import { INTAKE_ANNOTATION } from '../topics/intake-topic.ts';
+import { INTAKE_ANNOTATION, intakeStartOf } from '../topics/intake-topic.ts';
 import { Arrivals } from './arrivals.ts';
 import {
   type CancelResult,
@@ -241,7 +241,7 @@ export class DelayedHost {
       const stop = new AbortController();
       copies.set(key, { topicId: topic.id, stop });
       const signal = AbortSignal.any([port.signal, stop.signal]);
-      void copyIntake(source, state.copied.get(key) ?? 0, { ...port, signal });
+      void copyIntake(source, state.copied.get(key) ?? intakeStartOf(topic, index), { ...port, signal });
     }
   }
 

@@ -1,11 +1,12 @@
-import { type Clock, isStorageError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { type Clock, isStorageError, lagFrom, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { restoredEndsOf } from '@robustmq/core/internal';
 import { retryUntil } from '../retry-until.ts';
 
 /**
- * Marks the intake topic (the `later.topic` setting). It is set only while the topic is empty, which guarantees that
- * all its records were validated.
+ * Marks the intake topic (the `later.topic` setting). All its records from {@link intakeStartOf} on were validated.
  */
 export const INTAKE_ANNOTATION = 'later.intake';
+const STARTS_ANNOTATION = 'later.intake-from';
 
 const TIMEOUT_MS = 10_000;
 
@@ -20,9 +21,14 @@ export function intakeRefusal({ name, annotations }: Topic): StorageError | unde
   });
 }
 
+export function intakeStartOf({ annotations }: Topic, shard: number): number {
+  return JSON.parse(annotations?.[STARTS_ANNOTATION] ?? '[]')[shard] ?? 0;
+}
+
 /**
  * Creates the topic to which Kafka producers send delayed messages, or marks an existing one. It must be empty, because
- * the targets of older records were never authorized.
+ * the targets of older records were never authorized. Records from an archive are skipped, since it does not say which
+ * of them were delivered or cancelled.
  * @throws TOPIC_INVALID, META_UNAVAILABLE
  */
 export async function openIntake(
@@ -35,7 +41,13 @@ export async function openIntake(
       const topic = storage.topic(name) ?? (await storage.createTopic(name, { overrides }));
       if (topic.annotations?.[INTAKE_ANNOTATION] !== undefined) return;
       const ends = await Promise.all(storage.shards(topic).map((shard) => shard.offsets()));
-      if (ends.every(({ committed }) => committed === 0)) await storage.alterTopic(name, overrides);
+      const starts = restoredEndsOf(topic);
+      const annotations = {
+        ...overrides.annotations,
+        ...(starts.length > 0 && { [STARTS_ANNOTATION]: JSON.stringify(starts) }),
+      };
+      if (ends.every((offsets, shard) => lagFrom(starts[shard] ?? 0, { ...offsets, logStart: 0 }) === 0))
+        await storage.alterTopic(name, { ...overrides, annotations });
       else if (storage.topic(name)?.annotations?.[INTAKE_ANNOTATION] === undefined)
         throw new StorageError('TOPIC_INVALID', `later.topic names ${name}, which has other records`, {
           hint: 'Name a topic that does not exist yet',

@@ -32,6 +32,10 @@ interface Options extends RetainedCopyOptions {
   readonly cluster?: { readonly nodes: Nodes; readonly broker: string } | undefined;
 }
 
+export function isEnrolled({ annotations }: Topic): boolean {
+  return annotations?.[ANNOTATION] !== undefined;
+}
+
 /** The topics whose retained messages are copied into `__retained`, and the jobs that copy them. */
 export class EnrolledTopics {
   readonly #options: Options;
@@ -189,7 +193,7 @@ export class EnrolledTopics {
 
   /** Called when a topic may have been enrolled or gained shards. */
   #onTopicChanged(topic: Topic): void {
-    if (topic.annotations?.[ANNOTATION] === undefined || this.#topics.get(topic.id)?.shards === topic.shards) return;
+    if (!isEnrolled(topic) || this.#topics.get(topic.id)?.shards === topic.shards) return;
     this.#topics.set(topic.id, topic);
     for (const copy of this.#copies.values()) this.#addTo(topic, copy);
   }

@@ -1,7 +1,7 @@
 import { openArchive, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { errorMessage, manifestToRestore } from '@robustmq/core/internal';
-import type { ArchiveTier } from '@robustmq/core/internal/snapshot';
+import { type ArchiveTier, CLOCK_SKEW_MS } from '@robustmq/core/internal/snapshot';
 import type { SnapshotManifest } from '@robustmq/core/snapshot';
 import type { Call } from '../../../cli/command.ts';
 import { manifestOf } from '../../../node/own-folder.ts';
@@ -26,7 +26,7 @@ const STILL_RUNNING = 'Stop it first, or run a drill: leave out --old-cluster-is
 export async function openArchives(
   { io, flags }: Call,
   config: Config,
-  { archives, addedEngines, cluster: clusterId }: SnapshotManifest,
+  { archives, addedEngines, takenAt, cluster: clusterId }: SnapshotManifest,
   { needed, readers }: { readonly needed: ReadonlySet<string>; readonly readers: AsyncDisposableStack },
 ): Promise<OpenArchives> {
   // the manifest's decoder has checked the shape
@@ -51,6 +51,8 @@ export async function openArchives(
       if (cluster === undefined && manifest.cluster !== clusterId)
         unread[instance] = 'it has the archive of another cluster';
       else tiers.push({ instance, reader, manifest });
+      // a manifest without topics is not updated, so it may name an instance that was removed before the cut
+      if (archives && manifest.topics.length === 0 && manifest.writtenAt < takenAt - CLOCK_SKEW_MS) return;
       for (const other of manifest.otherArchives ?? []) instances.add(other);
     } catch (error) {
       if (!(error instanceof RobustError) || error.code === 'INSTANCE_CHANGED') throw error;

@@ -1,0 +1,17 @@
+/** The annotations that travel with an archive, because the brokers would otherwise ignore its records. Pure. */
+import type { Topic } from '../adapter.ts';
+import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
+
+/** The MQTT broker looks for retained messages only in topics that have these. */
+export function retainedAnnotations({ annotations = {} }: Pick<Topic, 'annotations'>): Topic['annotations'] {
+  return Object.fromEntries(Object.entries(annotations).filter(([name]) => name.startsWith('mqtt.retained')));
+}
+
+/** A queue's claim on the topic, which waits for that queue after a restore. Undefined if no queue holds it. */
+export function claimAnnotations(topic: Pick<Topic, 'annotations'>): Topic['annotations'] {
+  const hold = getTopicHold(topic);
+  if (hold === undefined) return undefined;
+  const kept = Object.entries(topic.annotations ?? {}).filter(([name]) => hold.keeps?.includes(name));
+  const held = Object.entries(holdAnnotations({ ...hold, isRestored: true }));
+  return Object.fromEntries([...kept, ...held.map(([name, value]) => [name, String(value)])]);
+}
