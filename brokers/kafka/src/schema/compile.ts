@@ -2,6 +2,7 @@ import { malformed } from '../errors.ts';
 import type { Reader } from '../wire/reader.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { Writer } from '../wire/writer.ts';
+import { structReader, structWriter } from './struct-code.ts';
 import type { Decoded, Encodable, Field, Fields, FieldType, List, MessageTable, Primitive } from './table.ts';
 import { fieldOf, inRange } from './table.ts';
 
@@ -90,22 +91,8 @@ function compileStruct(fields: Fields, scope: Scope): CompiledType {
   const readTags = scope.flexible ? tagReader(tagged) : undefined;
   const struct: CompiledType = {
     minBytes: plain.reduce((sum, field) => sum + field.minBytes, scope.flexible ? 1 : 0),
-    read(reader) {
-      const message: Message = {};
-      for (const field of plain) message[field.name] = field.read(reader);
-      for (const [name, value] of defaults) message[name] = value;
-      readTags?.(reader, message);
-      return message;
-    },
-    write(writer, value) {
-      // The cast is safe because `Encodable` checks the values in the handlers.
-      const message = value as Message;
-      for (const field of plain) {
-        const given = message[field.name];
-        field.write(writer, given === undefined ? field.absent : given);
-      }
-      if (scope.flexible) writeTags(writer, message, tagged);
-    },
+    read: structReader(plain, defaults, readTags),
+    write: structWriter(plain, scope.flexible ? tagged : undefined, writeTags),
   };
   if (plain.every((field) => field.inSteps === undefined)) return struct;
   return {
