@@ -136,7 +136,15 @@ export { Service } from './rpc/service.ts';
 export { AppendFences } from './shard/append-fences.ts';
 export { segmentIdPrefix } from './shard/chain.ts';
 export { maxRunLength, mergeWindowsAt } from './shard/grouping.ts';
-export { endWhenOpened, instanceAt, isOpeningHere, logStartIfOpening, offsetsIfOpen, sealedEnd } from './shard/peek.ts';
+export {
+  endWhenOpened,
+  instanceAt,
+  isOpeningHere,
+  logStartIfOpening,
+  offsetsIfIdle,
+  offsetsIfOpen,
+  sealedEnd,
+} from './shard/peek.ts';
 export { type AppendLink, SlowAppendTimer, STALLED_APPEND_MS } from './shard/pipelining.ts';
 export { erasureDelayMs } from './shard/segment-age.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
@@ -189,3 +197,4 @@ export { endingOf } from './transactions/control-batch.ts';
 export { type LinksOf, linkParticipants } from './transactions/links.ts';
 export { unpooledCopy } from './unpooled-copy.ts';
 export { CORE_VERSION } from './version.ts';
+export { ShardWatch, WatchEntry } from './wait/shard-watch.ts';

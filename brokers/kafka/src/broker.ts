@@ -5,6 +5,7 @@ import {
   type Broker,
   type BrokerContext,
   type ConnectedClient,
+  MemoryShare,
   Pace,
   type Principal,
   type Timer,
@@ -43,10 +44,12 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     ),
   );
   const readAhead = new FetchReadAhead(ctx.clock, config.maxResponseBytes / 4);
+  const fetchSessionMemory = new MemoryShare('fetch sessions', Math.floor(config.maxResponseBytes / 4));
   registerPools(ctx.metrics, `brokers.${ctx.instance}`, {
     responses: { limit: config.maxResponseBytes, used: () => output.held },
     buffers: frames.memory,
     'read-ahead': readAhead.memory,
+    'fetch-sessions': { limit: fetchSessionMemory.limit, used: () => fetchSessionMemory.used },
   });
   const filtered = new FilteredTopics(
     ctx.storage,
@@ -70,6 +73,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     frames,
     validation,
     readAhead,
+    fetchSessionMemory,
     filtered,
     patterns,
     consumerProtocol: new ProtocolUse(ctx),

@@ -40,6 +40,7 @@ export interface Services {
   readonly frames: FramePool;
   readonly validation: Pick<ValidationThread, 'validate'>;
   readonly readAhead: FetchReadAhead;
+  readonly fetchSessionMemory: MemoryShare;
   readonly filtered: FilteredTopics;
   readonly patterns: TopicPatterns;
   readonly consumerProtocol: ProtocolUse;

@@ -164,6 +164,7 @@ export class Opener {
       if (!this.#state.is('stopped')) this.#backOffAfterFailure(error);
       throw error;
     } finally {
+      this.#log.waiters.wake();
       this.#state.notifyChange();
     }
   }

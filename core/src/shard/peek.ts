@@ -1,5 +1,5 @@
 /** What this node knows about a shard without waiting for its store. */
-import type { Shard, ShardOffsets } from '../adapter.ts';
+import type { Isolation, Shard, ShardOffsets } from '../adapter.ts';
 import { offsetsOf, rowToRead } from './reading.ts';
 import { LogShard } from './shard.ts';
 
@@ -11,6 +11,14 @@ export function instanceAt(shard: Shard, from: number): string {
 
 export function offsetsIfOpen(shard: Shard): ShardOffsets | undefined {
   return shard instanceof LogShard && shard.log.isOpen ? offsetsOf(shard.log) : undefined;
+}
+
+/** The shard's offsets, if it is open here and a read from this offset would return neither records nor an error. */
+export function offsetsIfIdle(shard: Shard, from: number, isolation: Isolation): ShardOffsets | undefined {
+  if (!(shard instanceof LogShard)) return undefined;
+  const { log } = shard;
+  const isIdle = log.isOpen && from >= log.endFor(isolation) && from <= log.committed && from >= log.logStart;
+  return isIdle && log.refusal() === undefined ? offsetsOf(log) : undefined;
 }
 
 /** The log start that Meta has for a shard that this node has loaded, but not opened yet. */

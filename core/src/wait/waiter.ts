@@ -2,13 +2,13 @@ import type { Deadlines, Expiring } from './deadlines.ts';
 
 /** The waiters of one shard. */
 export class WaitSet {
-  readonly #waiters = new Set<Waiter>();
+  readonly #waiters = new Set<Expiring>();
 
-  add(waiter: Waiter): void {
+  add(waiter: Expiring): void {
     this.#waiters.add(waiter);
   }
 
-  delete(waiter: Waiter): void {
+  delete(waiter: Expiring): void {
     this.#waiters.delete(waiter);
   }
 

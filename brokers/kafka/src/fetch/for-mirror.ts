@@ -1,7 +1,7 @@
 import { forEachBatch, nextOffset } from '@robustmq/core/batch';
 import { unmarkedAborts } from '@robustmq/core/internal';
 import { failure } from '../storage-errors.ts';
-import type { PartitionFetch } from './read-round.ts';
+import type { PartitionFetch } from './partition-fetch.ts';
 import { skipMarker } from './skip-marker.ts';
 
 export const MIRROR_CLIENT_ID = 'robustmq-mirror';

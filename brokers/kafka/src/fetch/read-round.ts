@@ -1,38 +1,17 @@
-/** One pass over the partitions of a Fetch request. The waits between passes are in `fetch.ts`. */
+/** One pass over the partitions of a Fetch request. The waits between passes are in `collect.ts`. */
 
 import type { Isolation, Pace, Shard, ShardOffsets, ShardRead } from '@robustmq/core';
-import { type AbortedTransaction, forEachBatch, isStorageError } from '@robustmq/core';
-import { instanceAt, offsetsIfOpen } from '@robustmq/core/internal';
+import { forEachBatch, isStorageError } from '@robustmq/core';
+import { instanceAt, offsetsIfIdle, offsetsIfOpen } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import type { FilteredRead } from '../filtered/filtered-read.ts';
-import type { fetchSchema } from '../schema/fetch.ts';
-import type { RequestOf } from '../schema/table.ts';
-import { failureOf, isStoreDown, type KafkaFailure } from '../storage-errors.ts';
+import { failureOf, isStoreDown } from '../storage-errors.ts';
 import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
+import { mustRespond, type PartitionFetch } from './partition-fetch.ts';
 import { MARKERS_SINCE_VERSION, skipMarker } from './skip-marker.ts';
 
 /** Up to this many offsets count as records, which saves an ordinary fetch from reading its batch headers. */
 const MAX_UNCOUNTED_OFFSETS = 100_000;
-
-export type Request = RequestOf<typeof fetchSchema>;
-export type Partition = Request['topics'][number]['partitions'][number];
-
-/** One partition of the request, and what has been read of it. */
-export interface PartitionFetch {
-  readonly asked: Partition;
-  readonly shard: Shard | undefined;
-  /** Set if the topic is a {@link TopicView}, such as a filtered topic. */
-  readonly filtered: FilteredRead | undefined;
-  readonly chunks: Uint8Array[];
-  readonly aborted: AbortedTransaction[];
-  from: number;
-  bytes: number;
-  /** The last round skipped the partition, because a read from its instance is late or the store is down. */
-  isLate: boolean;
-  offsets: ShardOffsets | undefined;
-  failed: KafkaFailure | undefined;
-  diverging: { readonly epoch: number; readonly endOffset: number } | undefined;
-}
 
 interface ReadRound {
   /** The byte limit. The first batch of the response may exceed it. */
@@ -58,7 +37,7 @@ export async function readRound(
   const pace = positions.length > 1 ? context.pace : undefined;
   let total = 0;
   let kept = 0;
-  const ordered = await archivedLast(context, positions, pace);
+  const ordered = await partitionsToRead(context, positions, isolation, pace);
   const { isMixed } = context.instances;
   const lateReads = isMixed ? context.instances.lateReads : undefined;
   if (lateReads?.isEmpty === false) lateReads.keepOnly(positions.filter(needsStore));
@@ -80,7 +59,7 @@ export async function readRound(
         ? readUnlessLate(context, one, shard, options)
         : readWithin(context, shard, one.from, options));
       if (read === undefined) continue;
-      await checkEpochs(one, shard, read.offsets);
+      if (!checkKnownEpochs(one, shard, read.offsets)) await checkEpochs(one, shard, read.offsets);
       if (mustRespond(one) || (read.bytes === 0 && read.next <= one.from)) continue;
       if (read.bytes === 0 && one.filtered === undefined) {
         kept += skipGap(context, one, read.next);
@@ -105,19 +84,6 @@ export async function readRound(
     }
   }
   return { read: total, bytes: kept };
-}
-
-export function isolationOf({ isolationLevel }: Request): Isolation {
-  return isolationLevel === 1 ? 'stable' : 'committed';
-}
-
-/**
- * Whether the partition needs an immediate response. One with aborted transactions is not read again: a second read
- * would list an aborted transaction twice, or find its marker compacted away, and either makes clients skip committed
- * records.
- */
-export function mustRespond({ failed, diverging, aborted }: PartitionFetch): boolean {
-  return failed !== undefined || diverging !== undefined || aborted.length > 0;
 }
 
 /**
@@ -221,10 +187,11 @@ async function readWithin(
   }
 }
 
-/** Also records which instances the connection reads from. */
-async function archivedLast(
+/** Answers the idle partitions from their offsets, and records which instances the connection reads from. */
+async function partitionsToRead(
   { instances }: RequestContext,
   positions: readonly PartitionFetch[],
+  isolation: Isolation,
   pace: Pace | undefined,
 ): Promise<readonly PartitionFetch[]> {
   const near: PartitionFetch[] = [];
@@ -232,8 +199,12 @@ async function archivedLast(
   for (const one of positions) {
     const turn = pace?.step();
     if (turn !== undefined) await turn;
-    if (one.shard !== undefined) instances.use(one.shard, instanceAt(one.shard, one.from));
-    ((one.shard?.isNear(one.from) ?? true) ? near : archived).push(one);
+    const { shard, from } = one;
+    if (shard === undefined || mustRespond(one)) continue;
+    const idle = offsetsIfIdle(shard, from, isolation);
+    instances.use(shard, idle === undefined ? instanceAt(shard, from) : undefined);
+    if (idle !== undefined && checkKnownEpochs(one, shard, idle)) one.isLate = false;
+    else (shard.isNear(from) ? near : archived).push(one);
   }
   return near.concat(archived);
 }
@@ -249,11 +220,18 @@ async function loadOffsetsOnly(one: PartitionFetch, shard: Shard): Promise<boole
   return true;
 }
 
-async function checkEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): Promise<void> {
+/** @returns false if {@link checkEpochs} must also look up the end of an earlier epoch */
+function checkKnownEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): boolean {
+  const { currentLeaderEpoch, lastFetchedEpoch, fetchOffset } = one.asked;
   one.offsets = offsets;
-  one.failed = checkLeaderEpoch(one.asked.currentLeaderEpoch, shard, offsets);
+  one.failed = checkLeaderEpoch(currentLeaderEpoch, shard, offsets);
+  const isCurrent = lastFetchedEpoch === offsets.epoch && fetchOffset <= offsets.committed;
+  return lastFetchedEpoch < 0 || isCurrent || one.failed !== undefined;
+}
+
+async function checkEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): Promise<void> {
+  if (checkKnownEpochs(one, shard, offsets)) return;
   const { lastFetchedEpoch, fetchOffset } = one.asked;
-  if (lastFetchedEpoch < 0 || one.failed !== undefined) return;
   // KIP-595: the client's log has diverged if its last epoch ended before its fetch offset
   const { epoch, end } = await endOfEpoch(lastFetchedEpoch, shard, offsets);
   // an epoch older than all known ones was removed by retention and proves nothing

@@ -1,4 +1,5 @@
 import type { Isolation, Shard } from '@robustmq/core';
+import type { ShardWatch } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 
 export interface WaitPosition {
@@ -10,15 +11,17 @@ export interface WaitPosition {
 /** Partitions per `storage.wait` call. Registering or unregistering this many waiters takes less than a millisecond. */
 const PARTITIONS_PER_WAIT = 1000;
 
-/** Waits until one of the positions has data, `deadline` passes, or the client disconnects. */
+/** Waits until the watch wakes, one of the positions has data, `deadline` passes, or the client disconnects. */
 export async function waitForAny(
+  watch: Pick<ShardWatch<unknown>, 'isEmpty' | 'wait'>,
   positions: readonly WaitPosition[],
   deadline: number,
   { services, signal, pace }: Pick<RequestContext, 'services' | 'signal' | 'pace'>,
 ): Promise<void> {
   const { storage, clock } = services;
   const maxWaitMs = deadline - clock.monotonic();
-  if (positions.length <= PARTITIONS_PER_WAIT) return storage.wait(positions, { maxWaitMs, signal });
+  if (!watch.isEmpty && positions.length === 0) return watch.wait(maxWaitMs, signal);
+  if (watch.isEmpty && positions.length <= PARTITIONS_PER_WAIT) return storage.wait(positions, { maxWaitMs, signal });
   const waits: { readonly end: AbortController; readonly done: Promise<void> }[] = [];
   let isOver = false;
   const over = (): void => {
@@ -35,6 +38,10 @@ export async function waitForAny(
     const done = storage.wait(positions.slice(at, at + PARTITIONS_PER_WAIT), until).then(over, over);
     waits.push({ end, done });
     await pace.turn();
+  }
+  if (!watch.isEmpty) {
+    const end = new AbortController();
+    waits.push({ end, done: watch.wait(Number.POSITIVE_INFINITY, end.signal) });
   }
   await Promise.race(waits.map(({ done }) => done));
   for (const { end } of waits) {

@@ -134,9 +134,8 @@ describe('Fetch', () => {
     });
   });
 
-  it('opens no session', async () => {
+  it('rejects an unknown session', async () => {
     const { client } = await withBatches(1);
-    expect(await client.call(FETCH, 11, { ...fetchOne('t', 0), sessionEpoch: 0 })).toMatchObject({ sessionId: 0 });
     expect(await client.call(FETCH, 11, { ...fetchOne('t', 0), sessionId: 5, sessionEpoch: 1 })).toMatchObject({
       errorCode: ERRORS.FETCH_SESSION_ID_NOT_FOUND,
       responses: [],

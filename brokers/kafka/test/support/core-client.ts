@@ -91,6 +91,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       frames: new FramePool(1024 * 1024),
       validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
+      fetchSessionMemory: new MemoryShare('fetch sessions', settings.maxResponseBytes / 4),
       filtered: new FilteredTopics(this.storage),
       patterns: new TopicPatterns(this.storage, this.clock, logger),
       consumerProtocol: new ProtocolUse({ storage: this.storage, clock: this.clock }),
