@@ -20,6 +20,11 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'peers.ts',
   },
   events: { what: 'JSON events from kcat and the Java client, compared with Apache Kafka', file: 'events/events.ts' },
+  services: {
+    what: 'many small Kafka clients and partitions, compared with Apache Kafka',
+    file: 'services/services.ts',
+    needs: ['kafka-clients'],
+  },
   storage: { what: 'local-file and memory compared with the raw disk', file: 'storage/storage.ts' },
   engine: { what: 'the engines given as arguments, on the same workloads', file: 'storage/engine.ts' },
   engines: {
