@@ -192,6 +192,8 @@ export class SegmentLog {
   }
 
   #addHint(offset: number, position: number): void {
+    // readers that follow each other would otherwise evict the hint that the rest of them need
+    if (this.#hintOffsets.includes(offset)) return;
     if (this.#hintOffsets === NO_HINTS) {
       this.#hintOffsets = [];
       this.#hintPositions = [];
