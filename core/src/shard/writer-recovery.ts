@@ -78,6 +78,7 @@ export class WriterRecovery {
         const fields = { shard: this.#log.where, segment: open.row.id, err: error };
         this.#log.environment.logger.error(fields, 'a segment cannot be recovered yet');
         this.#log.unavailable = failure;
+        this.#log.waiters.wake();
         if (needsOperator(failure)) {
           this.#dispatcher.failAll(failure);
           return;

@@ -1,24 +1,26 @@
 /**
  * Fetch sessions (KIP-227): requests and responses list only the partitions that have changed. A connection has at most
  * one, which ends with it. Clients start a new session after any disconnect, and no other client can use it.
+ * A client without sessions gets one without an id, so that it too pays little for its idle partitions.
  */
 import type { MemoryShare, Pace } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
+import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
-import type { Request } from './partition-fetch.ts';
+import { readableTopic } from '../filtered/readable-topic.ts';
+import type { FetchedPartition, Request } from './partition-fetch.ts';
 import { PartitionSet } from './partition-set.ts';
 
 const MAX_INT32 = 0x7fff_ffff;
 const TOPIC_IDS_SINCE_VERSION = 13;
-/** How often idle partitions are checked too, so that their consumer learns of a revoked permission. */
-const RECHECK_MS = 5000;
-
-/** By the connection's signal. */
-const connections = new WeakMap<AbortSignal, ConnectionSession>();
+/** How often a session checks its idle topics, so that their consumer learns of a revoked permission. */
+const RECHECK_MS = 1000;
 
 /** @returns the request's session, which the caller must release, or an error code */
 export function acquireSession(request: Request, context: RequestContext): Promise<FetchSession | number> {
-  const own = connections.get(context.signal) ?? new ConnectionSession(context.signal);
+  const { fetches, signal } = context;
+  const own = fetches.session instanceof ConnectionSession ? fetches.session : new ConnectionSession(signal);
+  fetches.session = own;
   return request.sessionEpoch > 0 ? own.resume(request, context) : own.start(request, context);
 }
 
@@ -26,27 +28,34 @@ class ConnectionSession {
   #session: FetchSession | undefined;
 
   constructor(signal: AbortSignal) {
-    connections.set(signal, this);
     signal.addEventListener('abort', () => this.#close(), { once: true });
   }
 
   async start(request: Request, context: RequestContext): Promise<FetchSession> {
-    const { signal, pace, services } = context;
-    const isWanted = request.sessionEpoch === 0;
-    if (isWanted || request.sessionId === this.#session?.id) this.#close();
-    const session = new FetchSession(request, context);
-    await pace.run(session.partitions.add(request.topics));
-    if (!isWanted || signal.aborted || session.partitions.bytes === 0 || !session.reserve()) return session;
-    session.id = 1 + Math.floor(services.random.next() * MAX_INT32);
-    this.#session = session;
+    const { signal, pace, services, version } = context;
+    const wantsId = request.sessionEpoch === 0;
+    const kept = this.#session;
+    const replacesKept = wantsId || kept === undefined || kept.id === 0 || kept.id === request.sessionId;
+    if (replacesKept && kept?.inUse !== undefined) this.#close();
+    const session = (replacesKept && this.#session) || new FetchSession(context);
+    if (replacesKept) this.#session = session;
+    session.inUse = Promise.withResolvers();
+    session.id = wantsId ? 1 + Math.floor(services.random.next() * MAX_INT32) : 0;
+    session.epoch = 1;
+    session.usesTopicIds = version >= TOPIC_IDS_SINCE_VERSION;
+    session.listed = await pace.run(session.partitions.replace(request.topics));
+    await session.recheck(request, context);
+    if (!replacesKept) session.close();
+    else if (signal.aborted || session.listed.length === 0 || !session.reserve()) this.#close();
     return session;
   }
 
-  async resume(request: Request, { services, pace, version }: RequestContext): Promise<FetchSession | number> {
+  async resume(request: Request, context: RequestContext): Promise<FetchSession | number> {
+    const { pace, version } = context;
     // a pipelined request builds on the previous response
     if (this.#session?.inUse !== undefined) await this.#session.inUse.promise;
     const session = this.#session;
-    if (session?.id !== request.sessionId) return ERRORS.FETCH_SESSION_ID_NOT_FOUND;
+    if (session?.id !== request.sessionId || session.id === 0) return ERRORS.FETCH_SESSION_ID_NOT_FOUND;
     if (session.epoch !== request.sessionEpoch) return ERRORS.INVALID_FETCH_SESSION_EPOCH;
     if (session.usesTopicIds !== version >= TOPIC_IDS_SINCE_VERSION) return ERRORS.FETCH_SESSION_TOPIC_ID_ERROR;
     session.inUse = Promise.withResolvers();
@@ -54,13 +63,7 @@ class ConnectionSession {
     const { partitions } = session;
     await pace.run(partitions.add(request.topics));
     if (request.forgottenTopicsData.length > 0) await pace.run(partitions.forget(request.forgottenTopicsData));
-    const now = services.clock.monotonic();
-    const isDue = now - session.checkedAt >= RECHECK_MS || services.storage.isIsolated?.() === true;
-    if (isDue || session.isolationLevel !== request.isolationLevel) {
-      session.checkedAt = now;
-      session.isolationLevel = request.isolationLevel;
-      await pace.run(partitions.wakeAll());
-    }
+    await session.recheck(request, context);
     if (partitions.bytes === 0) this.#close();
     if (session.reserve()) return session;
     this.#close();
@@ -75,25 +78,38 @@ class ConnectionSession {
 }
 
 export class FetchSession {
-  /** 0 if the session ends with the current request. */
+  /** 0 if the client must send full requests. */
   id = 0;
   /** Of the next request. */
   epoch = 1;
+  usesTopicIds = false;
   readonly partitions: PartitionSet = new PartitionSet();
-  readonly usesTopicIds: boolean;
-  isolationLevel: number;
-  checkedAt: number;
-  inUse: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
+  /** The partitions of the current request, if it is a full one. */
+  listed: readonly FetchedPartition[] | undefined;
+  inUse: PromiseWithResolvers<void> | undefined;
+  isClosed = false;
   readonly #memory: MemoryShare;
   readonly #pace: Pace;
   #reservedBytes = 0;
+  #isolationLevel = 0;
+  #checkedAt = 0;
 
-  constructor({ isolationLevel }: Request, { services, version, pace }: RequestContext) {
-    this.usesTopicIds = version >= TOPIC_IDS_SINCE_VERSION;
-    this.isolationLevel = isolationLevel;
-    this.checkedAt = services.clock.monotonic();
+  constructor({ services, pace }: RequestContext) {
     this.#memory = services.fetchSessionMemory;
     this.#pace = pace;
+  }
+
+  /** Wakes the partitions whose answer may have changed although their shard has not. */
+  recheck({ isolationLevel }: Request, context: RequestContext): Promise<void> | undefined {
+    const { clock, storage } = context.services;
+    const now = clock.monotonic();
+    const wakesAll = isolationLevel !== this.#isolationLevel || storage.isIsolated?.() === true;
+    if (!wakesAll && this.listed === undefined && now - this.#checkedAt < RECHECK_MS) return undefined;
+    this.#checkedAt = now;
+    this.#isolationLevel = isolationLevel;
+    return context.pace.run(
+      this.partitions.wake((topic) => wakesAll || isFailure(readableTopic(context, 'read', topic))),
+    );
   }
 
   /** @returns whether the partitions fit in the memory for sessions */
@@ -110,14 +126,16 @@ export class FetchSession {
   release(): void {
     this.inUse?.resolve();
     this.inUse = undefined;
-    if (this.id === 0) this.close();
+    this.listed = undefined;
+    if (this.isClosed) this.close();
   }
 
   close(): void {
     this.id = 0;
+    this.isClosed = true;
     if (this.inUse !== undefined) return;
     this.#memory.give(this.#reservedBytes);
     this.#reservedBytes = 0;
-    if (!this.partitions.watch.isEmpty) void this.#pace.run(this.partitions.wakeAll());
+    if (!this.partitions.watch.isEmpty) void this.#pace.run(this.partitions.wake());
   }
 }

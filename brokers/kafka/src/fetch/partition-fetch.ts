@@ -39,6 +39,8 @@ export class FetchedPartition {
   asked: Partition;
   /** What the client was last told. */
   reported: ShardOffsets | undefined;
+  /** The number of the last request that listed it. */
+  listedIn = 0;
   /** Set once the current request has visited the partition. */
   fetch: PartitionFetch | undefined;
 

@@ -4,6 +4,7 @@ import {
   FetchedPartition,
   type FetchedTopic,
   mustRespond,
+  type Partition,
   type PartitionFetch,
   type Request,
 } from './partition-fetch.ts';
@@ -12,8 +13,8 @@ import {
 const ENTRY_BYTES = 400;
 
 /**
- * The partitions of a fetch session, or of one request without a session. A partition with nothing to report is
- * watched, and costs nothing until its shard changes. The generators are for `Pace.run`.
+ * The partitions that a connection fetches. One with nothing to report is watched, and costs nothing until its shard or
+ * the client's position changes. The generators are for `Pace.run`.
  */
 export class PartitionSet {
   readonly watch: ShardWatch<FetchedPartition> = new ShardWatch();
@@ -21,8 +22,25 @@ export class PartitionSet {
   bytes = 0;
   /** By name or id. */
   readonly #topics = new Map<string, FetchedTopic>();
+  #size = 0;
+  #requests = 0;
 
-  *add(topics: Request['topics']): Generator<undefined, void> {
+  /** Applies a full request, whose order decides which partition is read first. @returns its partitions */
+  *replace(topics: Request['topics']): Generator<undefined, FetchedPartition[]> {
+    this.watch.take();
+    const listed = yield* this.add(topics);
+    if (listed.length < this.#size)
+      for (const { partitions } of this.#topics.values())
+        for (const partition of partitions.values()) {
+          if (partition.listedIn !== this.#requests) this.#remove(partition);
+          yield;
+        }
+    return listed;
+  }
+
+  *add(topics: Request['topics']): Generator<undefined, FetchedPartition[]> {
+    const listed: FetchedPartition[] = [];
+    const request = ++this.#requests;
     for (const { topic: name, topicId, partitions } of topics) {
       if (partitions.length === 0) continue;
       let topic = this.#topics.get(name || topicId);
@@ -37,37 +55,36 @@ export class PartitionSet {
           partition = new FetchedPartition(this.watch, topic, asked);
           topic.partitions.set(asked.partition, partition);
           this.bytes += ENTRY_BYTES;
+          this.#size++;
         }
-        partition.asked = asked;
-        this.watch.wake(partition.entry);
+        if (partition.entry.waitsIn === undefined || !isSamePosition(partition.asked, asked)) {
+          partition.asked = asked;
+          this.watch.wake(partition.entry);
+        }
+        if (partition.listedIn !== request) listed.push(partition);
+        partition.listedIn = request;
         yield;
       }
     }
+    return listed;
   }
 
   *forget(topics: Request['forgottenTopicsData']): Generator<undefined, void> {
-    for (const { topic: name, topicId, partitions } of topics) {
-      const topic = this.#topics.get(name || topicId);
-      if (topic === undefined) continue;
+    for (const { topic, topicId, partitions } of topics)
       for (const index of partitions) {
-        const partition = topic.partitions.get(index);
-        if (partition === undefined) continue;
-        this.watch.remove(partition.entry);
-        topic.partitions.delete(index);
-        this.bytes -= ENTRY_BYTES;
+        const partition = this.#topics.get(topic || topicId)?.partitions.get(index);
+        if (partition !== undefined) this.#remove(partition);
         yield;
       }
-      if (topic.partitions.size === 0 && this.#topics.delete(name || topicId)) this.bytes -= bytesOf(topic);
-    }
   }
 
-  /** Also ends every watch, so that the shards hold no reference to this set. */
-  *wakeAll(): Generator<undefined, void> {
-    for (const { partitions } of this.#topics.values())
-      for (const { entry } of partitions.values()) {
-        this.watch.wake(entry);
-        yield;
-      }
+  /** Ends the watches of these topics, so that the next request visits them and no shard refers to them. */
+  *wake(isSelected: (topic: FetchedTopic) => boolean = () => true): Generator<undefined, void> {
+    for (const topic of this.#topics.values()) {
+      if (hasWatched(topic) && isSelected(topic))
+        for (const { entry } of topic.partitions.values()) yield void this.watch.wake(entry);
+      yield;
+    }
   }
 
   watchIfIdle(one: PartitionFetch, isolation: Isolation): boolean {
@@ -80,7 +97,7 @@ export class PartitionSet {
     return true;
   }
 
-  /** Prepares the session's next request. @returns the partitions of an incremental response */
+  /** Prepares the next request. @returns the partitions of an incremental response */
   *finishRequest(visited: readonly PartitionFetch[], isolation: Isolation): Generator<undefined, PartitionFetch[]> {
     const changed: PartitionFetch[] = [];
     for (const one of visited) {
@@ -96,10 +113,32 @@ export class PartitionSet {
     for (const { chunks, partition } of changed) if (chunks.length > 0) this.watch.wake(partition.entry);
     return changed;
   }
+
+  #remove({ entry, topic, asked }: FetchedPartition): void {
+    this.watch.remove(entry);
+    topic.partitions.delete(asked.partition);
+    this.#size--;
+    this.bytes -= ENTRY_BYTES;
+    if (topic.partitions.size === 0 && this.#topics.delete(topic.name || topic.topicId)) this.bytes -= bytesOf(topic);
+  }
+}
+
+function hasWatched({ partitions }: FetchedTopic): boolean {
+  for (const { entry } of partitions.values()) if (entry.waitsIn !== undefined) return true;
+  return false;
 }
 
 function bytesOf({ name }: FetchedTopic): number {
   return ENTRY_BYTES + 2 * name.length;
+}
+
+function isSamePosition(a: Partition, b: Partition): boolean {
+  return (
+    a.fetchOffset === b.fetchOffset &&
+    a.currentLeaderEpoch === b.currentLeaderEpoch &&
+    a.lastFetchedEpoch === b.lastFetchedEpoch &&
+    a.partitionMaxBytes === b.partitionMaxBytes
+  );
 }
 
 function isSame(a: ShardOffsets | undefined, b: ShardOffsets | undefined): boolean {

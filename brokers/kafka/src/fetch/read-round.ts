@@ -12,6 +12,9 @@ import { MARKERS_SINCE_VERSION, skipMarker } from './skip-marker.ts';
 
 /** Up to this many offsets count as records, which saves an ordinary fetch from reading its batch headers. */
 const MAX_UNCOUNTED_OFFSETS = 100_000;
+const SMALL_READ_BYTES = 64 * 1024;
+const SLOW_READ_MS = 1;
+const CONCURRENT_READS = 16;
 
 interface ReadRound {
   /** The byte limit. The first batch of the response may exceed it. */
@@ -41,14 +44,16 @@ export async function readRound(
   const { isMixed } = context.instances;
   const lateReads = isMixed ? context.instances.lateReads : undefined;
   if (lateReads?.isEmpty === false) lateReads.keepOnly(positions.filter(needsStore));
-  for (const one of ordered) {
+  let prefetchedTo = 0;
+  for (const [at, one] of ordered.entries()) {
     const turn = pace?.step();
     if (turn !== undefined) await turn;
     const { shard } = one;
     if (shard === undefined || mustRespond(one) || context.signal.aborted) continue;
     const left = limit - total;
     const hasData = begun || total > 0;
-    const full = hasData && (left <= 0 || clock.monotonic() >= until);
+    const now = clock.monotonic();
+    const full = hasData && (left <= 0 || now >= until);
     // opening the shard may wait for its store
     if (full && (one.offsets !== undefined || (isMixed && offsetsIfOpen(shard) === undefined))) continue;
     const maxBytes = Math.max(1, Math.min(one.asked.partitionMaxBytes - one.bytes, left));
@@ -78,6 +83,15 @@ export async function readRound(
       total += read.bytes;
       kept += bytes;
       context.holdOutput(bytes);
+      // each read from a file waits for a turn of the event loop, so many small ones must overlap
+      if (isMixed || read.bytes > SMALL_READ_BYTES || (at >= prefetchedTo && clock.monotonic() - now < SLOW_READ_MS))
+        continue;
+      for (const next of ordered.slice(Math.max(at + 1, prefetchedTo), at + CONCURRENT_READS)) {
+        const maxBytes = next.asked.partitionMaxBytes - next.bytes;
+        if (maxBytes > 0 && maxBytes <= limit - total && next.shard?.isNear(next.from))
+          context.services.readAhead.begin(next.shard, next.from, { maxBytes, isolation });
+      }
+      prefetchedTo = at + CONCURRENT_READS;
     } catch (error) {
       one.failed = failureOf(error, context.logger);
       if (isStorageError(error) && error.offsets !== undefined) await handleOutOfRange(one, shard, error.offsets);
@@ -180,8 +194,8 @@ async function readWithin(
   const maxBytes = Math.min(options.maxBytes, output.allowance());
   output.hold(maxBytes);
   try {
-    const ahead = await readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
-    return ahead ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
+    const ahead = readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
+    return (ahead && (await ahead)) ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
   } finally {
     output.release(maxBytes);
   }

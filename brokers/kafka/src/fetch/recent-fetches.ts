@@ -8,6 +8,8 @@ import type { Shard } from '@robustmq/core';
 export class RecentFetches {
   /** Settles when the latest Fetch has finished reading. */
   reading: Promise<void> | undefined;
+  /** Belongs to `fetch-session.ts`. */
+  session: unknown;
   /** The shard's epoch at the last read that a client with an older epoch made. */
   #unknownEpochs: WeakMap<Shard, number> | undefined;
 

@@ -66,7 +66,23 @@ test.each([0, -1])('only the shard that woke a fetch is read, from session epoch
   await append(7);
   expect(served(await waiting)).toEqual([7]);
   expect(reads.flatMap(({ mock }, index) => mock.calls.map(() => index))).toEqual([7]);
-  expect(lookups).toHaveBeenCalledTimes(sessionEpoch === 0 ? 1 : 20);
+  expect(lookups).toHaveBeenCalledTimes(1);
+});
+
+test('small reads overlap once one has been slow, and none is repeated', async () => {
+  const { client, fetch, append, all, shards } = await consumer(40);
+  const reads = { started: 0, pending: 0, peak: 0 };
+  for (const shard of shards) {
+    await append(shard.index);
+    const read = shard.read.bind(shard);
+    shard.read = async (...args) => {
+      reads.peak = Math.max(reads.peak, ++reads.pending);
+      await (reads.started++ === 0 ? client.clock.advance(1) : settled());
+      return read(...args).finally(() => reads.pending--);
+    };
+  }
+  expect(served(await fetch(all))).toEqual([...all.keys()]);
+  expect(reads).toEqual({ started: 40, pending: 0, peak: 15 });
 });
 
 test('partitions with a backlog take turns', async () => {
@@ -87,10 +103,18 @@ test('a user who loses the right gets no record, and the error even while idle',
   isAllowed = false;
   await append(0);
   expect(await waiting).toMatchObject([denied]);
-  await client.clock.advance(5000);
+  await client.clock.advance(1000);
   expect(await fetch()).toMatchObject([denied, denied]);
   isAllowed = true;
   expect(await fetch()).toMatchObject([{ highWatermark: 1 }, { highWatermark: 0 }]);
+});
+
+test('a full request is refused at once after the right is revoked', async () => {
+  let isAllowed = true;
+  const { fetch, all } = await consumer(1, { authorize: () => isAllowed });
+  await fetch(all, { sessionEpoch: -1 });
+  isAllowed = false;
+  expect(await fetch(all, { sessionEpoch: -1 })).toMatchObject([{ errorCode: ERRORS.TOPIC_AUTHORIZATION_FAILED }]);
 });
 
 test('deleting the topic ends the wait with an error', async () => {
@@ -145,7 +169,7 @@ test.each(Object.keys(ENDINGS))('a session leaves nothing behind when %s', async
   expect([used > 0, world.memory.used]).toEqual([true, used]);
   await ENDINGS[ending](world);
   await settled();
-  expect([world.memory.used, added.mock.calls.length, deleted.mock.calls.length]).toEqual([0, 2, 2]);
+  expect([world.memory.used, added.mock.calls.length, deleted.mock.calls.length]).toEqual([0, 1, 1]);
 });
 
 test('beyond the memory for sessions, a client is served without one', async () => {
@@ -160,11 +184,14 @@ test('beyond the memory for sessions, a client is served without one', async () 
   expect([session.sessionId, memory.used]).toEqual([0, 0]);
 });
 
-test('a session tells its client the same as full fetches do', async () => {
+test('a connection with or without a session is told the same as a new one', async () => {
   const action = fc.constantFrom('append', 'append', 'race', 'trim', 'forget', 'rewind', 'fetch');
   const steps = fc.array(fc.tuple(action, fc.integer({ min: 1, max: 3 })), { minLength: 30, maxLength: 60 });
   const property = fc.asyncProperty(steps, async (actions) => {
-    const { client, request, fetch, append, shards, all } = await consumer(4);
+    const { storage, request, fetch, append, shards, all } = await consumer(4);
+    const sessionless = new CoreClient({}, { storage });
+    const fetchAll = async (client) =>
+      partitionsOf(await client.call(FETCH, 12, request(positions, { sessionId: 0, sessionEpoch: -1 })));
     const positions = { ...all };
     const known = new Map();
     let moved = { ...all };
@@ -175,7 +202,7 @@ test('a session tells its client the same as full fetches do', async () => {
     };
     await sync();
     for (const [name, index] of actions) {
-      if (name === 'race') await Promise.all([append(index), sync(), append(0)]);
+      if (name === 'race') await Promise.all([append(index), sync(), fetchAll(sessionless), append(0)]);
       if (name === 'append') await append(index);
       if (name === 'trim') await shards[index].trim((await shards[index].offsets()).committed);
       if (name === 'rewind') moved[index] = positions[index] = (await shards[index].offsets()).logStart;
@@ -186,7 +213,8 @@ test('a session tells its client the same as full fetches do', async () => {
       }
       if (name !== 'fetch') continue;
       await sync();
-      const full = partitionsOf(await client.call(FETCH, 12, request(positions, { sessionId: 0, sessionEpoch: -1 })));
+      const full = await fetchAll(new CoreClient({}, { storage }));
+      expect(await fetchAll(sessionless)).toEqual(full);
       expect(known).toEqual(new Map(full.map((one) => [one.partitionIndex, one])));
       for (const { partitionIndex: at, records } of full)
         forEachBatch(records, (header) => {
