@@ -19,6 +19,7 @@ export { Semaphore } from './async/semaphore.ts';
 export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
 export { DecodeYielder } from './batch/codec/decode-yielder.ts';
+export { int32At, int64At } from './batch/fields.ts';
 export { setInt64 } from './batch/header.ts';
 export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';

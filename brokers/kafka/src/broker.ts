@@ -24,6 +24,7 @@ import { createMetrics } from './metrics.ts';
 import { SocketPort } from './net/socket-port.ts';
 import { TurnWriter } from './net/turn-writer.ts';
 import { OutputAccount } from './output-account.ts';
+import { TurnBatch } from './produce/turn-batch.ts';
 import type { KafkaSettings } from './settings.ts';
 
 /** The size of the pool of reusable request buffers, enough for the in-flight batches of a few producers. */
@@ -74,6 +75,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     validation,
     readAhead,
     fetchSessionMemory,
+    turnBatch: new TurnBatch(),
     filtered,
     patterns,
     consumerProtocol: new ProtocolUse(ctx),

@@ -19,6 +19,7 @@ import type { ProtocolUse } from './groups/consumer/protocol-use.ts';
 import type { TopicPatterns } from './groups/consumer/topic-patterns.ts';
 import type { KafkaMetrics } from './metrics.ts';
 import type { OutputAccount } from './output-account.ts';
+import type { TurnBatch } from './produce/turn-batch.ts';
 import type { KafkaSettings } from './settings.ts';
 import type { TransactionHost } from './transactions/transaction-host.ts';
 
@@ -41,6 +42,7 @@ export interface Services {
   readonly validation: Pick<ValidationThread, 'validate'>;
   readonly readAhead: FetchReadAhead;
   readonly fetchSessionMemory: MemoryShare;
+  readonly turnBatch: TurnBatch;
   readonly filtered: FilteredTopics;
   readonly patterns: TopicPatterns;
   readonly consumerProtocol: ProtocolUse;

@@ -12,7 +12,10 @@ export function uint32At(bytes: Uint8Array, at: number): number {
 
 /** Values outside the safe integer range are rounded. Validation never accepts those as offsets. */
 export function int64At(bytes: Uint8Array, at: number): number {
-  return int32At(bytes, at) * 2 ** 32 + uint32At(bytes, at + 4);
+  const high = int32At(bytes, at);
+  const low = int32At(bytes, at + 4);
+  // V8 allocates the result of floating-point arithmetic, but not a small integer
+  return high === low >> 31 ? low : high * 2 ** 32 + (low >>> 0);
 }
 
 function byte(bytes: Uint8Array, at: number): number {

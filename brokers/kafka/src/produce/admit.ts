@@ -3,6 +3,7 @@ import type { RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { transactionFor } from '../transactions/change-transaction.ts';
+import { andThen } from './and-then.ts';
 import { checkDelayed } from './check-delayed.ts';
 import { checkRecords } from './check-records.ts';
 import type { PartitionBatch } from './partition-batch.ts';
@@ -65,9 +66,4 @@ function transactionOf(
       return failure('NOT_ENOUGH_REPLICAS', `the transaction coordinator does not answer: ${error}`);
     },
   );
-}
-
-/** Like `then`, but synchronous if the value is not a promise. */
-export function andThen<A, B>(value: A | Promise<A>, next: (value: A) => B | Promise<B>): B | Promise<B> {
-  return value instanceof Promise ? value.then(next) : next(value);
 }

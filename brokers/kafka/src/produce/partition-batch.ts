@@ -1,8 +1,9 @@
 import { isLogAppendTime, isStorageError, readHeader, type Shard, type Timer, type Topic } from '@robustmq/core';
-import { backlogOf, hasOtherStores, STORE_WAITS } from '@robustmq/core/internal';
+import { backlogOf, hasOtherStores, offsetsIfOpen, STORE_WAITS } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure, shardFor } from '../api/partition.ts';
 import { appendFailureOf, failure, type KafkaFailure, produceFailure } from '../storage-errors.ts';
+import { andThen } from './and-then.ts';
 import { checkHeader } from './check-header.ts';
 import type { SchemaFailure } from './check-schema.ts';
 import { invalidBatch } from './invalid-batch.ts';
@@ -30,6 +31,7 @@ export interface PartitionResponse {
   readonly currentLeader?: { readonly leaderId: number; readonly leaderEpoch: number } | undefined;
 }
 
+const PRODUCER_ID_AT = 43;
 const NO_RECORD_ERRORS: readonly RecordError[] = [];
 /** How often a batch that waits for credit checks whether its store has stalled. */
 const STALL_CHECK_MS = STORE_WAITS.append - STORE_WAITS.late;
@@ -54,7 +56,7 @@ export function partitionBatchOf(
 }
 
 function hasSequence(batch: Buffer | null, target: Shard | KafkaFailure): boolean {
-  return batch !== null && !isFailure(target) && readHeader(batch).producerId >= 0;
+  return batch !== null && !isFailure(target) && batch.readInt8(PRODUCER_ID_AT) >= 0;
 }
 
 /**
@@ -71,13 +73,22 @@ export function waitForCredit(partitionBatch: PartitionBatch, context: RequestCo
  * Appends the batch once there is credit. Many batches may wait for the same credit, so the check and the append happen
  * in the same turn.
  */
-export async function appendWhenReady(
+export function appendWhenReady(
+  partitionBatch: PartitionBatch,
+  context: RequestContext,
+): Promise<PartitionResponse> | PartitionResponse {
+  const credit = waitForCredit(partitionBatch, context);
+  return credit === undefined ? append(partitionBatch, context) : appendAfter(credit, partitionBatch, context);
+}
+
+async function appendAfter(
+  credit: Promise<void>,
   partitionBatch: PartitionBatch,
   context: RequestContext,
 ): Promise<PartitionResponse> {
   const { signal, services } = context;
   const { target } = partitionBatch;
-  let wait = waitForCredit(partitionBatch, context);
+  let wait: Promise<void> | undefined = credit;
   // stop waiting if the client disconnects
   while (wait !== undefined && !signal.aborted && !isFailure(target)) {
     if (delaysOtherInstances(partitionBatch, target, context)) return refuse(partitionBatch, target, context);
@@ -151,19 +162,19 @@ function appendTo(
   const heldBytes = context.bytesHeldBy(target.topic.settings.engine);
   backlog.add(heldBytes);
   return appended.then(
-    async ({ base }) => {
+    ({ base }) => {
       backlog.remove(heldBytes);
       const header = readHeader(batch);
       context.countRecords(header.recordCount);
-      return {
+      return andThen(logStartOf(target), (logStartOffset) => ({
         index,
         errorCode: 0,
         baseOffset: base,
         errorMessage: null,
         recordErrors: NO_RECORD_ERRORS,
         logAppendTimeMs: isLogAppendTime(header) ? header.maxTimestamp : -1,
-        logStartOffset: await logStartOf(target),
-      };
+        logStartOffset,
+      }));
     },
     async (error: unknown) => {
       backlog.remove(heldBytes, error);
@@ -189,10 +200,13 @@ function leaderOf({ topic, index }: Shard, { services }: RequestContext): Partit
  * Returns the log start offset, or -1 on an error. The batch is already stored, so losing the shard now must not fail
  * the append.
  */
-function logStartOf(shard: Shard): Promise<number> {
-  return shard.offsets().then(
-    ({ logStart }) => logStart,
-    () => -1,
+function logStartOf(shard: Shard): number | Promise<number> {
+  return (
+    offsetsIfOpen(shard)?.logStart ??
+    shard.offsets().then(
+      ({ logStart }) => logStart,
+      () => -1,
+    )
   );
 }
 

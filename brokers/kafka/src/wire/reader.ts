@@ -1,3 +1,4 @@
+import { int32At, int64At } from '@robustmq/core/internal';
 import { malformed } from '../errors.ts';
 import { SYNC_LIMIT_EXCEEDED, weightOf } from './sync-limit.ts';
 import { readUuid } from './uuid.ts';
@@ -57,7 +58,7 @@ export class Reader {
   }
 
   int32(): number {
-    return this.#bytes.readInt32BE(this.#take(4));
+    return int32At(this.#bytes, this.#take(4));
   }
 
   /**
@@ -66,7 +67,7 @@ export class Reader {
    */
   int64(): number {
     const at = this.#take(8);
-    const value = this.#bytes.readInt32BE(at) * 2 ** 32 + this.#bytes.readUInt32BE(at + 4);
+    const value = int64At(this.#bytes, at);
     return Math.min(Math.max(value, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
   }
 

@@ -22,6 +22,7 @@ import { ProtocolUse } from '../../src/groups/consumer/protocol-use.ts';
 import { TopicPatterns } from '../../src/groups/consumer/topic-patterns.ts';
 import { createMetrics } from '../../src/metrics.ts';
 import { OutputAccount } from '../../src/output-account.ts';
+import { TurnBatch } from '../../src/produce/turn-batch.ts';
 import { codecOf } from '../../src/schema/compile.ts';
 import type { Encodable, MessageTable } from '../../src/schema/table.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';
@@ -92,6 +93,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
       fetchSessionMemory: new MemoryShare('fetch sessions', settings.maxResponseBytes / 4),
+      turnBatch: new TurnBatch(),
       filtered: new FilteredTopics(this.storage),
       patterns: new TopicPatterns(this.storage, this.clock, logger),
       consumerProtocol: new ProtocolUse({ storage: this.storage, clock: this.clock }),
