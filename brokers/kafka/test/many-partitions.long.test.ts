@@ -1,4 +1,5 @@
 import type { Storage } from '@robustmq/core';
+import { ShardWatch } from '@robustmq/core/internal';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { openNode } from '../../../core/test/storage/harness.ts';
@@ -79,10 +80,9 @@ it('Metadata of 1,000 topics yields to the event loop', async () => {
   }
 });
 
-/** Resolves when the method has been called `times` times. */
-function untilCalled(target: Storage, method: 'wait', times: number): Promise<void> {
-  const spy = vi.spyOn(target, method);
-  return vi.waitFor(() => expect(spy).toHaveBeenCalledTimes(times), 20_000).finally(() => spy.mockRestore());
+function untilFetchWaits(): Promise<void> {
+  const spy = vi.spyOn(ShardWatch.prototype, 'wait');
+  return vi.waitFor(() => expect(spy).toHaveBeenCalledTimes(1), 20_000).finally(() => spy.mockRestore());
 }
 
 /** More partitions than the broker reads or writes at once. */
@@ -161,7 +161,7 @@ it('a Fetch waiting on thousands of partitions completes when any of them gets a
   const partitions = arrayOf(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
   const wait = { maxWaitMs: 1_000_000_000, minBytes: 1, maxBytes: 1_000_000, isolationLevel: 0 };
   for (const partition of [0, READ_PARTITIONS - 1]) {
-    const waiting = untilCalled(storage, 'wait', 3);
+    const waiting = untilFetchWaits();
     const answering = client.call(1, 7, { ...wait, topics: [{ topic: 't', partitions }], forgottenTopicsData: [] });
     await waiting;
     const shard = storage.shard(topic, partition);

@@ -4,6 +4,7 @@
  * A client without sessions gets one without an id, so that it too pays little for its idle partitions.
  */
 import type { MemoryShare, Pace } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -39,7 +40,7 @@ class ConnectionSession {
     if (replacesKept && kept?.inUse !== undefined) this.#close();
     const session = (replacesKept && this.#session) || new FetchSession(context);
     if (replacesKept) this.#session = session;
-    session.inUse = Promise.withResolvers();
+    session.inUse = new Condition();
     session.id = wantsId ? 1 + Math.floor(services.random.next() * MAX_INT32) : 0;
     session.epoch = 1;
     session.usesTopicIds = version >= TOPIC_IDS_SINCE_VERSION;
@@ -53,12 +54,12 @@ class ConnectionSession {
   async resume(request: Request, context: RequestContext): Promise<FetchSession | number> {
     const { pace, version } = context;
     // a pipelined request builds on the previous response
-    if (this.#session?.inUse !== undefined) await this.#session.inUse.promise;
+    if (this.#session?.inUse !== undefined) await this.#session.inUse.wait();
     const session = this.#session;
     if (session?.id !== request.sessionId || session.id === 0) return ERRORS.FETCH_SESSION_ID_NOT_FOUND;
     if (session.epoch !== request.sessionEpoch) return ERRORS.INVALID_FETCH_SESSION_EPOCH;
     if (session.usesTopicIds !== version >= TOPIC_IDS_SINCE_VERSION) return ERRORS.FETCH_SESSION_TOPIC_ID_ERROR;
-    session.inUse = Promise.withResolvers();
+    session.inUse = new Condition();
     session.epoch = (session.epoch % MAX_INT32) + 1;
     const { partitions } = session;
     await pace.run(partitions.add(request.topics));
@@ -86,7 +87,8 @@ export class FetchSession {
   readonly partitions: PartitionSet = new PartitionSet();
   /** The partitions of the current request, if it is a full one. */
   listed: readonly FetchedPartition[] | undefined;
-  inUse: PromiseWithResolvers<void> | undefined;
+  /** Set during a request, and notified at its end. */
+  inUse: Condition | undefined;
   isClosed = false;
   readonly #memory: MemoryShare;
   readonly #pace: Pace;
@@ -124,7 +126,7 @@ export class FetchSession {
 
   /** Ends the current request. */
   release(): void {
-    this.inUse?.resolve();
+    this.inUse?.notifyAll();
     this.inUse = undefined;
     this.listed = undefined;
     if (this.isClosed) this.close();
