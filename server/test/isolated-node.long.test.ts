@@ -2,12 +2,13 @@
  * Tests how clients see a node that reports itself as isolated. The tests set that flag directly; test/chaos cuts real
  * networks.
  */
+
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { encodeBatch, systemRandom } from '@robustmq/core';
-import { initCluster } from '@robustmq/core/internal';
+import { initCluster, ShardWatch } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
@@ -92,7 +93,7 @@ test("Kafka: topics on the nodes' own disks are still described, written and rea
 test('Kafka: a request that was waiting when the node was cut off has its connection closed', async () => {
   const wire = await kafkaWire();
   const { offset } = await wire.listOffset('journal', 0, -1);
-  const served = vi.spyOn(nodes[0].storage, 'wait');
+  const served = vi.spyOn(ShardWatch.prototype, 'wait');
   const waiting = wire.fetch('journal', 0, offset, 1024, 25_000);
   await expect.poll(() => served.mock.calls.length).toBeGreaterThan(0);
   const since = performance.now();
