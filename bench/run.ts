@@ -107,6 +107,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   partitions: { what: 'requests for thousands of partitions', file: 'protocols/many-partitions.ts' },
   sessions: { what: 'ten thousand offline MQTT clients', file: 'protocols/mqtt-sessions.ts' },
   tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold/tenfold.ts' },
+  'same-work': { what: 'the same work beside ten times as much unused state', file: 'same-work/same-work.ts' },
   limits: { what: 'the most expensive valid requests, and their effect on another client', file: 'limits/limits.ts' },
   memory: {
     what: 'peak memory of a node with a total, under slow consumers',

@@ -128,7 +128,7 @@ function groupSteps(count: number, size: number, ports: () => Ports): Steps {
   };
 }
 
-async function runOnConnections(
+export async function runOnConnections(
   { kafka }: Ports,
   count: number,
   work: (wire: KafkaWire, at: number) => Promise<unknown>,
@@ -148,7 +148,7 @@ async function remove(wire: KafkaWire, api: number, body: Fields): Promise<void>
   assert.equal(error, 0);
 }
 
-async function retryUntilCoordinatorReady(call: () => Promise<number>): Promise<number> {
+export async function retryUntilCoordinatorReady(call: () => Promise<number>): Promise<number> {
   for (; ; await sleep(100)) {
     const error = await call();
     if (!COORDINATOR_NOT_READY.has(error)) return error;

@@ -4,14 +4,13 @@
  * that follows, and its memory. Exits with 1 if a step's cost grows much faster than the job. `--scale 10` starts at
  * ten times the typical sizes. The `limits` job exceeds the manual's limits and prints the errors that clients get.
  */
-import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { usageOf } from '../peers/brokers.ts';
+import { waitUntilIdle } from '../support/idle.ts';
 import { machineFacts } from '../support/machine.ts';
 import { allowProfiles, printProfile } from '../support/profile.ts';
 import { amqp } from './amqp.ts';
@@ -26,8 +25,6 @@ const NAMES = [...Object.keys(JOBS), 'limits'];
 const MAX_FACTOR = 15;
 /** Shorter times are noise, because the kernel counts in steps of 10 ms. */
 const MIN_SECONDS = 0.05;
-const POLL_INTERVAL_MS = 300;
-const MAX_POLLS = 200;
 
 const { values: flags } = parseArgs({
   options: {
@@ -108,20 +105,6 @@ async function exceedLimits(): Promise<void> {
   } finally {
     await node.kill();
     await rm(data, { recursive: true });
-  }
-}
-
-/** Waits until the process's main thread sleeps much longer than it runs. Time waiting for a CPU counts as neither. */
-async function waitUntilIdle(pid: number): Promise<void> {
-  const timesMs = (): { running: number; sleeping: number } => {
-    const [running = 0, waiting = 0] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ').map(Number);
-    return { running: running / 1e6, sleeping: performance.now() - (running + waiting) / 1e6 };
-  };
-  for (let polls = 0, quiet = 0; quiet < 2 && polls < MAX_POLLS; polls++) {
-    const before = timesMs();
-    await sleep(POLL_INTERVAL_MS);
-    const { running, sleeping } = timesMs();
-    quiet = 20 * (running - before.running) < sleeping - before.sleeping ? quiet + 1 : 0;
   }
 }
 
