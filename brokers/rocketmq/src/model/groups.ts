@@ -94,14 +94,19 @@ export class Groups {
     this.#parts.callers.changed(caller, 'alter', { type: 'group', name: group }, about);
   }
 
-  async offsets(caller: Caller, group: string, name?: string): Promise<readonly (Queue & { offset: number })[]> {
+  async offsets(
+    caller: Caller,
+    group: string,
+    name?: string,
+    queue?: number,
+  ): Promise<readonly (Queue & { offset: number })[]> {
     const { ctx, callers, topics, ask } = this.#parts;
     callers.requireGroup(caller, 'describe', group);
     // An empty answer would make a consumer ignore its committed offsets and start elsewhere. So a topic unknown to
     // this node is an error, and the state machine is queried even if it looks unused.
     const topicId = name === undefined ? undefined : topics.require(caller, 'describe', name).id;
     const wait = { clock: ctx.clock, giveUpAt: ctx.clock.monotonic() + OFFSETS_WAIT_MS };
-    const all = await whenLoaded(wait, () => ask(group, 'offsets', { group, topicId }));
+    const all = await whenLoaded(wait, () => ask(group, 'offsets', { group, topicId, shard: queue }));
     return all.flatMap(({ topicId: id, shard, offset }) => {
       const stored = ctx.storage.topicById(id);
       const topic = name ?? (stored && rocketNameOf(stored.name));

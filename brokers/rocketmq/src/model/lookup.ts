@@ -17,7 +17,7 @@ import { clamp, type ModelDependencies } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
 import type { Caller, LookupRequest, StoredMessage } from './port.ts';
 import { readAt } from './pulling.ts';
-import { toStored } from './record.ts';
+import { mayHaveKey, toStored } from './record.ts';
 
 /** The maximum number of results, as in RocketMQ. */
 const MAX_FOUND = 64;
@@ -172,6 +172,7 @@ class Search {
     const { topic, by, value, from, to } = this.#request;
     const size = sizeOf(record);
     this.#searchedBytes += size;
+    if (by === 'key' && !mayHaveKey(record, value)) return;
     const message = toStored(record, shard, topic);
     if (by === 'id' ? message.id !== value : !message.keys.includes(value)) return;
     if (message.storedAt < from || message.storedAt > to) return;

@@ -73,8 +73,16 @@ export interface Model {
   commitOffset(caller: Caller, group: string, queue: Queue, offset: number): Promise<void>;
   /** Commits offsets in one topic for an operator, with an audit entry. */
   resetOffsets(caller: Caller, group: string, offsets: readonly (readonly [Queue, number])[]): Promise<void>;
-  /** Returns the offsets in existing topics that the caller may see, or only in `topic` if given. */
-  offsets(caller: Caller, group: string, topic?: string): Promise<readonly (Queue & { readonly offset: number })[]>;
+  /**
+   * Returns the offsets in existing topics that the caller may see, or only in `topic` if given. With `queue`, the
+   * topic's other queues may be left out.
+   */
+  offsets(
+    caller: Caller,
+    group: string,
+    topic?: string,
+    queue?: number,
+  ): Promise<readonly (Queue & { readonly offset: number })[]>;
 
   /** Any group name can be used. A group that was never configured has the default settings. */
   group(caller: Caller, group: string): Promise<GroupSettings>;

@@ -118,6 +118,12 @@ export function toStored(record: StoredRecord, shard: Shard, topic: string): Sto
   };
 }
 
+/** False if `wanted` cannot be one of the message's keys. Much cheaper than {@link toStored}. */
+export function mayHaveKey(record: StoredRecord, wanted: string): boolean {
+  const isIn = (bytes: Uint8Array | null): boolean => bytes !== null && utf8Text(bytes)?.includes(wanted) === true;
+  return isIn(record.key) || record.headers.some(({ key, value }) => key === KEYS && isIn(value));
+}
+
 /** Decodes the headers into message fields (`own`) and user properties. If a name repeats, the last value wins. */
 export function decodeHeaders({
   headers,

@@ -57,7 +57,7 @@ export const pullHandlers: Handlers = {
     // a consumer rebalances as soon as it has joined, while its heartbeat is still creating the retry topic
     if (queue.topic === RETRY_PREFIX + group) await registrations.ensureRetryTopic(caller, group);
     await commits.settled();
-    const offsets = await model.offsets(caller, group, queue.topic);
+    const offsets = await model.offsets(caller, group, queue.topic, queue.queue);
     const committed = offsets.find((each) => each.queue === queue.queue);
     if (committed !== undefined) return offset(committed.offset);
     if (fields.setZeroIfNotFound !== 'false') {

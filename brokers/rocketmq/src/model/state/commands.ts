@@ -56,7 +56,11 @@ interface Commands {
   checked: [HalfKey, null];
   /** Commits an offset. Returns false if the limit on stored offsets is reached. */
   commit: [GroupKey & ShardRef & { readonly offset: number }, boolean];
-  offsets: [GroupKey & { readonly topicId?: string | undefined }, readonly (ShardRef & { readonly offset: number })[]];
+  /** A node of an earlier release ignores `shard`, and returns the offsets of the whole topic. */
+  offsets: [
+    GroupKey & { readonly topicId?: string | undefined; readonly shard?: number | undefined },
+    readonly (ShardRef & { readonly offset: number })[],
+  ];
   /** Returns for each queue whether the client holds its lock. */
   lock: [LocksKey & RequestKey, readonly boolean[]];
   /** The client did not wait for the response to this `lock`. Returns for each queue whether others may lock it now. */

@@ -51,6 +51,10 @@ export class OffsetsAndLocks {
   }
 
   offsets(command: CommandOf<'offsets'>): Step<Answer> {
+    if (command.topicId !== undefined && command.shard !== undefined) {
+      const known = this.#offsets.get(command.group, { topicId: command.topicId, shard: command.shard });
+      return answer(command, known === undefined ? [] : [known]);
+    }
     const matching = this.#offsets.of(command.group).filter(({ topicId }) => (command.topicId ?? topicId) === topicId);
     return answer(command, matching);
   }
