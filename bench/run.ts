@@ -124,6 +124,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     needs: ['dashboard'],
   },
   later: { what: 'a million delayed messages: memory, restart, lateness', file: 'protocols/later.ts' },
+  sleeping: { what: 'MQTT devices that return to a long log after a kill', file: 'protocols/sleeping-devices.ts' },
   retained: { what: 'a million retained MQTT messages', file: 'protocols/retained.ts' },
 };
 

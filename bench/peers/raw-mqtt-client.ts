@@ -23,9 +23,9 @@ export class RawMqttClient {
     socket.on('error', () => {}); // an error shows up as lost messages
   }
 
-  static async open(port: number, clientId: string, on: OnPacket): Promise<RawMqttClient> {
+  static async open(port: number, clientId: string, on: OnPacket, clean = true): Promise<RawMqttClient> {
     const peer = new RawMqttClient(dial(port), on);
-    peer.write({ cmd: 'connect', clientId, protocolVersion: 4, clean: true, keepalive: 0 });
+    peer.write({ cmd: 'connect', clientId, protocolVersion: 4, clean, keepalive: 0 });
     await peer.waitFor(CONNACK);
     return peer;
   }

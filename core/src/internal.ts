@@ -180,7 +180,13 @@ export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';
 export { DROPPED_SEGMENTS, usersOfInstance } from './topics/instance-users.ts';
-export { ALL_INTERNAL_TOPICS, heldTopicOf, isHeldTopic, PRESENCE_TOPIC } from './topics/internal-names.ts';
+export {
+  ALL_INTERNAL_TOPICS,
+  heldTopicOf,
+  isHeldTopic,
+  NAME_INDEX_TOPIC,
+  PRESENCE_TOPIC,
+} from './topics/internal-names.ts';
 export { restoredEndsOf, startAfterRestore } from './topics/restored-start.ts';
 export { resolveSettings, settingsOfPolicy } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';

@@ -459,7 +459,7 @@ describe('a subscriber that resumes', () => {
     await feed.resume(new Inbox(sink, feed), subscriptions, (each) => positions.get(each));
     await settled();
     expect(sink.payloads.map((payload) => payload.split(' ')[0])).toEqual(['7']);
-    expect(shard.reads - before).toBeLessThan(4); // reading everything would take eighty reads
+    expect(shard.reads - before).toBeLessThan(6); // two are the index's; reading everything would take eighty reads
   });
 
   test('gets requested history only for the subscription that asked for it', async () => {

@@ -104,6 +104,7 @@ export class MqttBroker implements Broker {
       metrics,
       readBytes: READ_BYTES,
       maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
+      broker: ctx,
     });
     const publisher = new Publisher({
       protocol: PROTOCOL,

@@ -279,7 +279,7 @@ export class Connection implements SessionPort, TransportOwner {
     else this.#log.ended(fields, 'an MQTT connection has ended');
     const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
     this.#persistent?.leave(end, this.session.unsentSharedIds());
-    if (awayMs > 0) this.holdFeed(awayMs);
+    this.#holdFeed(this.#subscriber.inbox.subscriptions.keys(), end.expiry);
     this.#subscriber.leave(awayMs);
     if (this.#source) this.#services.events.disconnected(this.#source, disconnectReason(end, this.#takeover));
     this.#qos2?.close();
@@ -327,8 +327,12 @@ export class Connection implements SessionPort, TransportOwner {
     return found;
   }
 
-  protected holdFeed(awayMs: number): void {
-    this.#services.feed.hold(this.#subscriber.inbox, awayMs);
+  /** Has the messages of these filters indexed for as long as the session outlives its connection. */
+  #holdFeed(filters: Iterable<string>, expiry: number): void {
+    // a bridge that ends has moved to another node or reconnects at once
+    if (this.#persistent === undefined || expiry === 0 || this.isBridge) return;
+    const own = [...filters].filter((filter) => !/^\$(share|SYS)\//.test(filter));
+    this.#services.feed.holdFilters(own, expiry * 1000);
   }
 
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */
@@ -422,6 +426,7 @@ export class Connection implements SessionPort, TransportOwner {
     }
     const resumed = this.opened(left);
     this.#accept(found && foundSession(found, storage), principal);
+    this.#holdFeed(resumed?.filters.map(({ filter }) => filter) ?? [], expiry);
     if (resumed === undefined) this.#subscriber.resumeFrom = undefined;
     else if (!this.#ended) await this.#subscriber.resume(resumed);
     await confirmed;
@@ -474,8 +479,12 @@ export class Connection implements SessionPort, TransportOwner {
     const granted = requests.flatMap((request, at) =>
       request === undefined || (answers[at] ?? FAILURE) >= FAILURE ? [] : [request],
     );
-    if (this.#persistent !== undefined && granted.length > 0)
-      await this.#persistent.subscribed(this.#subscriber.stored(granted), []);
+    if (this.#persistent !== undefined && granted.length > 0) {
+      const stored = this.#subscriber.stored(granted);
+      const filters = stored.map(({ filter }) => filter);
+      this.#holdFeed(filters, this.session.client.expiry);
+      await this.#persistent.subscribed(stored, []);
+    }
     onSubscribed(this.session, packetId, answers);
     this.#subscriber.sendRetained();
     const published = this.#source && this.#services.events.subscribed(this.#source, granted);

@@ -19,12 +19,16 @@ const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
 ]);
 /** What shared subscriptions have consumed. Read after the cut, it could cover offsets that a restore uses again. */
 const CONSUMED_OFFSETS_PREFIX = 'brokers/mqtt/shared/';
+/** MQTT's name index changes all the time, and is rebuilt from the log. */
+const NAME_INDEX_ROW = /^brokers\/[^/]+\/name-index\//;
 /** The value of this row only grows, so a change during the snapshot is harmless. */
 const PRODUCER_IDS_KEY = 'producer-ids';
 const MAX_TRIES = 10;
 
 export function isSavedRow(key: string): boolean {
-  return !EXCLUDED_PREFIXES.has(firstPart(key)) && !key.startsWith(CONSUMED_OFFSETS_PREFIX);
+  return (
+    !EXCLUDED_PREFIXES.has(firstPart(key)) && !key.startsWith(CONSUMED_OFFSETS_PREFIX) && !NAME_INDEX_ROW.test(key)
+  );
 }
 
 /**

@@ -2,7 +2,7 @@
 import { NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { NO_TABLE } from '../tables/settings.ts';
-import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic } from './internal-names.ts';
+import { ALL_INTERNAL_TOPICS, type InternalTopic, isHeldTopic, NAME_INDEX_TOPIC } from './internal-names.ts';
 
 /** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
 const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];
@@ -50,7 +50,7 @@ export function existingInternalShards(topic: (name: string) => Topic | undefine
 }
 
 /** Release 0.1.1 does not know that the topic is internal, and would give it the expiry and the table of a rule. */
-const HELD_SETTINGS: TopicOverrides = { shards: 1, cleanup: 'delete', messageTtlMs: -1, table: { to: NO_TABLE } };
+const NO_EXPIRY_OR_TABLE: TopicOverrides = { messageTtlMs: -1, table: { to: NO_TABLE } };
 
 /** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
 export function internalSettings(name: InternalTopic, engine: string, maxBatchBytes: number): TopicOverrides {
@@ -66,7 +66,8 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
     minDirtyRatio: 0.5,
     maxMessageBytes: TOPICS_WITH_USER_MESSAGES.has(name) ? maxBatchBytes : Math.min(1024 * 1024, maxBatchBytes),
     archive: { to: NO_ARCHIVE },
-    ...(isHeldTopic(name) && { ...HELD_SETTINGS, maxMessageBytes: maxBatchBytes }),
+    ...(isHeldTopic(name) && { ...NO_EXPIRY_OR_TABLE, shards: 1, cleanup: 'delete', maxMessageBytes: maxBatchBytes }),
+    ...(name === NAME_INDEX_TOPIC && NO_EXPIRY_OR_TABLE),
   };
 }
 

@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { ALL_INTERNAL_TOPICS } from '@robustmq/core/internal';
+import { ALL_INTERNAL_TOPICS, NAME_INDEX_TOPIC } from '@robustmq/core/internal';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { relievePressure } from '../../src/shard/pressure.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
@@ -96,7 +96,13 @@ test("only consumer state may use an engine's reserve", async () => {
   const topics = [userTopic, ...(await Promise.all(ALL_INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
   for (const topic of topics) await storage.shard(topic, 0).append([batch(['a'])]);
   const withoutReserve = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
-  expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later', '__robust.mqtt.presence']);
+  expect(withoutReserve.map(({ name }) => name)).toEqual([
+    't',
+    '__retained',
+    '__later',
+    '__robust.mqtt.presence',
+    NAME_INDEX_TOPIC,
+  ]);
 });
 
 test.each([

@@ -334,9 +334,6 @@ export class LocalClient extends Connection {
     }
   }
 
-  /** A bridge that ends has moved to another node or reconnects at once, so nothing is indexed for it. */
-  protected override holdFeed(): void {}
-
   /** A full queue or a missing topic has many names, so they share one timeout until one of them is stored. */
   #isFinal(error: RobustError, topic: string): boolean {
     if (isStorageError(error, ...PERMANENT)) return true;

@@ -1,10 +1,7 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
-import { registerPools } from '@robustmq/core/internal';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../../topics/mqtt-names.ts';
-import type { FeedRecord } from './feed-reader.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
-import { NameIndex, NameIndexes } from './name-index.ts';
 import { shardKey } from './subscription.ts';
 
 /**
@@ -18,8 +15,6 @@ interface TailEntry {
   readonly topicId: string;
   readonly reader: TailReader;
   uses: number;
-  /** Set while subscribers of this shard are offline. Indexes the messages since they left. */
-  held?: { readonly index: NameIndex; to: number; until: number } | undefined;
   /** The most recent set of tails that starts with this one, for other filters to share. */
   sharedSet?: Set<TailEntry> | undefined;
 }
@@ -31,10 +26,7 @@ export interface TailEvents {
   stopped(tail: TailReader): void;
 }
 
-/**
- * The tail readers of a live feed, one per shard. A reader runs while a subscribed filter may match its shard, or while
- * an offline subscriber of the shard may return.
- */
+/** The tail readers of a live feed, one per shard. A reader runs while a subscribed filter may match its shard. */
 export class FeedTails {
   readonly #options: LiveFeedOptions;
   readonly #events: TailEvents;
@@ -44,16 +36,12 @@ export class FeedTails {
   readonly #duplicates = new Map<string, number>();
   readonly #noTails = new Set<TailEntry>();
   readonly #tails = new Map<string, TailEntry>();
-  readonly #indexes = new NameIndexes();
-  /** Topics that did not exist when a subscriber to them disconnected, with the time until which it may return. */
-  readonly #awaitedTopics = new Map<string, number>();
   /** The last known shard count of each topic, by topic id. */
   readonly #shardCounts = new Map<string, number>();
 
   constructor(options: LiveFeedOptions, events: TailEvents) {
     this.#options = options;
     this.#events = events;
-    registerPools(options.metrics, `brokers.${options.protocol}`, { 'name-index': this.#indexes.memory });
   }
 
   get size(): number {
@@ -73,11 +61,6 @@ export class FeedTails {
   isReadBy(filter: string, { shard }: TailReader): boolean {
     const entry = this.#entryOf(shard);
     return entry !== undefined && this.#filters.get(filter)?.has(entry) === true;
-  }
-
-  /** The index of the shard's messages, if some of its subscribers are offline. */
-  indexOf({ shard }: TailReader): NameIndex | undefined {
-    return this.#entryOf(shard)?.held?.index;
   }
 
   /** Adds a subscription to the filter, and starts the tail readers that it needs. */
@@ -102,48 +85,12 @@ export class FeedTails {
     for (const tail of tails) this.#releaseTail(tail);
   }
 
-  /** Keeps reading the shards of these filters for `forMs`, and indexes their messages. */
-  hold(filters: Iterable<string>, forMs: number): void {
-    const until = this.#options.clock.monotonic() + forMs;
-    for (const filter of filters) {
-      if (!this.#indexes.enableFor(filter)) continue;
-      for (const tail of this.#filters.get(filter) ?? []) this.#hold(tail, tail.reader.position, until);
-      const { storage, mapping } = this.#options;
-      for (const name of mapping.configured(filter))
-        if (storage.topic(name) === undefined) this.#awaitedTopics.set(name, until);
-    }
-  }
-
-  /** Adds the messages that were read up to `next` to the shard's index, if it has one. */
-  addToIndex({ shard }: TailReader, messages: readonly FeedRecord[], next: number): void {
-    const use = this.#entryOf(shard);
-    if (use?.held === undefined) return;
-    const { index, to, until } = use.held;
-    index.add(
-      to,
-      next,
-      messages.map(({ offset, message }) => ({ offset, name: message.topic })),
-    );
-    use.held.to = next;
-    if (until < this.#options.clock.monotonic()) this.#endHold(use);
-  }
-
   /** Existing subscriptions read new topics and added shards from the beginning. */
   onTopic({ type, topic }: TopicEvent): void {
     const known = this.#shardCounts.get(topic.id);
     if (type === 'deleted') this.#shardCounts.delete(topic.id);
     else this.#shardCounts.set(topic.id, topic.shards);
     if (type === 'altered' && known === topic.shards) return;
-    const until = this.#awaitedTopics.get(topic.name);
-    if (type === 'created' && until !== undefined) {
-      this.#awaitedTopics.delete(topic.name);
-      const tails = new Set<TailEntry>();
-      this.#addTopic(tails, topic, 0);
-      for (const tail of tails) {
-        this.#hold(tail, 0, until);
-        this.#releaseTail(tail);
-      }
-    }
     for (const filter of this.#filtersThatMayRead(topic)) {
       if (!this.#filters.has(filter) || !this.#options.mapping.mayHold(topic, filter)) continue;
       // shards that are already being read keep their position
@@ -162,27 +109,6 @@ export class FeedTails {
 
   #entryOf(shard: Shard): TailEntry | undefined {
     return this.#tails.get(shardKey(shard));
-  }
-
-  #hold(tail: TailEntry, from: number, until: number): void {
-    if (tail.held === undefined) tail.uses++;
-    tail.held ??= { index: new NameIndex(this.#indexes), to: from, until };
-    tail.held.until = Math.max(tail.held.until, until);
-  }
-
-  /** The shard's offline subscribers have either returned or expired by now. */
-  #endHold(tail: TailEntry): void {
-    if (tail.held === undefined) return;
-    this.#indexes.forget(tail.held.index);
-    tail.held = undefined;
-    this.#releaseTail(tail);
-  }
-
-  #began(tail: TailReader): void {
-    const held = this.#entryOf(tail.shard)?.held;
-    // otherwise the index would claim that all earlier offsets hold no matches
-    if (held !== undefined) held.to = tail.first;
-    this.#events.began(tail);
   }
 
   /** Topics that the filter may read. A topic's name is a single level, so most filters match at most one. */
@@ -219,7 +145,7 @@ export class FeedTails {
         const reader = new TailReader(shard, start, {
           ...this.#options,
           records: (from, records, next) => this.#events.records(from, records, next),
-          began: (one) => this.#began(one),
+          began: (one) => this.#events.began(one),
           skipping: (one, next) => this.#events.skipping(one, next),
         });
         tail = { id, topicId: topic.id, reader, uses: 0 };

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Metrics, StorageAdapter } from '@robustmq/core';
+import type { BrokerContext, Clock, Logger, Metrics, StorageAdapter } from '@robustmq/core';
 import type { TopicMapping } from '../mapping/mapping.ts';
 
 export interface LiveFeedOptions {
@@ -13,4 +13,6 @@ export interface LiveFeedOptions {
   readonly maxDecompressedBytes: number;
   /** A subscriber that lags by more than this loses QoS 0 messages. Defaults to one minute. */
   readonly maxLagMs?: number;
+  /** @internal Without it, the name index exists only in memory, and only for this node's shards. */
+  readonly broker?: Pick<BrokerContext, 'instance' | 'meta' | 'nodes' | 'node' | 'random'>;
 }

@@ -3,6 +3,7 @@ import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
+import { NameIndex } from '../name-index/name-index.ts';
 import { FeedReader, type FeedRecord } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';
 import type { Inbox } from './inbox.ts';
@@ -35,6 +36,7 @@ export class LiveFeed {
   readonly #skipListeners = new Map<Inbox, (shard: Shard, from: number, to: number) => void>();
   readonly #matches = new MatchCache(this.#trie);
   readonly #tails: FeedTails;
+  readonly #index: NameIndex;
   readonly #starts: SubscriptionStarts;
   readonly #reader: FeedReader;
   readonly #stop = new AbortController();
@@ -71,8 +73,9 @@ export class LiveFeed {
     );
     const { signal } = this.#stop;
     this.#reader = new FeedReader(options, { unnamed, expired: this.expired }, signal);
+    this.#index = new NameIndex(options);
     this.#tails = new FeedTails(options, {
-      records: (tail, records, next) => this.#fanOut(tail, records, next),
+      records: (tail, records) => this.#fanOut(tail, records),
       began: (tail) => this.#scans.get(tail)?.tailBegan(),
       skipping: (tail, next) => this.#skipping(tail, tail.position, next),
       stopped: (tail) => {
@@ -82,7 +85,10 @@ export class LiveFeed {
     });
     metrics.gauge('robust_subscriptions', 'Subscriptions of live subscribers', () => this.#trie.size, labels);
     metrics.gauge('robust_tail_readers', 'Shards read for live subscribers', () => this.#tails.size, labels);
-    void followTopics(options, { signal, retryMs: RETRY_MS }, (event) => this.#tails.onTopic(event));
+    void followTopics(options, { signal, retryMs: RETRY_MS }, (event) => {
+      this.#tails.onTopic(event);
+      this.#index.onTopic(event);
+    });
   }
 
   get tails(): number {
@@ -257,7 +263,12 @@ export class LiveFeed {
    * indexed so that it can skip the others. Call this before {@link leave}.
    */
   hold(inbox: Inbox, forMs: number): void {
-    this.#tails.hold(inbox.subscriptions.keys(), forMs);
+    this.holdFilters(inbox.subscriptions.keys(), forMs);
+  }
+
+  /** @internal Like {@link hold}, for a subscriber that is still connected. Its node may fail without notice. */
+  holdFilters(filters: Iterable<string>, forMs: number): void {
+    this.#index.want(filters, forMs);
   }
 
   /**
@@ -276,8 +287,7 @@ export class LiveFeed {
       scan = new SharedScan(tail, {
         clock,
         maxLagMs,
-        skip: (from, filters) =>
-          this.#tails.indexOf(tail)?.next(from, tail.position, filters) ?? { at: from, isAlone: false },
+        lookUp: (from, filters) => this.#index.find(tail.shard, from, tail.position, filters),
         read: (from, amount, pace) => {
           const { readBytes } = this.#options;
           return this.#readSkippingTrimmed(
@@ -311,6 +321,7 @@ export class LiveFeed {
   close(): void {
     this.#stop.abort();
     this.#tails.close();
+    this.#index.close();
     for (const scan of this.#scans.values()) scan.close();
     this.#reader.close();
   }
@@ -341,9 +352,8 @@ export class LiveFeed {
     }
   }
 
-  #fanOut(tail: TailReader, stored: readonly StoredRecord[], next: number): void {
+  #fanOut(tail: TailReader, stored: readonly StoredRecord[]): void {
     const messages = this.#reader.toMessages(tail.shard, stored);
-    this.#tails.addToIndex(tail, messages, next);
     for (const record of messages) {
       const { found, filtered } = this.#matches.find(record.message.topic, record.client);
       for (const [inbox, match] of found) this.#offer(inbox, match, tail, record);

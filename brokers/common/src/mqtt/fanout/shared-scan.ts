@@ -5,7 +5,7 @@ import type { Message } from '../message/message.ts';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { FeedRecord } from './feed-reader.ts';
 import type { Inbox } from './inbox.ts';
-import type { NextMatch } from './name-index.ts';
+import { type LookUp, type NextMatch, ScanHints } from './scan-hints.ts';
 import { type ReaderKind, ScanScheduler } from './scan-scheduler.ts';
 import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
 
@@ -13,8 +13,8 @@ export interface SharedScanOptions {
   readonly clock: Clock;
   /** QoS 0 messages older than this are dropped. */
   readonly maxLagMs: number;
-  /** The first offset at or after `from` that may match one of the filters. */
-  skip(from: number, filters: readonly string[]): NextMatch;
+  /** @internal */
+  readonly lookUp: LookUp;
   /** Resolves to `undefined` if the shard cannot be read now. Never rejects. */
   read(
     from: number,
@@ -49,10 +49,9 @@ const MAX_TIME_SLICE_MS = 2;
 const LIVE_TIME_SLICE_MS = 5;
 /** A backlog of this many records counts as long. */
 const LONG_BACKLOG = 16_384;
-/**
- * With more subscribers than this, the whole log is read in larger pieces, because index lookups would cost more than
- * reading.
- */
+/** A returning subscriber reads a shorter backlog without a lookup. */
+const SHORT_BACKLOG = 64;
+/** More subscribers than this share one pass in larger pieces, unless their messages are sparse. */
 const MANY_SUBSCRIBERS = 256;
 /** How long records are kept for subscribers with full queues while others wait for the next records. */
 const GRACE_MS = 10;
@@ -70,6 +69,9 @@ export class SharedScan {
   readonly #cursors = new Map<Inbox, CatchUpCursor>();
   /** Subscribers that have capacity and are not attached to a reader. */
   readonly #waiting = new Map<Inbox, CatchUpCursor>();
+  /** Returning subscribers that get no reader until the name index has answered. */
+  readonly #lookingUp = new Set<CatchUpCursor>();
+  readonly #hints: ScanHints;
   readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
   readonly #readers = new Set<Reader>();
   /** Reused from message to message. */
@@ -81,6 +83,7 @@ export class SharedScan {
   constructor(tail: TailReader, options: SharedScanOptions) {
     this.#tail = tail;
     this.#options = options;
+    this.#hints = new ScanHints(tail, options.lookUp);
     this.#scheduler = new ScanScheduler({
       clock: options.clock,
       readers: this.#readers,
@@ -94,11 +97,15 @@ export class SharedScan {
     this.#cursors.set(inbox, behind);
     this.#scheduler.subscriberJoined(behind);
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
-    if (!behind.full && !behind.ahead) this.#wait(inbox, behind);
+    if (behind.full || behind.ahead) return;
+    const lookup = behind.isLive ? undefined : this.#fetchHint(inbox);
+    if (lookup === undefined) this.#wait(inbox, behind);
+    else void this.#waitAfter(lookup, inbox, behind);
   }
 
   leave(inbox: Inbox): void {
     if (!this.#cursors.delete(inbox)) return;
+    this.#hints.forget(inbox);
     this.#waiting.delete(inbox);
     for (const { attached: attachedInboxes, detached: detachedInboxes } of this.#readers) {
       attachedInboxes.delete(inbox);
@@ -108,6 +115,7 @@ export class SharedScan {
   }
 
   subscribed(inbox: Inbox, subscription: Subscription): void {
+    this.#hints.subscribed(inbox, subscription.filter);
     if (this.#cursors.has(inbox)) this.#trie.set(subscription.filter, inbox, subscription);
   }
 
@@ -118,7 +126,7 @@ export class SharedScan {
   /** Called when a subscriber whose queue was full has capacity again. */
   hasRoom(inbox: Inbox): void {
     const behind = this.#cursors.get(inbox);
-    if (behind === undefined) return;
+    if (behind === undefined || this.#lookingUp.has(behind)) return;
     behind.full = false;
     for (const wake of this.#wake) wake();
     this.#wait(inbox, behind);
@@ -139,11 +147,38 @@ export class SharedScan {
     this.#scheduler.subscriberWaiting(behind);
   }
 
+  async #waitAfter(lookup: Promise<void>, inbox: Inbox, behind: CatchUpCursor): Promise<void> {
+    this.#lookingUp.add(behind);
+    await lookup;
+    this.#lookingUp.delete(behind);
+    if (this.#cursors.get(inbox) === behind && !this.#tail.stopped) this.#wait(inbox, behind);
+  }
+
+  #fetchHint(inbox: Inbox): Promise<void> | undefined {
+    const behind = this.#cursors.get(inbox);
+    if (behind === undefined) return undefined;
+    const isShort = this.#tail.position - behind.cursor < (behind.isLive ? LONG_BACKLOG : SHORT_BACKLOG);
+    return isShort ? undefined : this.#hints.fetch(inbox, behind.cursor);
+  }
+
+  /** Renews the hints that end at the reader's position. */
+  #renewHints({ attached, position }: Reader): Promise<unknown> | undefined {
+    if (this.#isDenseCrowd()) return undefined;
+    const inboxes = [...attached];
+    for (const [inbox, { cursor }] of this.#waiting) if (cursor === position) inboxes.push(inbox);
+    const lookups = inboxes.flatMap((inbox) => this.#fetchHint(inbox) ?? []);
+    return lookups.length === 0 ? undefined : Promise.all(lookups);
+  }
+
+  #isDenseCrowd(): boolean {
+    return this.#cursors.size > MANY_SUBSCRIBERS && this.#hints.areDense();
+  }
+
   /** Whether the scan would be long, and so is worth delaying for more subscribers. */
   #isLong(from: number): boolean {
     if (this.#tail.position - from < LONG_BACKLOG) return false;
     const { at, isAlone } = this.#nextMatch(from, []);
-    return !isAlone && at < this.#tail.position;
+    return !isAlone && this.#tail.position - at >= LONG_BACKLOG;
   }
 
   async #run(from: number, kind: ReaderKind): Promise<void> {
@@ -152,13 +187,21 @@ export class SharedScan {
     const newFrom = isForLive ? 0 : this.#tail.position;
     const reader: Reader = { position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
     this.#readers.add(reader);
+    let renewedAt = -1;
     while (!this.#tail.stopped) {
       const next = this.#skip(reader);
       if (next === undefined) break;
+      const renewal = next.isAlone || renewedAt === reader.position ? undefined : this.#renewHints(reader);
+      if (renewal !== undefined) {
+        renewedAt = reader.position;
+        await renewal;
+        continue;
+      }
       // many more subscribers have reconnected and would need a second reader, so stop this one and let a single new
       // reader serve them all
       if (
         kind === 'few' &&
+        !next.isAlone &&
         this.#cursors.size > MANY_SUBSCRIBERS &&
         this.#tail.position - reader.position >= LONG_BACKLOG
       )
@@ -205,13 +248,14 @@ export class SharedScan {
   }
 
   #nextMatch(at: number, attachedInboxes: Iterable<Inbox>): NextMatch {
-    if (this.#cursors.size > MANY_SUBSCRIBERS) return { at, isAlone: false };
-    const filters: string[] = [];
-    // no spread: a client may have more filters than a call can take arguments
-    const add = ({ subscriptions }: Inbox): void => subscriptions.forEach((_, filter) => void filters.push(filter));
-    for (const inbox of attachedInboxes) add(inbox);
-    for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(inbox);
-    return this.#options.skip(at, filters);
+    if (this.#isDenseCrowd()) return { at, isAlone: false };
+    let first: NextMatch = { at: this.#tail.position, isAlone: false };
+    const add = (next: NextMatch): void => {
+      if (next.at < first.at || (next.at === first.at && !next.isAlone)) first = next;
+    };
+    for (const inbox of attachedInboxes) add(this.#hints.next(inbox, at));
+    for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(this.#hints.next(inbox, cursor));
+    return first;
   }
 
   #paceOf({ position, newFrom }: Reader): Pace {
@@ -276,6 +320,7 @@ export class SharedScan {
       this.#trie.match(message.topic, (inbox, subscription) => {
         const behind = this.#cursors.get(inbox);
         if (behind === undefined || !accepts(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
+        if (this.#lookingUp.has(behind)) return;
         if (subscription.noLocal && client === inbox.sink.clientId) return;
         if (!subscriptionWants(subscription, stored)) return;
         let match = this.#matches.get(inbox);

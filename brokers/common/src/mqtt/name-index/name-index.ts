@@ -1,0 +1,240 @@
+import { type Meta, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
+import { Loop, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+import { valueService } from '../../state/values.ts';
+import type { LiveFeedOptions } from '../fanout/live-feed-options.ts';
+import { shardKey } from '../fanout/subscription.ts';
+import { type Candidates, type Query, unindexed } from './candidates.ts';
+import { prefixesOf } from './prefixes.ts';
+import { HEAD_PREFIX, headCodec, WANTED_KEY, type Want, wantedCodec } from './rows.ts';
+import { RunStore } from './run-store.ts';
+import { ShardIndex } from './shard-index.ts';
+
+/** A node's further shards are not indexed. */
+const MAX_SHARDS = 1024;
+/** Limits on the entries that are not in a run yet, for one shard and for the node. */
+const MAX_SHARD_ENTRIES = 65_536;
+const MAX_NODE_ENTRIES = 2 ** 21;
+const BYTES_PER_ENTRY = 16;
+/** With more filters, reading the log is faster. */
+const MAX_FILTERS = 256;
+const MAX_LOOKUPS_PER_SHARD = 16;
+const LOOKUP_TIMEOUT_MS = 3000;
+/** After a timeout, the shard's subscribers read without asking for this long. */
+const LOOKUP_PAUSE_MS = 10_000;
+/** Added to a session's expiry, so that the row in Meta changes about once a day. */
+const WANT_MARGIN_MS = 86_400_000;
+const SYNC_INTERVAL_MS = 60_000;
+const SYNC_RETRY_MS = 1000;
+
+/** Without a query, it says that the row of wanted indexes has changed. */
+interface Request {
+  readonly query?: Query & { readonly source: string };
+}
+
+/**
+ * Finds a returning subscriber's messages without reading the others (docs/decisions/103-name-index.md). The owner of a
+ * shard indexes it while any node's sessions may need that, and answers their lookups.
+ */
+export class NameIndex {
+  readonly #options: LiveFeedOptions;
+  readonly #random: Random;
+  readonly #store: RunStore;
+  readonly #service: Service<Request, Candidates>;
+  readonly #stopServing: () => void;
+  readonly #stop = new AbortController();
+  readonly #merges = new Semaphore(1);
+  readonly #loop: Loop;
+  /** By topic name and depths. */
+  readonly #wants = new Map<string, Want>();
+  /** By topic id: the function that stops following its shards. */
+  readonly #followed = new Map<string, () => void>();
+  /** By {@link shardKey}. */
+  readonly #indexes = new Map<string, ShardIndex>();
+  readonly #lookups = new WeakMap<Shard, { readonly limit: Semaphore; pausedUntil: number }>();
+
+  constructor(options: LiveFeedOptions) {
+    const { storage, clock, logger, metrics, protocol, broker } = options;
+    this.#options = options;
+    this.#random = broker?.random ?? systemRandom;
+    this.#store = new RunStore({ storage, clock, signal: this.#stop.signal, broker: broker?.meta && broker.instance });
+    this.#service = valueService(broker?.nodes, `${broker?.instance}.name-index`);
+    this.#stopServing = this.#service.serve(({ query }) => {
+      if (query !== undefined) return this.#findHere(query.source, query);
+      this.#loop.run();
+      return { from: 0, to: 0 };
+    });
+    const { limit = 0, used } = this.#store.memory;
+    registerPools(metrics, `brokers.${protocol}`, {
+      'name-index': {
+        limit: limit + MAX_NODE_ENTRIES * BYTES_PER_ENTRY,
+        used: () => [...this.#indexes.values()].reduce((sum, one) => sum + one.recentEntries * BYTES_PER_ENTRY, used()),
+      },
+    });
+    this.#loop = new Loop({
+      name: 'name index',
+      intervalMs: SYNC_INTERVAL_MS,
+      clock,
+      logger,
+      round: () => this.#sync(),
+    });
+    if (broker?.meta !== undefined) this.#loop.run();
+  }
+
+  /** Keeps the topics of these filters indexed for at least `forMs`. */
+  want(filters: Iterable<string>, forMs: number): void {
+    const { mapping, clock } = this.#options;
+    const until = Math.min(clock.wall() + forMs, Number.MAX_SAFE_INTEGER);
+    for (const filter of filters)
+      for (const topic of mapping.configured(filter)) {
+        const depths = prefixesOf(mapping, topic, [filter])?.depths ?? 0;
+        if ((depths & ~this.#depthsOf(topic, until)) === 0) continue;
+        this.#addWant([topic, depths, until + WANT_MARGIN_MS]);
+        this.#followWanted();
+        this.#loop.run();
+      }
+  }
+
+  /** Returns `undefined` if no index can serve these filters. Never rejects. */
+  find(shard: Shard, from: number, end: number, filters: ReadonlySet<string>): Promise<Candidates> | undefined {
+    const { mapping, clock } = this.#options;
+    if (filters.size > MAX_FILTERS || this.#depthsOf(shard.topic.name) === 0) return undefined;
+    const prefixes = prefixesOf(mapping, shard.topic.name, filters);
+    if (prefixes === undefined) return undefined;
+    const query = { ...prefixes, from, end };
+    const lookups = this.#lookups.get(shard) ?? { limit: new Semaphore(MAX_LOOKUPS_PER_SHARD), pausedUntil: 0 };
+    this.#lookups.set(shard, lookups);
+    return lookups.limit.run(async () => {
+      const began = clock.monotonic();
+      if (began < lookups.pausedUntil) return unindexed(query);
+      const answer = this.#askOwner(shard, query).catch(() => undefined);
+      const found = (await settlesWithin(clock, LOOKUP_TIMEOUT_MS, answer)) ? await answer : undefined;
+      if (found === undefined && clock.monotonic() - began > LOOKUP_TIMEOUT_MS / 2)
+        lookups.pausedUntil = clock.monotonic() + LOOKUP_PAUSE_MS;
+      return found ?? unindexed(query);
+    });
+  }
+
+  onTopic({ topic }: TopicEvent): void {
+    if (this.#depthsOf(topic.name) !== 0) this.#followWanted();
+  }
+
+  close(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    this.#stopServing();
+    void this.#loop.stop();
+    for (const id of this.#followed.keys()) this.#unfollow(id);
+  }
+
+  /** @throws if the owner is down, or runs a release without the index */
+  async #askOwner(shard: Shard, query: Query): Promise<Candidates> {
+    const { broker } = this.#options;
+    const source = shardKey(shard);
+    if (broker?.nodes === undefined || shard.owner === broker.node.id) return await this.#findHere(source, query);
+    return await this.#service.call(shard.owner, { query: { ...query, source } });
+  }
+
+  async #findHere(source: string, query: Query): Promise<Candidates> {
+    return (await this.#indexes.get(source)?.find(query)) ?? unindexed(query);
+  }
+
+  #depthsOf(topic: string, at: number = this.#options.clock.wall()): number {
+    let all = 0;
+    for (const [name, depths, until] of this.#wants.values()) if (name === topic && until >= at) all |= depths;
+    return all;
+  }
+
+  #addWant(want: Want): void {
+    const [topic, depths, until] = want;
+    const key = `${topic}/${depths}`;
+    if (until >= (this.#wants.get(key)?.[2] ?? 0)) this.#wants.set(key, want);
+  }
+
+  async #sync(): Promise<void> {
+    const { clock, logger } = this.#options;
+    try {
+      await this.#exchangeWants();
+    } catch (err) {
+      logger.debug({ err }, 'cannot read or store which topics are indexed for offline sessions; retrying');
+      await sleep({ clock, signal: this.#stop.signal }, SYNC_RETRY_MS);
+      this.#loop.run();
+    }
+  }
+
+  /** Merges this node's wants with those in Meta, in both directions. */
+  async #exchangeWants(): Promise<void> {
+    const { broker, storage, clock } = this.#options;
+    const row = await broker?.meta?.get(WANTED_KEY);
+    const stored = row === undefined ? [] : wantedCodec.decode(row.value, row.key).wants;
+    for (const want of stored) this.#addWant(want);
+    for (const [key, [, , until]] of this.#wants) if (until < clock.wall()) this.#wants.delete(key);
+    this.#followWanted();
+    if (broker?.meta === undefined || this.#stop.signal.aborted) return;
+    const wants = [...this.#wants.values()];
+    if (wants.every((want) => stored.includes(want))) return row && (await this.#deleteUnwanted(broker.meta));
+    const { ok } = await broker.meta.commit({
+      id: this.#random.uuid(),
+      guards: [{ key: WANTED_KEY, revision: row?.revision ?? 0 }],
+      puts: [{ key: WANTED_KEY, value: wantedCodec.encode({ wants }) }],
+    });
+    if (!ok) throw new Error('another node has changed the row');
+    const others = (storage.nodes?.() ?? []).flatMap(({ id }) => (id === broker.node.id ? [] : id));
+    void this.#service.callAll(others, {});
+  }
+
+  async #deleteUnwanted(meta: Meta): Promise<void> {
+    const { storage } = this.#options;
+    for await (const { key, value, revision } of rowsOf(meta, HEAD_PREFIX)) {
+      const source = key.slice(HEAD_PREFIX.length);
+      const [topicId = '', index] = source.split('/');
+      const topic = storage.topicById(topicId);
+      const isUnwanted =
+        topic === undefined
+          ? await storage.isDeleted?.(topicId)
+          : !this.#followed.has(topicId) &&
+            storage.ownerOf(topic, Number(index)).node === this.#options.broker?.node.id;
+      if (!isUnwanted || this.#stop.signal.aborted) continue;
+      for (const run of headCodec.decode(value, key).runs) await this.#store.delete(source, run);
+      await meta.commit({ id: this.#random.uuid(), guards: [{ key, revision }], deletes: [key] });
+    }
+  }
+
+  #followWanted(): void {
+    if (this.#stop.signal.aborted) return;
+    const { storage } = this.#options;
+    const topics = [...this.#wants.values()].flatMap(([name]) => storage.topic(name) ?? []);
+    for (const id of this.#followed.keys()) if (!topics.some((topic) => topic.id === id)) this.#unfollow(id);
+    const follower = {
+      gained: (shard: Shard) => this.#open(shard),
+      lost: (shard: Shard) => this.#drop(shardKey(shard)),
+    };
+    for (const topic of topics)
+      if (!this.#followed.has(topic.id)) this.#followed.set(topic.id, storage.follow(topic, follower));
+  }
+
+  #unfollow(topicId: string): void {
+    this.#followed.get(topicId)?.();
+    this.#followed.delete(topicId);
+    for (const source of this.#indexes.keys()) if (source.startsWith(`${topicId}/`)) this.#drop(source);
+  }
+
+  #open(shard: Shard): void {
+    this.#drop(shardKey(shard));
+    if (this.#indexes.size >= MAX_SHARDS) return;
+    const index = new ShardIndex(shard, {
+      ...this.#options,
+      random: this.#random,
+      meta: this.#options.broker?.meta,
+      store: this.#store,
+      merges: this.#merges,
+      depths: () => this.#depthsOf(shard.topic.name),
+      maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
+    });
+    this.#indexes.set(shardKey(shard), index);
+  }
+
+  #drop(source: string): void {
+    this.#indexes.get(source)?.close();
+    this.#indexes.delete(source);
+  }
+}

@@ -1,0 +1,352 @@
+import {
+  type BatchHeader,
+  type Clock,
+  isStorageError,
+  type Logger,
+  type Meta,
+  Pace,
+  type Random,
+  type RecordCursor,
+  type Shard,
+  type StorageAdapter,
+  sleep,
+} from '@robustmq/core';
+import { Backoff, type Semaphore, settlesWithin } from '@robustmq/core/internal';
+import { readSkippingTrimmed } from '../../log/read-shard.ts';
+import { batchesIn, openBatch } from '../../log/records-in.ts';
+import { shardKey } from '../fanout/subscription.ts';
+import { type Candidates, candidatesOf, MAX_CANDIDATES, type Query, unindexed } from './candidates.ts';
+import { hashPrefixes } from './prefixes.ts';
+import { HEAD_PREFIX, headCodec, type Run } from './rows.ts';
+import { countBelow, MAX_SPAN, type RunStore } from './run-store.ts';
+
+const READ_BYTES = 262_144;
+/** A run is written after this much of the log at the latest, which limits what the next owner reads again. */
+const RUN_LOG_BYTES = 16 * 1024 * 1024;
+const RUNS_PER_MERGE = 5;
+const MAX_MERGED_ENTRIES = 2 ** 21;
+const ENTRIES_PER_CLOCK_CHECK = 16_384;
+/** The oldest runs are dropped first, and their ranges are then read from the log. */
+const MAX_RUNS = 64;
+/** After searching this many runs and prefixes, a lookup answers for the range that it has covered. */
+const MAX_SEARCHES = 256;
+/** A new index begins this far before the end, because the owner learns of a subscription with a delay. */
+const START_MARGIN = 16_384;
+/** Records are indexed in rounds, so that an append does not wake the indexer. */
+const ROUND_INTERVAL_MS = 100;
+/** Lookups do not wait for a round that has taken longer than this. */
+const ROUND_WAIT_MS = 2000;
+const MAX_RETRY_MS = 10_000;
+const IDLE_WAIT_MS = 60_000;
+const TIME_SLICE_MS = 1;
+const MAX_TIME_SLICE_MS = 5;
+
+export interface ShardIndexOptions {
+  readonly storage: StorageAdapter;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly meta: Meta | undefined;
+  readonly store: RunStore;
+  readonly maxDecompressedBytes: number;
+  /** Limits the node's concurrent merges, which hold their runs in memory. */
+  readonly merges: Semaphore;
+  depths(): number;
+  maxRecentEntries(): number;
+}
+
+/** The entries after the last run, in offset order. */
+interface Recent {
+  readonly from: number;
+  to: number;
+  readonly depths: number;
+  readonly hashes: number[];
+  readonly offsets: number[];
+  logBytes: number;
+}
+
+/** Follows a shard on its owner, and indexes its offsets by key prefix. */
+export class ShardIndex {
+  readonly #shard: Shard;
+  readonly #source: string;
+  readonly #options: ShardIndexOptions;
+  readonly #stop = new AbortController();
+  #runs: readonly Run[] = [];
+  #recent: Recent;
+  /** The runs that the row in Meta lists. `undefined` until it has been read. */
+  #saved: readonly Run[] | undefined;
+  #logStart = 0;
+  /** The next round indexes the log again from here. */
+  #redoFrom = Number.POSITIVE_INFINITY;
+  #round: { readonly done: Promise<void>; readonly began: number } | undefined;
+  #isFailing = false;
+
+  constructor(shard: Shard, options: ShardIndexOptions) {
+    this.#shard = shard;
+    this.#source = shardKey(shard);
+    this.#options = options;
+    this.#recent = this.#recentFrom(0);
+    void this.#follow();
+  }
+
+  get recentEntries(): number {
+    return this.#recent.hashes.length;
+  }
+
+  /** @throws any error from reading the stored runs */
+  async find(query: Query): Promise<Candidates> {
+    // a round that is under way may stop short of the query's end, and only the first round finds the index's start
+    for (let round = 0; round < 3; round++) {
+      this.#extendBackTo(query);
+      const { to, depths } = this.#recent;
+      const isCurrent = to >= query.end && this.#redoFrom >= query.end && depths === this.#options.depths();
+      if (isCurrent || !(await this.#waitForRound())) break;
+    }
+    let found: number[] = [];
+    let at = query.from;
+    let searches = 0;
+    // the scan has to meet the removed offsets, because it reports them
+    if (at < this.#logStart) [found, at] = [[at], this.#logStart];
+    for (const part of [...this.#runs, this.#recent]) {
+      const { from, to, depths } = part;
+      if (to <= at) continue;
+      if (at >= query.end || found.length >= MAX_CANDIDATES || searches >= MAX_SEARCHES) break;
+      const isCovered = from <= at && (query.depths & ~depths) === 0;
+      const offsets = isCovered ? await this.#search(part, query.hashes, at) : undefined;
+      if (offsets === undefined && at === query.from) return unindexed(query, from > at ? from : to);
+      if (offsets === undefined) break;
+      found = found.concat(offsets);
+      searches += query.hashes.length;
+      at = to;
+    }
+    return at === query.from ? unindexed(query) : candidatesOf(query, at, found);
+  }
+
+  close(): void {
+    this.#stop.abort();
+  }
+
+  /**
+   * After an upgrade or a restore, sessions are older than the index. It starts over if that at least doubles its
+   * range, with a margin for sessions that left a little earlier.
+   */
+  #extendBackTo({ from: offset, depths }: Query): void {
+    if ((depths & ~this.#options.depths()) !== 0) return;
+    const lacking = this.#runs.findLast((run) => (depths & ~run.depths) !== 0);
+    const start = lacking?.to ?? (this.#runs[0] ?? this.#recent).from;
+    const missing = start - Math.max(offset, this.#logStart);
+    if (missing > this.#recent.to - start && this.#runs.length < MAX_RUNS / 2)
+      this.#redoFrom = Math.min(this.#redoFrom, Math.max(this.#logStart, offset - Math.floor(missing / 4)));
+  }
+
+  async #waitForRound(): Promise<boolean> {
+    if (this.#isFailing && this.#saved !== undefined) return false;
+    const { clock } = this.#options;
+    const { done, began } = this.#currentRound();
+    const leftMs = began + ROUND_WAIT_MS - clock.monotonic();
+    return leftMs > 0 && (await settlesWithin(clock, leftMs, done));
+  }
+
+  /** The first {@link MAX_CANDIDATES} offsets of each hash, starting at `from`. */
+  async #search(part: Run | Recent, hashes: readonly number[], from: number): Promise<number[] | undefined> {
+    if ('hashes' in part) return hashes.flatMap((hash) => searchRecent(part, hash, from));
+    const offsets: number[] = [];
+    for (const hash of hashes) {
+      const base = hash * MAX_SPAN;
+      const low = base + (from - part.from);
+      const entries = await this.#options.store.find(this.#source, part, low, base + MAX_SPAN, MAX_CANDIDATES);
+      if (entries === undefined) return this.#lost(part);
+      for (const entry of entries) offsets.push(entry - base + part.from);
+    }
+    return offsets;
+  }
+
+  /** Pages that only the cache held are not rebuilt, because they would be evicted again. */
+  #lost(run: Run): undefined {
+    if (this.#options.meta !== undefined && this.#runs.includes(run))
+      this.#redoFrom = Math.min(this.#redoFrom, run.from);
+  }
+
+  async #follow(): Promise<void> {
+    const { storage, clock } = this.#options;
+    const { signal } = this.#stop;
+    const backoff = new Backoff(ROUND_INTERVAL_MS, MAX_RETRY_MS);
+    while (!signal.aborted) {
+      await this.#currentRound().done;
+      if (!this.#isFailing) {
+        backoff.reset();
+        const position = { shard: this.#shard, from: this.#recent.to };
+        // the next round gets the same error
+        await storage.wait([position], { maxWaitMs: IDLE_WAIT_MS, signal }).catch(() => {});
+      }
+      await sleep({ clock, signal }, backoff.next());
+    }
+  }
+
+  #currentRound(): { readonly done: Promise<void>; readonly began: number } {
+    const { clock, logger } = this.#options;
+    const ended = (err?: unknown): void => {
+      const isKnown = this.#isFailing || this.#stop.signal.aborted || (isStorageError(err) && err.retryable);
+      if (err !== undefined && !isKnown && !isStorageError(err, 'CLOSED', 'TOPIC_UNKNOWN'))
+        logger.warn(
+          { err, topic: this.#shard.topic.name, shard: this.#shard.index },
+          'cannot update the index for offline sessions; they read the log instead',
+        );
+      this.#isFailing = err !== undefined;
+      this.#round = undefined;
+    };
+    this.#round ??= { began: clock.monotonic(), done: this.#catchUp().then(ended, ended) };
+    return this.#round;
+  }
+
+  /** Records of open and aborted transactions are indexed too. The scan leaves them out. */
+  async #catchUp(): Promise<void> {
+    const { clock, depths, maxDecompressedBytes } = this.#options;
+    const { signal } = this.#stop;
+    const { logStart, committed } = await this.#shard.offsets();
+    this.#logStart = logStart;
+    if (this.#saved === undefined) await this.#load(committed);
+    if (this.#redoFrom < this.#recent.to || this.#recent.depths !== depths()) this.#truncate(this.#redoFrom);
+    this.#redoFrom = Number.POSITIVE_INFINITY;
+    await this.#save();
+    const pace = new Pace(clock, TIME_SLICE_MS, MAX_TIME_SLICE_MS);
+    while (this.#recent.to < committed && !signal.aborted) {
+      const from = this.#recent.to;
+      const read = await readSkippingTrimmed(this.#shard, from, { maxBytes: READ_BYTES, signal });
+      for (const { chunk, at, header } of batchesIn(read, from)) {
+        const opened = openBatch(chunk, at, header, maxDecompressedBytes);
+        const cursor = opened instanceof Promise ? await opened : opened;
+        const maxEntries = this.#options.maxRecentEntries();
+        while (cursor.next()) {
+          const turn = pace.step(cursor.steps);
+          if (turn !== undefined) await turn;
+          if (cursor.offset < from) continue;
+          if (isFull(this.#recent, cursor.offset, maxEntries)) await this.#flush(cursor, pace);
+          addRecord(this.#recent, cursor);
+        }
+        this.#recent.logBytes += header.bytes;
+      }
+      if (read.next <= from) return;
+      this.#recent.to = read.next;
+    }
+  }
+
+  /** Keeps the stored runs that describe this log. After a restore, the same offsets may hold other records. */
+  async #load(committed: number): Promise<void> {
+    const row = await this.#options.meta?.get(HEAD_PREFIX + this.#source);
+    const head = row && headCodec.decode(row.value, row.key);
+    const runs = head?.runs ?? [];
+    let next = head?.next ?? committed - START_MARGIN;
+    for (const { from, to, anchor } of runs.toReversed()) {
+      if (to < committed) {
+        const read = await readSkippingTrimmed(this.#shard, to, { maxBytes: 1, signal: this.#stop.signal });
+        const [batch] = batchesIn(read, to);
+        if (batch !== undefined && anchorOf(batch.header) === anchor) break;
+      }
+      next = from;
+    }
+    this.#saved = runs;
+    this.#runs = next === head?.next ? runs : runs.filter(({ to }) => to <= next);
+    this.#recent = this.#recentFrom(Math.max(this.#logStart, Math.min(next, committed)));
+  }
+
+  #truncate(offset: number): void {
+    const { from } = this.#runs.find(({ to }) => to > offset) ?? this.#recent;
+    this.#runs = this.#runs.filter(({ to }) => to <= offset);
+    this.#recent = this.#recentFrom(Math.min(from, offset));
+  }
+
+  #recentFrom(from: number): Recent {
+    return { from, to: from, depths: this.#options.depths(), hashes: [], offsets: [], logBytes: 0 };
+  }
+
+  /** Turns the recent entries into a run that ends before the cursor's record. */
+  async #flush({ offset: to, header }: RecordCursor, pace: Pace): Promise<void> {
+    const { from, depths, hashes, offsets } = this.#recent;
+    const entries = new Float64Array(hashes.length);
+    for (let at = 0; at < entries.length; at++)
+      entries[at] = (hashes[at] ?? 0) * MAX_SPAN + ((offsets[at] ?? 0) - from);
+    const run = await this.#write({ from, to, depths, level: 0, anchor: anchorOf(header) }, entries.sort());
+    this.#runs = [...this.#runs, run];
+    this.#recent = this.#recentFrom(to);
+    do await this.#save();
+    while (await this.#options.merges.run(() => this.#mergeNewest(pace)));
+  }
+
+  /** A lookup reads one page of each run, so small runs are merged. @returns whether there was a merge */
+  async #mergeNewest(pace: Pace): Promise<boolean> {
+    const runs = this.#runs.slice(-RUNS_PER_MERGE);
+    const [first, last] = [runs[0], runs[RUNS_PER_MERGE - 1]];
+    if (first === undefined || last === undefined || last.to - first.from > MAX_SPAN) return false;
+    if (runs.some(({ level, depths }) => level !== last.level || depths !== last.depths)) return false;
+    const total = runs.reduce((sum, { entries }) => sum + entries, 0);
+    if (total > MAX_MERGED_ENTRIES) return false;
+    const merged = new Float64Array(total);
+    let count = 0;
+    for (const run of runs) {
+      const entries = await this.#options.store.read(this.#source, run, run.from - first.from);
+      if (entries === undefined) return this.#lost(run) ?? false;
+      await pace.run(mergeInto(merged, count, entries));
+      count += entries.length;
+    }
+    const run = await this.#write({ ...last, from: first.from, level: last.level + 1 }, merged);
+    this.#runs = [...this.#runs.slice(0, -RUNS_PER_MERGE), run];
+    return true;
+  }
+
+  async #write(fields: Omit<Run, 'id' | 'slot' | 'entries' | 'root'>, entries: Float64Array): Promise<Run> {
+    const { store, random } = this.#options;
+    const used = new Set(this.#runs.map(({ slot }) => slot));
+    let slot = 0;
+    while (used.has(slot)) slot++;
+    this.#stop.signal.throwIfAborted();
+    return { ...fields, ...(await store.write(this.#source, random.uuid(), slot, entries)) };
+  }
+
+  /** The commit needs no guard: a former owner's row is also true of the log, and pages are checked when read. */
+  async #save(): Promise<void> {
+    const { meta, store, random } = this.#options;
+    const kept = this.#runs.filter(({ to }) => to > this.#logStart).slice(-MAX_RUNS);
+    if (kept.length < this.#runs.length) this.#runs = kept;
+    const runs = this.#runs;
+    if (runs === this.#saved) return;
+    this.#stop.signal.throwIfAborted();
+    const value = headCodec.encode({ runs, next: this.#recent.from });
+    await meta?.commit({ id: random.uuid(), puts: [{ key: HEAD_PREFIX + this.#source, value }] });
+    for (const run of this.#saved ?? []) if (!runs.includes(run)) await store.delete(this.#source, run);
+    this.#saved = runs;
+  }
+}
+
+function searchRecent({ hashes, offsets }: Recent, hash: number, from: number): number[] {
+  const found: number[] = [];
+  let at = hashes.indexOf(hash, countBelow(offsets, from));
+  for (; at >= 0 && found.length < MAX_CANDIDATES; at = hashes.indexOf(hash, at + 1)) found.push(offsets[at] ?? 0);
+  return found;
+}
+
+function isFull({ from, hashes, logBytes }: Recent, offset: number, maxEntries: number): boolean {
+  return hashes.length >= maxEntries || logBytes >= RUN_LOG_BYTES || offset - from >= MAX_SPAN;
+}
+
+function addRecord(recent: Recent, { key, offset }: RecordCursor): void {
+  const { hashes, offsets } = recent;
+  if (key !== null) hashPrefixes(key, recent.depths, hashes);
+  while (offsets.length < hashes.length) offsets.push(offset);
+  recent.to = offset + 1;
+}
+
+function anchorOf({ baseOffset, leaderEpoch, crc }: BatchHeader): string {
+  return `${baseOffset} ${leaderEpoch} ${crc}`;
+}
+
+/** Merges sorted entries with the first `count` of `target`, in place and from the end. */
+function* mergeInto(target: Float64Array, count: number, entries: Float64Array): Generator<undefined, void> {
+  let left = count - 1;
+  for (let right = entries.length - 1; right >= 0; ) {
+    const at = left + right + 1;
+    const isLeft = left >= 0 && (target[left] ?? 0) > (entries[right] ?? 0);
+    target[at] = (isLeft ? target[left--] : entries[right--]) ?? 0;
+    if (at % ENTRIES_PER_CLOCK_CHECK === 0) yield;
+  }
+}
