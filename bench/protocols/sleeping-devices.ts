@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- sleeping [--messages 2000000 --devices 10000 --seconds 60]`: devices subscribe and disconnect. Each
- * gets two commands, spread among `--messages` readings of other devices. The node is killed and restarted. Some devices
- * return one by one, and then all others evenly over `--seconds`. Prints the time and the bytes read for each device.
+ * gets two commands, spread among `--messages` readings of other devices. The node is killed and restarted. Some
+ * devices return one by one, and then all others evenly over `--seconds`. Prints time and bytes read per device.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

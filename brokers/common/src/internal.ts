@@ -37,6 +37,7 @@ export {
   type OnSkipped,
 } from './mqtt/bridge.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
+export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
 export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';

@@ -3,7 +3,7 @@ import {
   ANONYMOUS,
   ClusterGroups,
   DeadlineSweep,
-  LiveFeed,
+  type LiveFeed,
   type OpenListener,
   openListeners,
   type Peer,
@@ -18,6 +18,7 @@ import {
   ConnectionGate,
   ConnectionSet,
   GroupProgressStore,
+  indexedFeed,
   reserveTopics,
   TickBudget,
   watchIsolation,
@@ -95,7 +96,7 @@ export class MqttBroker implements Broker {
     this.#bridges = new Bridges(ctx);
     this.statusWarnings = () => bridgeWarnings(ctx.instance, ctx.config.bridges);
     this.#sweep = new DeadlineSweep(clock);
-    this.#feed = new LiveFeed({
+    this.#feed = indexedFeed(ctx, {
       protocol: PROTOCOL,
       storage,
       mapping,
@@ -104,7 +105,6 @@ export class MqttBroker implements Broker {
       metrics,
       readBytes: READ_BYTES,
       maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
-      broker: ctx,
     });
     const publisher = new Publisher({
       protocol: PROTOCOL,

@@ -9,6 +9,7 @@ import {
   type Peer,
   type ShardOffset,
 } from '@robustmq/broker-common';
+import { holdFilters } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -332,7 +333,7 @@ export class Connection implements SessionPort, TransportOwner {
     // a bridge that ends has moved to another node or reconnects at once
     if (this.#persistent === undefined || expiry === 0 || this.isBridge) return;
     const own = [...filters].filter((filter) => !/^\$(share|SYS)\//.test(filter));
-    this.#services.feed.holdFilters(own, expiry * 1000);
+    holdFilters(this.#services.feed, own, expiry * 1000);
   }
 
   /** A refusal is logged, since not every client can be told the reason. @returns the reason code */

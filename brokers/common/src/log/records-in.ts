@@ -80,7 +80,7 @@ export interface RecordReaderOptions {
 export class RecordReader {
   /** The offset at which the next piece begins, or `undefined` when the read is exhausted. */
   next: number | undefined;
-  readonly #from: number;
+  #from: number;
   readonly #batches: ReturnType<typeof batchesIn>;
   readonly #options: RecordReaderOptions;
   #cursor: RecordCursor | undefined;
@@ -92,8 +92,13 @@ export class RecordReader {
     this.#options = options;
   }
 
+  /** Leaves out the records below this offset, without creating their objects. */
+  skipTo(offset: number): void {
+    this.#from = offset;
+  }
+
   /** @throws BATCH_INVALID, unless it has a logger */
-  async take(pace: Pace): Promise<StoredRecord[]> {
+  async take(pace: Pace, maxSteps: number = PIECE_STEPS): Promise<StoredRecord[]> {
     const { maxDecompressedBytes, logger } = this.#options;
     const records: StoredRecord[] = [];
     let [steps, bytes] = [0, 0];
@@ -112,7 +117,7 @@ export class RecordReader {
           records.push(recordOf(cursor));
           steps += cursor.steps;
           bytes += cursor.end - cursor.start;
-          if (steps < PIECE_STEPS && bytes < PIECE_BYTES) continue;
+          if (steps < maxSteps && bytes < PIECE_BYTES) continue;
           this.next = cursor.offset + 1;
           return records;
         }

@@ -58,19 +58,21 @@ export class FeedReader {
     return found;
   }
 
+  /** `amount` is a number of bytes, or a single record. */
   async readBehind(
     tail: TailReader,
     from: number,
-    maxBytes: number,
+    amount: number | 'record',
     pace: Pace,
   ): Promise<{ records: FeedRecord[]; next: number }> {
     const signal = this.#signal;
     let rest = this.#recent.takeRemainder(tail.shard, from);
     if (rest === undefined) {
+      const maxBytes = amount === 'record' ? 1 : amount;
       const read = await tail.shard.read(from, { maxBytes, isolation: 'stable', signal });
       rest = { reader: new RecordReader(read, from, this.#options), end: read.next };
     }
-    const stored = await rest.reader.take(pace);
+    const stored = await rest.reader.take(pace, amount === 'record' ? 1 : undefined);
     const next = rest.reader.next ?? rest.end;
     const records: FeedRecord[] = [];
     for (let at = 0, end = 0; at < stored.length; at = end) {

@@ -293,7 +293,7 @@ export class LiveFeed {
           return this.#readSkippingTrimmed(
             tail,
             from,
-            { batch: 1, piece: readBytes, much: 8 * readBytes }[amount],
+            { batch: 'record' as const, piece: readBytes, much: 8 * readBytes }[amount],
             pace,
           );
         },
@@ -329,11 +329,11 @@ export class LiveFeed {
   async #readSkippingTrimmed(
     tail: TailReader,
     from: number,
-    maxBytes: number,
+    amount: number | 'record',
     pace: Pace,
   ): Promise<{ records: FeedRecord[]; next: number } | undefined> {
     try {
-      return await this.readBehind(tail, from, maxBytes, pace);
+      return await this.#reader.readBehind(tail, from, amount, pace);
     } catch (error) {
       const next = offsetAfterTrim(error);
       if (next === undefined) return undefined;

@@ -53,10 +53,11 @@ export class RecentReads {
     this.#timer ??= this.#clock.timer(KEEP_MS, () => this.clear());
   }
 
-  /** Takes the remainder of the last read if it continues at this offset. */
+  /** Takes the remainder of the last read if it contains this offset. */
   takeRemainder(shard: Shard, offset: number): ReadRemainder | undefined {
     const rest = this.#remainders.get(shard);
-    if (rest?.reader.next !== offset) return undefined;
+    if (rest?.reader.next === undefined || offset < rest.reader.next || offset >= rest.end) return undefined;
+    rest.reader.skipTo(offset);
     this.#remainders.delete(shard);
     return rest;
   }

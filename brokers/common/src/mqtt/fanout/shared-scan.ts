@@ -15,7 +15,7 @@ export interface SharedScanOptions {
   readonly maxLagMs: number;
   /** @internal */
   readonly lookUp: LookUp;
-  /** Resolves to `undefined` if the shard cannot be read now. Never rejects. */
+  /** Of a `batch`, decodes one record. Resolves to `undefined` if the shard cannot be read now. Never rejects. */
   read(
     from: number,
     amount: 'batch' | 'piece' | 'much',

@@ -5,15 +5,24 @@
  *     key     broker, topic id/shard, slot, page number
  *     value   the run's id (36 bytes), then little-endian doubles
  *
- * The last page is the root. It holds the first entry of each other page, and then their offsets. Slots are reused, so
- * a later run replaces the pages that a crash has left behind.
+ * The last page is the root. It holds the first entry of each other page, their offsets, and a Bloom filter of the
+ * hashes. Slots are reused, so a later run replaces the pages that a crash has left behind.
  */
 import { endianness } from 'node:os';
-import { type Clock, countWhile, encodeBatch, isStorageError, type Shard, type StorageAdapter } from '@robustmq/core';
+import {
+  type Clock,
+  countWhile,
+  encodeBatch,
+  isStorageError,
+  type Pace,
+  type Shard,
+  type StorageAdapter,
+} from '@robustmq/core';
 import { type MemoryPool, NAME_INDEX_TOPIC } from '@robustmq/core/internal';
 import { recordsAt } from '../../log/records-at.ts';
 import { keyOf } from '../../state/record-format.ts';
 import { shardOf } from '../../topics/partitioner.ts';
+import { addToFilter, mayContain, newFilter } from './bloom-filter.ts';
 
 /** With a 32-bit hash, an entry has the 53 bits that a double holds exactly. */
 export const MAX_SPAN: number = 2 ** 21;
@@ -55,24 +64,30 @@ export class RunStore {
     this.#options = options;
   }
 
-  async write(source: string, id: string, slot: number, entries: Float64Array): Promise<StoredRun> {
+  async write(source: string, id: string, slot: number, entries: Float64Array, pace: Pace): Promise<StoredRun> {
     const pages: Float64Array[] = [];
     for (let at = 0; at < entries.length; at += PAGE_ENTRIES) pages.push(entries.subarray(at, at + PAGE_ENTRIES));
-    const root = pages.map((page) => page[0] ?? 0);
+    const filter = await pace.run(filterOf(pages));
+    const root = new Float64Array(2 * pages.length + filter.length);
+    root.set(pages.map((page) => page[0] ?? 0));
+    root.set(filter, 2 * pages.length);
     for (let at = 0; at < pages.length; at += PAGES_PER_APPEND) {
       const some = pages.slice(at, at + PAGES_PER_APPEND);
       const base = await this.#append(source, { id, slot }, at, some);
-      root.push(...some.map((_, index) => base + index));
+      for (const index of some.keys()) root[pages.length + at + index] = base + index;
     }
-    const offset = await this.#append(source, { id, slot }, pages.length, [Float64Array.from(root)]);
+    const offset = await this.#append(source, { id, slot }, pages.length, [root]);
     return { id, slot, entries: entries.length, root: offset };
   }
 
-  /** The first `max` entries from `low` up to, but excluding, `high`. */
-  async find(source: string, run: StoredRun, low: number, high: number, max: number): Promise<number[] | undefined> {
+  /** The first `max` offsets of a hash, starting at `from`. All are relative to the start of the run. */
+  async find(source: string, run: StoredRun, hash: number, from: number, max: number): Promise<number[] | undefined> {
     const root = await this.#page(source, run, run.root);
     if (root === undefined) return undefined;
-    const pages = root.length / 2;
+    const pages = pageCount(run);
+    if (!mayContain(root.subarray(2 * pages), hash)) return [];
+    const base = hash * MAX_SPAN;
+    const [low, high] = [base + from, base + MAX_SPAN];
     const found: number[] = [];
     const first = Math.max(0, countBelow(root, low, pages) - 1);
     for (let at = first; at < pages && (root[at] ?? high) < high && found.length < max; at++) {
@@ -80,7 +95,7 @@ export class RunStore {
       if (page === undefined) return undefined;
       found.push(...page.subarray(countBelow(page, low), countBelow(page, high)));
     }
-    return found.slice(0, max);
+    return found.slice(0, max).map((entry) => entry - base);
   }
 
   /** All entries, each increased by `shift`. */
@@ -89,14 +104,14 @@ export class RunStore {
     if (root === undefined) return undefined;
     const entries = new Float64Array(run.entries);
     let count = 0;
-    for await (const page of this.#load(source, run, root.subarray(root.length / 2)))
+    for await (const page of this.#load(source, run, root.subarray(pageCount(run), 2 * pageCount(run))))
       for (let at = 0; at < page.length; at++) entries[count++] = (page[at] ?? 0) + shift;
     return count === run.entries ? entries : undefined;
   }
 
-  async delete(source: string, { slot, entries }: StoredRun): Promise<void> {
-    const length = Math.ceil(entries / PAGE_ENTRIES) + 1;
-    const tombstones = Array.from({ length }, (_, page) => this.#record(source, slot, page, null));
+  async delete(source: string, run: StoredRun): Promise<void> {
+    const length = pageCount(run) + 1;
+    const tombstones = Array.from({ length }, (_, page) => this.#record(source, run.slot, page, null));
     await (await this.#log(source))?.append([encodeBatch(tombstones)]);
   }
 
@@ -177,4 +192,26 @@ export class RunStore {
 /** How many of the first `length` numbers of a sorted list are below `value`. */
 export function countBelow(list: ArrayLike<number>, value: number, length: number = list.length): number {
   return countWhile(length, (at) => (list[at] ?? 0) < value);
+}
+
+function* filterOf(pages: readonly Float64Array[]): Generator<undefined, Float64Array> {
+  let count = 0;
+  for (const page of pages) yield forEachHash(page, () => count++);
+  const filter = newFilter(count);
+  for (const page of pages) yield forEachHash(page, (hash) => addToFilter(filter, hash));
+  return filter;
+}
+
+function forEachHash(page: Float64Array, use: (hash: number) => void): undefined {
+  let previous = Number.NaN;
+  for (let at = 0; at < page.length; at++) {
+    const hash = Math.floor((page[at] ?? 0) / MAX_SPAN);
+    if (hash !== previous) use(hash);
+    previous = hash;
+  }
+}
+
+/** Without the root. */
+function pageCount({ entries }: StoredRun): number {
+  return Math.ceil(entries / PAGE_ENTRIES);
 }

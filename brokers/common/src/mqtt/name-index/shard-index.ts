@@ -152,11 +152,9 @@ export class ShardIndex {
     if ('hashes' in part) return hashes.flatMap((hash) => searchRecent(part, hash, from));
     const offsets: number[] = [];
     for (const hash of hashes) {
-      const base = hash * MAX_SPAN;
-      const low = base + (from - part.from);
-      const entries = await this.#options.store.find(this.#source, part, low, base + MAX_SPAN, MAX_CANDIDATES);
-      if (entries === undefined) return this.#lost(part);
-      for (const entry of entries) offsets.push(entry - base + part.from);
+      const found = await this.#options.store.find(this.#source, part, hash, from - part.from, MAX_CANDIDATES);
+      if (found === undefined) return this.#lost(part);
+      for (const offset of found) offsets.push(part.from + offset);
     }
     return offsets;
   }
@@ -266,14 +264,14 @@ export class ShardIndex {
     const entries = new Float64Array(hashes.length);
     for (let at = 0; at < entries.length; at++)
       entries[at] = (hashes[at] ?? 0) * MAX_SPAN + ((offsets[at] ?? 0) - from);
-    const run = await this.#write({ from, to, depths, level: 0, anchor: anchorOf(header) }, entries.sort());
+    const run = await this.#write({ from, to, depths, level: 0, anchor: anchorOf(header) }, entries.sort(), pace);
     this.#runs = [...this.#runs, run];
     this.#recent = this.#recentFrom(to);
     do await this.#save();
     while (await this.#options.merges.run(() => this.#mergeNewest(pace)));
   }
 
-  /** A lookup reads one page of each run, so small runs are merged. @returns whether there was a merge */
+  /** A lookup searches each run, so small runs are merged. @returns whether there was a merge */
   async #mergeNewest(pace: Pace): Promise<boolean> {
     const runs = this.#runs.slice(-RUNS_PER_MERGE);
     const [first, last] = [runs[0], runs[RUNS_PER_MERGE - 1]];
@@ -289,18 +287,18 @@ export class ShardIndex {
       await pace.run(mergeInto(merged, count, entries));
       count += entries.length;
     }
-    const run = await this.#write({ ...last, from: first.from, level: last.level + 1 }, merged);
+    const run = await this.#write({ ...last, from: first.from, level: last.level + 1 }, merged, pace);
     this.#runs = [...this.#runs.slice(0, -RUNS_PER_MERGE), run];
     return true;
   }
 
-  async #write(fields: Omit<Run, 'id' | 'slot' | 'entries' | 'root'>, entries: Float64Array): Promise<Run> {
+  async #write(fields: Omit<Run, 'id' | 'slot' | 'entries' | 'root'>, entries: Float64Array, pace: Pace): Promise<Run> {
     const { store, random } = this.#options;
     const used = new Set(this.#runs.map(({ slot }) => slot));
     let slot = 0;
     while (used.has(slot)) slot++;
     this.#stop.signal.throwIfAborted();
-    return { ...fields, ...(await store.write(this.#source, random.uuid(), slot, entries)) };
+    return { ...fields, ...(await store.write(this.#source, random.uuid(), slot, entries, pace)) };
   }
 
   /** The commit needs no guard: a former owner's row is also true of the log, and pages are checked when read. */
