@@ -79,6 +79,10 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     what: 'a three-node journal cluster compared with three standalone nodes and three Kafka brokers',
     file: 'cluster/cluster.ts',
   },
+  wide: {
+    what: 'a rolling restart of three nodes with 10,000 written shards, compared with three Kafka brokers',
+    file: 'cluster/wide.ts',
+  },
   disposable: { what: "Meta's rows after 5,000 brokers have joined and vanished", file: 'cluster/disposable.ts' },
   journal: { what: 'the journal compared with local-file, without a protocol layer', file: 'cluster/journal.ts' },
   backfill: { what: 'restoring the replicas of a wiped node under producer load', file: 'cluster/backfill.ts' },

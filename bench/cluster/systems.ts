@@ -26,6 +26,13 @@ const SETS = [`defaults.retention.bytes=${RETAINED_BYTES}`];
 /** Uses the engine's default of three replicas. */
 const DEFAULT_REPLICAS = -1;
 
+export const KAFKA_CLUSTER_SETTINGS: Readonly<Record<string, number>> = {
+  'min.insync.replicas': 2,
+  // Kafka's defaults: the short timeouts used in tests would mark a busy broker as dead
+  'broker.session.timeout.ms': 9000,
+  'broker.heartbeat.interval.ms': 2000,
+};
+
 /** Starts a system in its own folder. Disposing of `stack` stops it. */
 export type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
 
@@ -60,12 +67,9 @@ export const SYSTEMS: Readonly<Record<string, Start>> = {
 
   async kafka(_folder, stack) {
     const settings = {
+      ...KAFKA_CLUSTER_SETTINGS,
       'log.flush.interval.messages': 1,
-      'min.insync.replicas': 2,
       'log.retention.bytes': RETAINED_BYTES,
-      // Kafka's defaults: the short timeouts used in tests would mark a busy broker as dead
-      'broker.session.timeout.ms': 9000,
-      'broker.heartbeat.interval.ms': 2000,
     };
     const brokers = await startApacheKafkaCluster(NODES, { settings, isQuick: false });
     for (const broker of brokers) stack.defer(() => broker.stop());

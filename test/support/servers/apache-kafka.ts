@@ -18,6 +18,8 @@ export interface ApacheKafka {
   readonly pid: number;
   /** Kills it with SIGKILL and restarts it with the same port and data. */
   restart(): Promise<void>;
+  /** Stops it with SIGTERM, and keeps its data for {@link restart}. @returns whether it shut down normally */
+  shutDown(): Promise<boolean>;
   /** Stops it and deletes its data. */
   stop(): Promise<void>;
 }
@@ -33,6 +35,7 @@ export interface ApacheKafkaOptions {
 
 const run = promisify(execFile);
 const READY_TIMEOUT_MS = 90_000;
+const SIGTERM_EXIT_CODE = 143;
 const LOG_LINES = 40;
 /** Uses only the C1 compiler, because a test ends before the optimizing compiler pays off. */
 const JAVA_OPTIONS = ['-Xmx512m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
@@ -113,6 +116,7 @@ async function startMember(
       return server?.pid ?? -1;
     },
     restart: () => kill().then(start),
+    shutDown: async () => server?.kill('SIGTERM') === true && (await once(server, 'exit'))[0] === SIGTERM_EXIT_CODE,
     stop,
   };
 }

@@ -1,0 +1,153 @@
+/**
+ * `npm run bench -- wide [--shards 10000 --systems journal,kafka --restarts 3 --settle 10 --dir /tmp --bin
+ * OTHER/bin/robust-server]`: writes to every shard of a topic on three nodes, restarts the nodes in turn with SIGTERM,
+ * and reads every acknowledged record back. Two light loads of 50 records/s run during the restarts: one on a small
+ * topic, and one across the wide topic. A pause is the longest time until one of their records was acknowledged.
+ * Apache Kafka has three replicas and `min.insync.replicas=2`, and does not sync appends, which is its default.
+ */
+import { mkdtempDisposable } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { Fields } from '../../test/support/kafka-fields.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { startApacheKafkaCluster } from '../../test/support/servers/apache-kafka.ts';
+import { eventually } from '../../test/support/wait.ts';
+import { install } from '../../tools/install/install.ts';
+import { usageOf } from '../peers/brokers.ts';
+import { machineFacts } from '../support/machine.ts';
+import { selectByName } from '../support/select.ts';
+import { create, KAFKA_CLUSTER_SETTINGS, startCluster } from './systems.ts';
+import { WideProducer } from './wide-producer.ts';
+
+const { values: flags } = parseArgs({
+  options: {
+    shards: { type: 'string', default: '10000' },
+    systems: { type: 'string' },
+    restarts: { type: 'string', default: '3' },
+    /** Seconds between a node's return and the next stop. */
+    settle: { type: 'string', default: '10' },
+    dir: { type: 'string', default: tmpdir() },
+    bin: { type: 'string' },
+  },
+});
+
+const SHARDS = Number(flags.shards);
+const SMALL_SHARDS = 12;
+const NODES = 3;
+const LOAD_INTERVAL_MS = 20;
+/** A prime, so that the light load visits the shards in a scattered order. */
+const STRIDE = 7919;
+const IN_SYNC_TIMEOUT_MS = 600_000;
+
+interface Broker {
+  readonly port: number;
+  pid(): number;
+  /** Sends SIGTERM. @returns whether the exit code is that of a clean stop */
+  stop(): Promise<boolean>;
+  /** Resolves when the next broker may be stopped. */
+  start(): Promise<void>;
+}
+
+const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableStack) => Promise<Broker[]>>> = {
+  async journal(folder, stack) {
+    const nodes = await startCluster(folder, stack, [], flags.bin);
+    return nodes.ids.map((id) => ({
+      port: nodes.portsOf(id).kafka,
+      pid: () => nodes.node(id).pid,
+      stop: async () => (await nodes.node(id).stop()) === 0,
+      start: () => nodes.start(id).then(() => nodes.allUp()),
+    }));
+  },
+
+  async kafka(folder, stack) {
+    install('kafka');
+    // where Apache Kafka keeps its data
+    process.env.TMPDIR = folder;
+    const brokers = await startApacheKafkaCluster(NODES, { settings: KAFKA_CLUSTER_SETTINGS, isQuick: false });
+    for (const broker of brokers) stack.defer(() => broker.stop());
+    return brokers.map((broker) => ({
+      port: broker.port,
+      pid: () => broker.pid,
+      stop: () => broker.shutDown(),
+      async start() {
+        await broker.restart();
+        const poll = (): Promise<number> => sleep(1000).then(() => countUnderReplicated(broker.port));
+        await eventually(poll, (count) => count === 0, IN_SYNC_TIMEOUT_MS, 'all replicas to be in sync');
+      },
+    }));
+  },
+};
+
+console.log(await machineFacts(flags.dir));
+for (const [name, start] of selectByName(SYSTEMS, flags.systems)) {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(await mkdtempDisposable(join(flags.dir, 'robust-bench-')));
+  console.log(`\n${name}, ${SHARDS} shards`);
+  await measure(await start(path, stack));
+}
+
+async function measure(brokers: readonly Broker[]): Promise<void> {
+  const ports = brokers.map(({ port }) => port);
+  await create(ports[0] ?? 0, 'small', SMALL_SHARDS, NODES);
+  await create(ports[0] ?? 0, 'wide', SHARDS, NODES);
+  await using small = new WideProducer(ports, 'small');
+  await using wide = new WideProducer(ports, 'wide');
+  const cpuSeconds = (): number => brokers.reduce((sum, { pid }) => sum + usageOf(pid()).seconds, 0);
+  const writeToAll = async (what: string): Promise<void> => {
+    const before = cpuSeconds();
+    for (let shard = 0; shard < SHARDS; shard++) wide.send(shard);
+    console.log(`  ${what}: ${seconds(await wide.flush())}, ${(cpuSeconds() - before).toFixed(1)} CPU s`);
+  };
+  await writeToAll('the first record for each shard');
+  await writeToAll('one more record for each shard');
+  await restartInTurn(brokers.slice(0, Number(flags.restarts)), small, wide);
+  await writeToAll('one more record for each shard, after the restarts');
+  await small.flush();
+  console.log(`  all ${(await small.verify()) + (await wide.verify())} acknowledged records were read back`);
+}
+
+async function restartInTurn(brokers: readonly Broker[], small: WideProducer, wide: WideProducer): Promise<void> {
+  let sent = 0;
+  using _load = setInterval(() => {
+    small.send(++sent % SMALL_SHARDS);
+    wide.send((sent * STRIDE) % SHARDS);
+  }, LOAD_INTERVAL_MS);
+  const pauses = async (): Promise<string> => {
+    await sleep(1000 * Number(flags.settle));
+    return `longest pause ${seconds(await small.flush())} (small topic), ${seconds(await wide.flush())} (wide topic)`;
+  };
+  console.log(`  without a restart: ${await pauses()}`);
+  for (const [at, broker] of brokers.entries()) {
+    const began = performance.now();
+    const isClean = await broker.stop();
+    const stopped = performance.now();
+    await broker.start();
+    const stop = `${isClean ? 'stop' : 'FAILED stop'} ${seconds(stopped - began)}`;
+    console.log(`  node ${at + 1}: ${stop}, start ${seconds(performance.now() - stopped)}, ${await pauses()}`);
+  }
+}
+
+/** Uses Metadata, version 0. */
+async function countUnderReplicated(port: number): Promise<number> {
+  const wire = await KafkaWire.open(port);
+  const reply = await wire.request(3, 0, new Fields().int32(0)).finally(() => wire.close());
+  reply.takeArray(() => [reply.takeInt32(), reply.takeString(), reply.takeInt32()]); // brokers
+  const inSync = reply.takeArray(() => {
+    reply.takeInt16();
+    reply.takeString();
+    return reply.takeArray(() => {
+      reply.takeInt16();
+      reply.takeInt32(); // partition
+      reply.takeInt32(); // leader
+      reply.takeArray(() => reply.takeInt32()); // replicas
+      return reply.takeArray(() => reply.takeInt32()).length;
+    });
+  });
+  return inSync.flat().filter((count) => count < NODES).length;
+}
+
+function seconds(ms: number): string {
+  return `${(ms / 1000).toFixed(2)} s`;
+}
