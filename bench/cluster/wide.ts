@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { startApacheKafkaCluster } from '../../test/support/servers/apache-kafka.ts';
@@ -18,7 +19,7 @@ import { install } from '../../tools/install/install.ts';
 import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
 import { selectByName } from '../support/select.ts';
-import { create, KAFKA_CLUSTER_SETTINGS, startCluster } from './systems.ts';
+import { create, KAFKA_CLUSTER_SETTINGS } from './systems.ts';
 import { WideProducer } from './wide-producer.ts';
 
 const { values: flags } = parseArgs({
@@ -39,7 +40,7 @@ const NODES = 3;
 const LOAD_INTERVAL_MS = 20;
 /** A prime, so that the light load visits the shards in a scattered order. */
 const STRIDE = 7919;
-const IN_SYNC_TIMEOUT_MS = 600_000;
+const START_TIMEOUT_MS = 600_000;
 
 interface Broker {
   readonly port: number;
@@ -52,7 +53,9 @@ interface Broker {
 
 const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableStack) => Promise<Broker[]>>> = {
   async journal(folder, stack) {
-    const nodes = await startCluster(folder, stack, [], flags.bin);
+    const nodes = new ClusterNodes({ folder, sets: [], bin: flags.bin, startMs: START_TIMEOUT_MS });
+    stack.defer(() => nodes.close());
+    await nodes.begin();
     return nodes.ids.map((id) => ({
       port: nodes.portsOf(id).kafka,
       pid: () => nodes.node(id).pid,
@@ -74,7 +77,7 @@ const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableSt
       async start() {
         await broker.restart();
         const poll = (): Promise<number> => sleep(1000).then(() => countUnderReplicated(broker.port));
-        await eventually(poll, (count) => count === 0, IN_SYNC_TIMEOUT_MS, 'all replicas to be in sync');
+        await eventually(poll, (count) => count === 0, START_TIMEOUT_MS, 'all replicas to be in sync');
       },
     }));
   },
