@@ -65,12 +65,12 @@ export class WideProducer {
 
   async #followLeaders(): Promise<void> {
     for (let turn = 0; !this.#isClosed; await sleep(POLL_MS)) {
-      if (!this.#needsMetadata) continue;
+      const lacksLeader = [...this.#waiting.keys()].some((partition) => (this.#leaders[partition] ?? -1) < 0);
+      if (!this.#needsMetadata && !lacksLeader) continue;
       this.#needsMetadata = false;
       try {
         const wire = await KafkaWire.open(this.#ports[turn++ % this.#ports.length] ?? 0);
         this.#leaders = await wire.leaders(this.#topic).finally(() => wire.close());
-        this.#needsMetadata ||= this.#leaders.length === 0 || this.#leaders.includes(-1);
         await sleep(METADATA_BACKOFF_MS);
       } catch {
         this.#needsMetadata = true;

@@ -37,6 +37,8 @@ const { values: flags } = parseArgs({
 const SHARDS = Number(flags.shards);
 const SMALL_SHARDS = 12;
 const NODES = 3;
+/** Apache Kafka limits the metadata records of one request to 10,000. */
+const SHARDS_PER_REQUEST = 2500;
 const LOAD_INTERVAL_MS = 20;
 /** A prime, so that the light load visits the shards in a scattered order. */
 const STRIDE = 7919;
@@ -94,7 +96,7 @@ for (const [name, start] of selectByName(SYSTEMS, flags.systems)) {
 async function measure(brokers: readonly Broker[]): Promise<void> {
   const ports = brokers.map(({ port }) => port);
   await create(ports[0] ?? 0, 'small', SMALL_SHARDS, NODES);
-  await create(ports[0] ?? 0, 'wide', SHARDS, NODES);
+  await createWideTopic(ports[0] ?? 0);
   await using small = new WideProducer(ports, 'small');
   await using wide = new WideProducer(ports, 'wide');
   const cpuSeconds = (): number => brokers.reduce((sum, { pid }) => sum + usageOf(pid()).seconds, 0);
@@ -103,12 +105,30 @@ async function measure(brokers: readonly Broker[]): Promise<void> {
     for (let shard = 0; shard < SHARDS; shard++) wide.send(shard);
     console.log(`  ${what}: ${seconds(await wide.flush())}, ${(cpuSeconds() - before).toFixed(1)} CPU s`);
   };
+  for (let shard = 0; shard < SMALL_SHARDS; shard++) small.send(shard);
+  await small.flush();
   await writeToAll('the first record for each shard');
   await writeToAll('one more record for each shard');
   await restartInTurn(brokers.slice(0, Number(flags.restarts)), small, wide);
   await writeToAll('one more record for each shard, after the restarts');
   await small.flush();
   console.log(`  all ${(await small.verify()) + (await wide.verify())} acknowledged records were read back`);
+}
+
+/** Grows the topic with CreatePartitions, version 0. */
+async function createWideTopic(port: number): Promise<void> {
+  await create(port, 'wide', Math.min(SHARDS, SHARDS_PER_REQUEST), NODES);
+  for (let created = SHARDS_PER_REQUEST; created < SHARDS; created += SHARDS_PER_REQUEST) {
+    const count = Math.min(SHARDS, created + SHARDS_PER_REQUEST);
+    const request = new Fields().int32(1).string('wide').int32(count).int32(-1).int32(START_TIMEOUT_MS).int8(0);
+    const wire = await KafkaWire.open(port);
+    const reply = await wire.request(37, 0, request).finally(() => wire.close());
+    reply.takeInt32(); // throttle
+    reply.takeInt32(); // one topic
+    reply.takeString();
+    const error = reply.takeInt16();
+    if (error !== 0) throw new Error(`adding partitions: error ${error}`);
+  }
 }
 
 async function restartInTurn(brokers: readonly Broker[], small: WideProducer, wide: WideProducer): Promise<void> {
