@@ -36,6 +36,8 @@ test('archive status on any of three nodes reports what the store has lost', { t
       store.deniesListing = true;
       expect(await status()).toMatch(/^orders +5s +could not tell\nCould not tell .*denied/im);
       store.deniesListing = false;
+      // otherwise the cluster may write the manifest again before the check has confirmed the loss
+      store.refuses = '/manifest';
       remove('/manifest');
       expect(await status()).toMatch(/^orders +0 +0-1 +missing: in no manifest or write-ahead object$/m);
     }),
