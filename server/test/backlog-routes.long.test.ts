@@ -1,10 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Pace, silentLogger, systemClock } from '@robustmq/core';
 import { connect } from 'amqplib';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { firstSorted } from '../src/features/queues/first-sorted.ts';
+import { QueueSampler } from '../src/features/queues/sampler.ts';
 import { startNode } from '../src/index.ts';
 import { backlogsAt, commitOffset, fill } from './backlogs.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
@@ -69,6 +71,20 @@ test('a peek follows priorities, and dead letters are counted', async () => {
   channel.reject(await channel.get('urgent'), false);
   await expectQueue('amqp', 'urgent', { ready: 2, totals: { deadLettered: 1, dropped: 0 } });
   await expectQueue('amqp', 'letters', { ready: 1 });
+});
+
+test('a new queue is found while a slow sample without it is being reused', async () => {
+  const { sample } = QueueSampler.prototype;
+  const slow = vi.spyOn(QueueSampler.prototype, 'sample').mockImplementation(function () {
+    return sleep(150).then(() => sample.call(this));
+  });
+  while (slow.mock.calls.length === 0) await api('backlogs');
+  slow.mockRestore();
+  for (const name of ['newer', 'newest']) {
+    await fill(channel, name, 1);
+    expect(await peek('amqp', name)).toEqual(['m0 0']);
+    await channel.deleteQueue(name);
+  }
 });
 
 test('a stream cannot be purged, and an exclusive queue can be neither purged nor read', async () => {

@@ -1,4 +1,4 @@
-import type { Clock } from '@robustmq/core';
+import { type Clock, sleep } from '@robustmq/core';
 
 /** A result is reused for this multiple of the time that it took, so that a small node always gives fresh figures. */
 const REUSE_FACTOR = 10;
@@ -35,6 +35,16 @@ export class SharedResult<T> {
       },
     );
     return last.result;
+  }
+
+  /** The result of a read that begins after this call. Reads are no more frequent than with {@link get}. */
+  async next(): Promise<T> {
+    const last = this.#last;
+    await last?.result.catch(() => {}); // its own callers get the error
+    const leftMs = (last?.until ?? 0) - this.#clock.monotonic();
+    if (leftMs > 0) await sleep({ clock: this.#clock }, leftMs);
+    if (this.#last === last) this.clear();
+    return this.get();
   }
 
   clear(): void {

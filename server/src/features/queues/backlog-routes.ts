@@ -9,7 +9,7 @@ import { documented } from '../../admin/openapi.ts';
 import { BACKLOGS } from '../../admin/paths.ts';
 import { parseCount, parseLimit } from '../../admin/query.ts';
 import { SharedResult } from '../../admin/shared-result.ts';
-import { gatherQueues, ownQueues } from './cluster-queues.ts';
+import { type ClusterQueues, gatherQueues, ownQueues } from './cluster-queues.ts';
 import { firstSorted } from './first-sorted.ts';
 import { LocalQueues, type PeekedJson } from './local-queues.ts';
 import { backlogOf, idOf, type QueueRow } from './queue-row.ts';
@@ -65,18 +65,24 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
   context.reports.serve(context, { queues: ownQueues, peekQueue, purgeQueue });
 
   const all = new SharedResult(context.clock, () => gatherQueues(context));
+  const fresh = new SharedResult(context.clock, () => gatherQueues(context, true));
 
   /** Does not tell a user who may not see the queue whether it exists. */
   const find = async (request: FastifyRequest, { kind, name, vhost, broker }: Partial<QueueKey>): Promise<QueueRow> => {
     if (kind === undefined || name === undefined) throw invalidRequest('kind and name are required');
-    const { rows, silent } = await all.get();
     const key = { kind, name, vhost, broker };
-    const row = rows.get(idOf(key)) ?? rows.get(idOf({ ...key, vhost: vhost ?? '/' }));
-    if (row !== undefined && mayDo(request, 'describe', row.resource)) return row;
-    if (silent === undefined) throw unknownQueue(name);
-    throw new StorageError('NODE_DOWN', `the queue was not found, but node ${silent.join(', ')} has not reported`, {
-      hint: 'Try again',
-    });
+    const findIn = ({ rows, silent }: ClusterQueues): QueueRow | undefined => {
+      const row = rows.get(idOf(key)) ?? rows.get(idOf({ ...key, vhost: vhost ?? '/' }));
+      if (row !== undefined && mayDo(request, 'describe', row.resource)) return row;
+      if (silent === undefined) return undefined;
+      throw new StorageError('NODE_DOWN', `the queue was not found, but node ${silent.join(', ')} has not reported`, {
+        hint: 'Try again',
+      });
+    };
+    // the queue may be newer than the shared figures
+    const row = findIn(await all.get()) ?? findIn(await fresh.next());
+    if (row === undefined) throw unknownQueue(name);
+    return row;
   };
 
   app.get<WithQuery>(

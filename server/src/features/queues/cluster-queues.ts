@@ -14,14 +14,14 @@ export interface ClusterQueues {
   readonly silent?: readonly number[];
 }
 
-/** Collects the queues of all nodes, each once. */
-export async function gatherQueues(context: AdminContext): Promise<ClusterQueues> {
+/** Collects the queues of all nodes, each once. With `isFresh`, no node reuses its last sample. */
+export async function gatherQueues(context: AdminContext, isFresh = false): Promise<ClusterQueues> {
   const storage = context.storage();
   if (lacksBrokers(storage) && storage.topic('__queues') !== undefined) throw noBrokerError();
   const pace = new Pace(context.clock, TIME_SLICE_MS);
   const listing = systemRandom.uuid();
   const rows = new Map<string, QueueRow>();
-  const first = await context.reports.all(ownQueues, { listing, from: 0 });
+  const first = await context.reports.all(ownQueues, { listing, from: 0, isFresh });
   const silent = new Set(first.silent);
   const readRest = async ({ node, answer }: NodeResponses<QueuePage>['answers'][number]): Promise<void> => {
     let page: QueuePage | undefined = answer;
@@ -49,7 +49,7 @@ export async function gatherQueues(context: AdminContext): Promise<ClusterQueues
 
 export function ownQueues(
   context: AdminContext,
-  { listing, from }: { readonly listing: string; readonly from: number },
+  { listing, from, isFresh }: { readonly listing: string; readonly from: number; readonly isFresh?: boolean },
 ): Promise<QueuePage> {
-  return context.services.get(LocalQueues).page(listing, from);
+  return context.services.get(LocalQueues).page(listing, from, isFresh);
 }

@@ -41,7 +41,8 @@ export class LocalQueues {
   }
 
   /** All pages with the same `listing` id come from one sample. */
-  async page(listing: string, from: number): Promise<QueuePage> {
+  async page(listing: string, from: number, isFresh = false): Promise<QueuePage> {
+    if (isFresh) this.#sample.clear();
     const sample = from === 0 ? await this.sample() : this.#listings.get(listing);
     if (sample === undefined) return { rows: [], isComplete: false, hasMore: false };
     const hasMore = from + ROWS_PER_PAGE < sample.rows.length;
