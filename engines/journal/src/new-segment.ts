@@ -15,8 +15,6 @@ export interface NewSegment {
   readonly id: SegmentId;
   readonly copy: string;
   readonly config: Partial<ReplicationSettings>;
-  /** See `RecruitOptions.graceMs`. */
-  readonly graceMs?: number;
   /** Creates the copy on a disk. */
   make(disk: Disk): Promise<unknown>;
 }
@@ -28,7 +26,7 @@ export interface NewSegment {
  */
 export async function placeSegment(
   options: PlacementOptions,
-  { id, copy, config, graceMs, make }: NewSegment,
+  { id, copy, config, make }: NewSegment,
 ): Promise<Pick<SegmentRow, 'replicas' | 'quorum' | 'wanted'>> {
   const { members } = options;
   const { replicas: wanted, quorum } = await replicationFor(options, config);
@@ -48,7 +46,6 @@ export async function placeSegment(
       candidates,
       wanted,
       quorum,
-      graceMs,
       make: attempt,
     });
     await localCreation;
