@@ -16,6 +16,8 @@ export class WideProducer {
   readonly #topic: string;
   /** The partitions that have a record to send, and since when. */
   readonly #waiting = new Map<number, number>();
+  /** Not sent to a new leader meanwhile, or the acknowledgements could arrive out of the log's order. */
+  readonly #inFlight = new Set<number>();
   readonly #acknowledged = new Map<number, string[]>();
   readonly #loops: Promise<void>[];
   #leaders: readonly number[] = [];
@@ -81,14 +83,19 @@ export class WideProducer {
   async #sendTo(broker: number, port: number): Promise<void> {
     let wire: KafkaWire | undefined;
     for (; !this.#isClosed; await sleep(POLL_MS)) {
-      const own = [...this.#waiting.keys()].filter((partition) => this.#leaders[partition] === broker);
+      const own = [...this.#waiting.keys()]
+        .filter((partition) => this.#leaders[partition] === broker && !this.#inFlight.has(partition))
+        .slice(0, PARTITIONS_PER_REQUEST);
       if (own.length === 0) continue;
+      for (const partition of own) this.#inFlight.add(partition);
       try {
         wire ??= await KafkaWire.open(port);
-        if (await this.#produce(wire, own.slice(0, PARTITIONS_PER_REQUEST))) continue;
+        if (await this.#produce(wire, own)) continue;
       } catch {
         wire?.close();
         wire = undefined;
+      } finally {
+        for (const partition of own) this.#inFlight.delete(partition);
       }
       this.#needsMetadata = true;
       await sleep(10 * POLL_MS);
@@ -128,7 +135,10 @@ export class WideProducer {
         offset = Number(rest.readBigInt64BE(0)) + 1;
         rest = rest.subarray(length);
       }
-      return found === values.length || `${values[found]} is missing (error ${answer?.error})`;
+      return (
+        found === values.length ||
+        `${values[found]} is missing (error ${answer?.error}) below offset ${offset}; expected ${values.join()}`
+      );
     });
   }
 }
