@@ -14,6 +14,8 @@ import {
 
 /** The highest allowed offset, chosen so that `base + recordCount` stays a safe integer. */
 export const MAX_OFFSET: number = Number.MAX_SAFE_INTEGER - 2 ** 31;
+/** From this size on, a faster CRC outweighs the cost of a call into native code. */
+const NATIVE_CRC_BYTES = 320;
 
 /**
  * The header of the batch that begins at `at`, with shape and CRC checked; records are not decoded.
@@ -21,9 +23,16 @@ export const MAX_OFFSET: number = Number.MAX_SAFE_INTEGER - 2 ** 31;
  */
 export function checkBatch(bytes: Uint8Array, at = 0): BatchHeader {
   const header = checkShape(bytes, at);
-  const actual = crc32c(bytes.subarray(at + CRC_FROM, at + header.bytes)) >>> 0;
+  const actual = crcOf(bytes, at, header.bytes);
   if (actual !== header.crc) throw invalid(`CRC is ${hex(actual)}, the header says ${hex(header.crc)}`, at);
   return header;
+}
+
+/** Computes the CRC of the batch of `size` bytes at `at`. */
+export function crcOf(bytes: Uint8Array, at: number, size: number): number {
+  return size < NATIVE_CRC_BYTES
+    ? crc32cSmall(bytes, at + CRC_FROM, at + size)
+    : crc32c(bytes.subarray(at + CRC_FROM, at + size)) >>> 0;
 }
 
 /** As {@link checkBatch} without the CRC. */

@@ -1,7 +1,6 @@
-import { crc32c } from '@node-rs/crc32';
-import { checkShape } from '../batch/check.ts';
+import { checkShape, crcOf } from '../batch/check.ts';
 import { int32At, int64At, uint32At } from '../batch/fields.ts';
-import { BATCH_HEADER_BYTES, CRC_FROM } from '../batch/header.ts';
+import { BATCH_HEADER_BYTES } from '../batch/header.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 
 export interface ReadExpectation {
@@ -71,7 +70,7 @@ function batchSize(
   }
   if (size === 0) throw corrupt(`${bytes.length - at} bytes that are not a whole batch`, expected, at, next);
   const stored = uint32At(bytes, at + 17);
-  const actual = crc32c(bytes.subarray(at + CRC_FROM, at + size)) >>> 0;
+  const actual = crcOf(bytes, at, size);
   if (actual !== stored && next !== undefined) return undefined;
   if (actual !== stored)
     throw corrupt(`CRC is 0x${actual.toString(16)}, the batch says 0x${stored.toString(16)}`, expected, at, next);

@@ -64,7 +64,7 @@ export async function readRound(
         ? readUnlessLate(context, one, shard, options)
         : readWithin(context, shard, one.from, options));
       if (read === undefined) continue;
-      if (!checkKnownEpochs(one, shard, read.offsets)) await checkEpochs(one, shard, read.offsets);
+      if (!checkKnownEpochs(one, shard, read.offsets)) await checkDivergence(one, shard, read.offsets);
       if (mustRespond(one) || (read.bytes === 0 && read.next <= one.from)) continue;
       if (read.bytes === 0 && one.filtered === undefined) {
         kept += skipGap(context, one, read.next);
@@ -186,7 +186,7 @@ function needsStore({ shard, from }: PartitionFetch): boolean {
  * free capacity.
  */
 async function readWithin(
-  { services: { output, readAhead }, signal }: RequestContext,
+  { services: { output, readAhead, sharedReads }, signal }: RequestContext,
   shard: Shard,
   from: number,
   options: { readonly maxBytes: number; readonly isolation: Isolation },
@@ -195,7 +195,10 @@ async function readWithin(
   output.hold(maxBytes);
   try {
     const ahead = readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
-    return (ahead && (await ahead)) ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
+    return (
+      (ahead && (await ahead)) ??
+      (await sharedReads.read(shard, from, { maxBytes, isolation: options.isolation, signal }))
+    );
   } finally {
     output.release(maxBytes);
   }
@@ -234,7 +237,7 @@ async function loadOffsetsOnly(one: PartitionFetch, shard: Shard): Promise<boole
   return true;
 }
 
-/** @returns false if {@link checkEpochs} must also look up the end of an earlier epoch */
+/** @returns false if {@link checkDivergence} is needed too */
 function checkKnownEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): boolean {
   const { currentLeaderEpoch, lastFetchedEpoch, fetchOffset } = one.asked;
   one.offsets = offsets;
@@ -244,7 +247,10 @@ function checkKnownEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffse
 }
 
 async function checkEpochs(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): Promise<void> {
-  if (checkKnownEpochs(one, shard, offsets)) return;
+  if (!checkKnownEpochs(one, shard, offsets)) await checkDivergence(one, shard, offsets);
+}
+
+async function checkDivergence(one: PartitionFetch, shard: Shard, offsets: ShardOffsets): Promise<void> {
   const { lastFetchedEpoch, fetchOffset } = one.asked;
   // KIP-595: the client's log has diverged if its last epoch ended before its fetch offset
   const { epoch, end } = await endOfEpoch(lastFetchedEpoch, shard, offsets);

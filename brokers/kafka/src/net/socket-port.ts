@@ -71,7 +71,7 @@ export class SocketPort implements ConnectionPort, Flushable {
       this.#releaseAll();
       return;
     }
-    this.#socket.cork();
+    if (parts.length > 1) this.#socket.cork();
     for (const part of parts.slice(0, -1)) {
       this.#services.metrics.bytesOut.value += part.length;
       this.#socket.write(part);

@@ -76,3 +76,10 @@ it('read-ahead is limited to 16 MiB, and unused data is dropped after a second',
   begin();
   expect(read).toHaveBeenCalledTimes(32);
 });
+
+it('a range that is being read ahead is not read again', () => {
+  const read = vi.spyOn(shard, 'read');
+  const readAhead = new FetchReadAhead(new VirtualClock());
+  for (let i = 0; i < 2; i++) readAhead.begin(shard, 3, { maxBytes: 3500, isolation: 'committed' });
+  expect(read).toHaveBeenCalledOnce();
+});
