@@ -143,6 +143,14 @@ describe('a segment in its file', () => {
     expect(Number(reads[0]?.split(' ')[2])).toBeLessThanOrEqual(position + INTERVAL);
   });
 
+  test('twenty readers at the same position each need one read', async () => {
+    const { log, reads } = logInFile(stored(1));
+    const { next } = await log.read(BASE, 1);
+    reads.length = 0;
+    for (let reader = 0; reader < 20; reader++) await log.read(next, 20_000);
+    expect(reads).toHaveLength(20);
+  });
+
   test('needs no read for a timestamp after the last batch, or for an empty segment', async () => {
     const batches = stored(1);
     const { log, reads } = logInFile(batches);
