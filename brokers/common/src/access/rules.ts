@@ -9,7 +9,8 @@ import {
 } from '@robustmq/core';
 import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../topics/mqtt-names.ts';
-import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
+import { isHostPattern } from './host-pattern.ts';
+import { RuleList } from './rule-list.ts';
 
 export type Rule = AccessRule;
 
@@ -80,24 +81,23 @@ const INTERNAL: ReadonlySet<string> = new Set(ALL_INTERNAL_TOPICS);
 
 /** Rules indexed by user. Deny rules take precedence, then allow rules, then the role. */
 export class RuleBook {
-  readonly #byUser = new Map<string, { readonly rule: Rule; readonly matchesHost: HostMatcher }[]>();
+  readonly #byUser = new Map<string, RuleList>();
 
   constructor(rules: Iterable<Rule>) {
     for (const rule of rules) this.add(rule);
   }
 
   add(rule: Rule): void {
-    const known = this.#byUser.get(rule.user);
-    const entry = { rule, matchesHost: hostMatcher(rule.host) };
-    if (known === undefined) this.#byUser.set(rule.user, [entry]);
-    else known.push(entry);
+    const rules = this.#byUser.get(rule.user) ?? new RuleList();
+    rules.add(rule);
+    this.#byUser.set(rule.user, rules);
   }
 
   /** Takes the object that was added. Equal rules stay. */
   delete(rule: Rule): void {
-    const others = (this.#byUser.get(rule.user) ?? []).filter((entry) => entry.rule !== rule);
-    if (others.length === 0) this.#byUser.delete(rule.user);
-    else this.#byUser.set(rule.user, others);
+    const rules = this.#byUser.get(rule.user);
+    rules?.delete(rule);
+    if (rules?.size === 0) this.#byUser.delete(rule.user);
   }
 
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
@@ -108,7 +108,7 @@ export class RuleBook {
     const target = withCachedTopics(resource);
     let allowing: Rule | undefined;
     for (const user of [principal.name, '*'])
-      for (const { rule, matchesHost } of this.#byUser.get(user) ?? []) {
+      for (const { rule, matchesHost } of this.#byUser.get(user)?.candidates(target) ?? []) {
         if (!matchesHost(principal.host)) continue;
         if (rule.effect === 'deny') {
           if (isDenied(rule, principal, operation, target)) return { allowed: false, rule };
