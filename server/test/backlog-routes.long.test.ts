@@ -6,6 +6,7 @@ import { Pace, silentLogger, systemClock } from '@robustmq/core';
 import { connect } from 'amqplib';
 import { afterAll, expect, test, vi } from 'vitest';
 import { firstSorted } from '../src/features/queues/first-sorted.ts';
+import { LocalQueues } from '../src/features/queues/local-queues.ts';
 import { QueueSampler } from '../src/features/queues/sampler.ts';
 import { startNode } from '../src/index.ts';
 import { backlogsAt, commitOffset, fill } from './backlogs.ts';
@@ -85,6 +86,17 @@ test('a new queue is found while a slow sample without it is being reused', asyn
     expect(await peek('amqp', name)).toEqual(['m0 0']);
     await channel.deleteQueue(name);
   }
+});
+
+test('the lookup of a missing queue gathers the queues once', async () => {
+  await fill(channel, 'purged', 1);
+  // discards the shared figures
+  await purge('amqp', 'purged');
+  await channel.deleteQueue('purged');
+  const page = vi.spyOn(LocalQueues.prototype, 'page');
+  expect(await peek('amqp', 'missing')).toBeUndefined();
+  expect(page).toHaveBeenCalledTimes(1);
+  page.mockRestore();
 });
 
 test('a stream cannot be purged, and an exclusive queue can be neither purged nor read', async () => {

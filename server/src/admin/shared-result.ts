@@ -18,6 +18,11 @@ export class SharedResult<T> {
     this.#read = read;
   }
 
+  /** The result that {@link get} would reuse, if there is one. */
+  get reusable(): Promise<T> | undefined {
+    return this.#last !== undefined && this.#clock.monotonic() < this.#last.until ? this.#last.result : undefined;
+  }
+
   get({ mayBeStale = false }: { readonly mayBeStale?: boolean } = {}): Promise<T> {
     const began = this.#clock.monotonic();
     if (this.#last !== undefined && began < this.#last[mayBeStale ? 'staleUntil' : 'until']) return this.#last.result;

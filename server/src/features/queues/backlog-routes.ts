@@ -79,8 +79,9 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
         hint: 'Try again',
       });
     };
+    const shared = await (all.reusable ?? fresh.reusable);
     // the queue may be newer than the shared figures
-    const row = findIn(await all.get()) ?? findIn(await fresh.next());
+    const row = (shared && findIn(shared)) ?? findIn(await fresh.next());
     if (row === undefined) throw unknownQueue(name);
     return row;
   };
@@ -164,6 +165,7 @@ export function backlogRoutes(app: FastifyInstance, context: AdminContext): void
       const question = { queue: keyOf(row), topics: row.topics };
       const purged = await context.reports.one(row.node, purgeQueue, question, ACTION_TIMEOUT_MS);
       all.clear();
+      fresh.clear();
       if (purged === null) throw movedError();
       return { purged };
     },
