@@ -114,6 +114,8 @@ export interface Resumed {
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
   /** Those of them that the dispatcher has yet to dead-letter itself. */
   readonly held?: Advance['held'];
+  /** @internal */
+  readonly backlog?: Advance['backlog'];
 }
 
 export interface TakeRequest extends Source {

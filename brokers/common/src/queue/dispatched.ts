@@ -71,7 +71,7 @@ export class DispatchedQueue {
 
   /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
   async advance(shard: Shard, advance: Advance): Promise<number | null> {
-    const { from, next, changes, held = [] } = advance;
+    const { from, next, changes, held = [], backlog } = advance;
     const heldAt = new Map(held.map((entry) => [entry[0], [entry]]));
     const sorted = changes.toSorted(([a], [b]) => a - b);
     const pieces = splitByPages(sorted, ([offset]) => offset, MAX_ADVANCE_PAGES);
@@ -85,6 +85,7 @@ export class DispatchedQueue {
         from: reported,
         next: reached,
         changes: piece,
+        ...(backlog && reached === next && { backlog }),
         ...(held.length > 0 && { held: piece.flatMap(([offset]) => heldAt.get(offset) ?? []) }),
       });
       reported = Math.max(reported, reached);

@@ -45,6 +45,7 @@ export function resume(state: QueueState, command: CommandOf<'resume'>): Step<An
     floor: window?.floor ?? next,
     unfinished: unfinished.map(({ offset, deliveries }) => [offset, deliveries] as const),
     ...(held.length > 0 && { held }),
+    ...(window?.backlog && { backlog: window.backlog }),
   });
 }
 
@@ -53,5 +54,6 @@ export function advance(state: QueueState, command: CommandOf<'advance'>): Step<
   if (queue?.starts.has(command.topicId) !== true) return answer(command, null);
   const window = queue.window(command);
   window.advance(command);
-  return answer(command, window.floor, window.changes());
+  // if another dispatcher got further, the count begins at the wrong offset
+  return answer(command, window.floor, window.changes(command.next === window.next ? command.backlog : undefined));
 }

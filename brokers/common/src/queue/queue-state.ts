@@ -6,7 +6,7 @@ import { keyOf } from '../state/record-format.ts';
 import { type DispatcherEpoch, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
 import { newQueueCounters, type QueueCounters } from './totals.ts';
-import { Window } from './window.ts';
+import { type BacklogCount, Window } from './window.ts';
 
 /** A consumer that sends heartbeats. Not stored, because the next heartbeat restores it. */
 export interface Member {
@@ -68,6 +68,7 @@ export class QueueWindow extends Window {
   readonly source: Source;
   /** `next` as stored in the log. Undefined means the queue's start offset. */
   storedNext: number | undefined;
+  backlog: BacklogCount | undefined;
   /** Messages whose dead letter is being written. Not stored. */
   readonly publishing: Set<number> = new Set();
   /** When to ask the host for dead letters again. Not stored. */
@@ -85,11 +86,12 @@ export class QueueWindow extends Window {
   }
 
   /** The records for the changes since the last call. */
-  changes(): StateRecord[] {
+  changes(backlog?: BacklogCount): StateRecord[] {
     const { queue, source, next } = this;
     const records = [...this.changedPages].map((page) => pageRecord(queue.id, source, page, this.page(page)));
     this.changedPages.clear();
-    if (next !== (this.storedNext ?? queue.startOf(source))) records.push(nextRecord(queue.id, source, next));
+    if (backlog !== undefined || next !== (this.storedNext ?? queue.startOf(source)))
+      records.push(nextRecord(queue.id, source, next, backlog));
     return records;
   }
 }
@@ -134,6 +136,7 @@ export class QueueState {
       const window = queue.window(record.source);
       if (record.kind === 'page') window.restore(record.page, record.entries);
       else {
+        window.backlog = record.backlog;
         window.storedNext = record.next ?? undefined;
         window.next = record.next ?? queue.startOf(record.source);
       }

@@ -3,7 +3,7 @@
  *
  *     q queue                          the queue's own settings
  *     t queue, topic id                start offsets by shard (later shards start at 0), and the dispatcher epoch
- *     n queue, topic id, shard         the first offset that the queue has never examined
+ *     n queue, topic id, shard         the first offset that the queue has never examined, and a count from there
  *     w queue, topic id, shard, page   unfinished messages among 64 offsets; a step writes only changed pages
  *     h topic id, shard, page          which of 1,024 dead letters were retried or dropped
  *
@@ -13,7 +13,7 @@
 import type { StateRecord } from '../state/machine.ts';
 import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '../state/record-format.ts';
 import type { QueueSettings } from './settings.ts';
-import { type DeadReason, type Entry, PAGE } from './window.ts';
+import { type BacklogCount, type DeadReason, type Entry, PAGE } from './window.ts';
 
 export const HANDLED_PAGE = 1024;
 
@@ -44,8 +44,14 @@ export function topicRecord(
   return { key: keyOf('t', queue, topicId), value: starts && topicCodec.encode({ starts, ...(turn && { turn }) }) };
 }
 
-export function nextRecord(queue: string, { topicId, shard }: Source, next: number | null): StateRecord {
-  return { key: keyOf('n', queue, topicId, shard), value: next === null ? null : nextCodec.encode({ next }) };
+export function nextRecord(
+  queue: string,
+  { topicId, shard }: Source,
+  next: number | null,
+  backlog?: BacklogCount,
+): StateRecord {
+  const value = next === null ? null : nextCodec.encode({ next, ...(backlog && { backlog }) });
+  return { key: keyOf('n', queue, topicId, shard), value };
 }
 
 export function pageRecord(
@@ -81,7 +87,13 @@ export type ReadRecord =
       readonly starts: readonly number[] | null;
       readonly turn: DispatcherEpoch | undefined;
     }
-  | { readonly kind: 'next'; readonly queue: string; readonly source: Source; readonly next: number | null }
+  | {
+      readonly kind: 'next';
+      readonly queue: string;
+      readonly source: Source;
+      readonly next: number | null;
+      readonly backlog: BacklogCount | undefined;
+    }
   | {
       readonly kind: 'page';
       readonly queue: string;
@@ -102,8 +114,10 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
       const row = value && topicCodec.decode(value, key);
       return { kind: 'topic', queue, topicId, starts: row?.starts ?? null, turn: row?.turn };
     }
-    case 'n':
-      return { kind: 'next', queue, source, next: value && nextCodec.decode(value, key).next };
+    case 'n': {
+      const row = value && nextCodec.decode(value, key);
+      return { kind: 'next', queue, source, next: row?.next ?? null, backlog: row?.backlog };
+    }
     case 'w': {
       const page = Number(last);
       const stored = value === null ? [] : pageCodec.decode(value, key).entries;
@@ -153,7 +167,9 @@ const topicCodec = checkedCodec<{ readonly starts: readonly number[]; readonly t
   't',
   ({ starts }) => Array.isArray(starts),
 );
-const nextCodec = checkedCodec<{ readonly next: number }>('n', ({ next }) => Number.isSafeInteger(next));
+const nextCodec = checkedCodec<{ readonly next: number; readonly backlog?: BacklogCount }>('n', ({ next }) =>
+  Number.isSafeInteger(next),
+);
 const pageCodec = checkedCodec<{ readonly entries: readonly StoredEntry[] }>('w', ({ entries }) =>
   Array.isArray(entries),
 );

@@ -71,6 +71,17 @@ export interface Advance {
   readonly changes: readonly Change[];
   /** Those of the unfinished messages in `changes` that the dispatcher has yet to dead-letter itself. */
   readonly held?: readonly (readonly [offset: number, reason: string])[] | undefined;
+  /** @internal Stored until `next` changes. */
+  readonly backlog?: BacklogCount | undefined;
+}
+
+/** The messages from a dispatcher's `next` up to the offset `to`. Release 0.1.1 ignores and drops it. */
+export interface BacklogCount {
+  readonly to: number;
+  readonly count: number;
+  readonly bytes: number;
+  /** The last counted batch. If the log still has it, the records before it are the counted ones. */
+  readonly anchor: readonly [offset: number, crc: number];
 }
 
 export class Window {

@@ -51,6 +51,10 @@ export interface ShardIndexOptions {
   readonly maxDecompressedBytes: number;
   /** Limits the node's concurrent merges, which hold their runs in memory. */
   readonly merges: Semaphore;
+  /** Replaces {@link START_MARGIN}. */
+  readonly startMargin?: number;
+  /** Appends the hashes under which a record is indexed, instead of those of its key's prefixes. */
+  hashRecord?(cursor: RecordCursor, hashes: number[]): void;
   depths(): number;
   maxRecentEntries(): number;
 }
@@ -188,7 +192,7 @@ export class ShardIndex {
       if (err !== undefined && !isKnown && !isStorageError(err, 'CLOSED', 'TOPIC_UNKNOWN'))
         logger.warn(
           { err, topic: this.#shard.topic.name, shard: this.#shard.index },
-          'cannot update the index for offline sessions; they read the log instead',
+          'cannot update the index of a shard; lookups read the log instead',
         );
       this.#isFailing = err !== undefined;
       this.#round = undefined;
@@ -220,7 +224,7 @@ export class ShardIndex {
           if (turn !== undefined) await turn;
           if (cursor.offset < from) continue;
           if (isFull(this.#recent, cursor.offset, maxEntries)) await this.#flush(cursor, pace);
-          addRecord(this.#recent, cursor);
+          addRecord(this.#recent, cursor, this.#options);
         }
         this.#recent.logBytes += header.bytes;
       }
@@ -234,7 +238,7 @@ export class ShardIndex {
     const row = await this.#options.meta?.get(HEAD_PREFIX + this.#source);
     const head = row && headCodec.decode(row.value, row.key);
     const runs = head?.runs ?? [];
-    let next = head?.next ?? committed - START_MARGIN;
+    let next = head?.next ?? committed - (this.#options.startMargin ?? START_MARGIN);
     for (const { from, to, anchor } of runs.toReversed()) {
       if (to < committed) {
         const read = await readSkippingTrimmed(this.#shard, to, { maxBytes: 1, signal: this.#stop.signal });
@@ -327,9 +331,11 @@ function isFull({ from, hashes, logBytes }: Recent, offset: number, maxEntries: 
   return hashes.length >= maxEntries || logBytes >= RUN_LOG_BYTES || offset - from >= MAX_SPAN;
 }
 
-function addRecord(recent: Recent, { key, offset }: RecordCursor): void {
+function addRecord(recent: Recent, cursor: RecordCursor, { hashRecord }: ShardIndexOptions): void {
+  const { key, offset } = cursor;
   const { hashes, offsets } = recent;
-  if (key !== null) hashPrefixes(key, recent.depths, hashes);
+  if (hashRecord !== undefined) hashRecord(cursor, hashes);
+  else if (key !== null) hashPrefixes(key, recent.depths, hashes);
   while (offsets.length < hashes.length) offsets.push(offset);
   recent.to = offset + 1;
 }
