@@ -3,6 +3,7 @@ import type { BrokerContext, Counter } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
 import type { Filters } from './filter.ts';
+import type { KeyIndex } from './key-index.ts';
 import type { OtherNodes } from './other-nodes.ts';
 import type { StateCall } from './state/commands.ts';
 import type { Topics } from './topics.ts';
@@ -13,6 +14,7 @@ export interface ModelDependencies {
   readonly callers: Callers;
   readonly topics: Topics;
   readonly filters: Filters;
+  readonly keys: KeyIndex;
   readonly queues: Queues;
   readonly others: OtherNodes;
   readonly ask: StateCall;

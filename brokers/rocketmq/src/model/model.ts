@@ -8,6 +8,7 @@ import { Callers } from './callers.ts';
 import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { Filters } from './filter.ts';
 import { Groups } from './groups.ts';
+import { KeyIndex } from './key-index.ts';
 import { Lookup } from './lookup.ts';
 import { Members } from './members.ts';
 import { OtherNodes } from './other-nodes.ts';
@@ -54,6 +55,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     topics,
     ask,
     filters: new Filters(),
+    keys: new KeyIndex(ctx),
     queues: Queues.acquire(ctx),
     others: new OtherNodes(ctx),
     received: metrics.counter('robust_rocketmq_messages_received_total', 'Messages from clients'),
@@ -117,6 +119,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     unlock: (...request) => groups.unlock(...request).catch(refuse),
     async close() {
       stop.abort();
+      parts.keys.close();
       parts.others.close();
       await Promise.all([sending.drain(), host.close(), parts.queues.release()]);
     },

@@ -15,12 +15,12 @@ import type { Message, StoredMessage } from './port.ts';
 /** RocketMQ's name for the tag, which SQL filters also use. */
 export const TAG = 'TAGS';
 const HEADER_PREFIX = 'robust.rocketmq.';
-const ID = `${HEADER_PREFIX}id`;
+export const ID: string = `${HEADER_PREFIX}id`;
 /**
  * The header that holds the message's keys. It is present, even if empty, exactly when the record's key is a message
  * group.
  */
-const KEYS = `${HEADER_PREFIX}keys`;
+export const KEYS: string = `${HEADER_PREFIX}keys`;
 const BORN_AT = `${HEADER_PREFIX}born-at`;
 const BORN_HOST = `${HEADER_PREFIX}born-host`;
 const TRACE = `${HEADER_PREFIX}trace`;
@@ -184,6 +184,12 @@ export function parseLocator(locator: bigint): { isRetry: boolean; queue: number
     queue: Number((locator & ~IN_RETRY_TOPIC) >> OFFSET_BITS),
     offset: Number(BigInt.asUintN(Number(OFFSET_BITS), locator)),
   };
+}
+
+/** The offset of the shard's record that has this id unless a header gives it another. */
+export function offsetInId(shard: Shard, id: string): number | undefined {
+  const offset = Number.parseInt(id.slice(-12), 16);
+  return offset >= 0 && idAt(shard, offset) === id ? offset : undefined;
 }
 
 /** A deterministic id for a record that another protocol wrote. */

@@ -56,7 +56,7 @@ export class SendService {
   }
 
   async send(caller: Caller, name: string, outgoing: readonly OutgoingMessage[]): Promise<readonly SendResult[]> {
-    const { ctx, callers, topics, received } = this.#parts;
+    const { ctx, callers, topics, keys, received } = this.#parts;
     callers.requireTopic(caller, 'write', name);
     callers.requireQuota(caller, 'bytesIn');
     if (outgoing.length === 0 || outgoing.length > MAX_MESSAGES_PER_SEND)
@@ -78,6 +78,7 @@ export class SendService {
       );
       if (checked !== undefined) await checked;
       if (ahead !== undefined) await ahead;
+      for (const { record } of all) keys.sent(topic, record.value?.length ?? 0);
       const [one] = all;
       // fast path for a single plain message
       if (one !== undefined && all.length === 1 && isPlain(one) && groupOfRetryTopic(name) === undefined) {

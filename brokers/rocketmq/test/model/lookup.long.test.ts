@@ -1,6 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeTestNodes, expectRefusal, openTestNode } from './test-node.ts';
+import { bodyOf, closeTestNodes, openTestNode } from './test-node.ts';
 
 afterEach(closeTestNodes);
 
@@ -35,10 +35,10 @@ test('a lookup finds the newest 64 unexpired messages in its time range', async 
   expect(await find('none')).toEqual([]);
 });
 
-test('a lookup fails when it exceeds 64 MiB, and a shorter range then finds the message', async () => {
+test('a lookup finds a message behind more than 64 MiB that were written without an index', async () => {
   const value = Buffer.alloc(1 << 19);
   const find = await topicOf(132, (n) => ({ key: `all k${n}`, value }));
-  await expectRefusal(find('k0'), 'BUSY');
+  expect(offsetsOf(await find('k0'))).toEqual([0]);
   expect(offsetsOf(await find('k0', { to: 5 }))).toEqual([0]);
   expect(offsetsOf(await find('id-0', { by: 'id' }))).toEqual([0]);
   expect(await find('all')).toHaveLength(8);
