@@ -7,7 +7,8 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import rhea from 'rhea';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { QueueHandle } from '../../../brokers/amqp/src/queue/handle.ts';
 import { configIn, portOf } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
@@ -27,6 +28,37 @@ beforeAll(async () => {
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.stop()));
   await rm(folder, { recursive: true, force: true });
+});
+
+test('the overview asks only the queues with new messages, and a page sorts no names again', async () => {
+  await http(nodes[0], 'PUT vhosts/idle');
+  const channel = await channelOn(nodes[0], { vhost: 'idle' });
+  const names = Array.from({ length: 6 }, (_, at) => `idle-${at}`);
+  for (const name of names.toReversed()) {
+    await channel.assertQueue(name);
+    for (const text of ['a', 'b']) await send(channel, '', name, text);
+  }
+  const counts = vi.spyOn(QueueHandle.prototype, 'counts');
+  onTestFinished(() => vi.restoreAllMocks());
+  const overview = async (node) => {
+    counts.mockClear();
+    const { queue_totals: totals, message_stats: stats } = (await http(node, 'GET overview')).json;
+    return [totals.messages_ready, totals.messages_unacknowledged, stats.publish, counts.mock.calls.length];
+  };
+  for (const node of nodes) await expect.poll(() => overview(node), POLL_OPTIONS).toEqual([12, 0, 12, 0]);
+  await channel.get(names[0]);
+  await send(channel, '', names[1], 'c');
+  expect(await overview(nodes[1])).toEqual([12, 1, 13, 1]);
+
+  const page = async () => (await get('queues/idle?page=1&page_size=2')).items.map(({ name }) => name);
+  const sort = vi.spyOn(Array.prototype, 'sort');
+  expect(await page()).toEqual(names.slice(0, 2));
+  expect(sort.mock.contexts.filter((list) => list.includes(names[5]))).toEqual([]);
+  sort.mockRestore();
+  for (const [at, name] of names.entries()) {
+    await channel.deleteQueue(name);
+    expect(await page()).toEqual(names.slice(at + 1, at + 3));
+  }
 });
 
 test('any node lists and closes the connections, channels and consumers of all nodes', async () => {

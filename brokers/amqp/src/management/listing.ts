@@ -1,5 +1,6 @@
 import type { HttpResponse, Resource } from '@robustmq/core';
 import type { KnownHost } from '../topology/catalog.ts';
+import type { NameMap } from '../topology/name-map.ts';
 import { badRequest, type Call, ok } from './call.ts';
 import type { Json } from './json.ts';
 
@@ -59,17 +60,15 @@ export function columnSelector({ request }: Call): (json: Json) => Json {
 }
 
 /** The queues or exchanges of the request's virtual hosts that the user may describe, ordered by name. */
-export async function visibleIn<T extends { readonly resource: Resource }>(
+export async function visibleIn<T extends Named & { readonly resource: Resource }>(
   call: Call,
-  contentsOf: (host: KnownHost) => ReadonlyMap<string, T>,
+  contentsOf: (host: KnownHost) => NameMap<T>,
 ): Promise<T[]> {
   const visible: T[] = [];
   for (const host of call.hosts) {
-    const contents = contentsOf(host);
     await call.pace.turn();
-    await call.pace.map([...contents.keys()].sort(), (name) => {
-      const known = contents.get(name);
-      if (known !== undefined && call.may('describe', known.resource)) visible.push(known);
+    await call.pace.map(contentsOf(host).sorted, (known) => {
+      if (call.may('describe', known.resource)) visible.push(known);
     });
   }
   return visible;

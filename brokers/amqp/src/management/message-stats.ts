@@ -4,7 +4,7 @@ import type { KnownQueue } from '../topology/catalog.ts';
 import type { Json } from './json.ts';
 
 /** RabbitMQ's default sample interval. */
-const RATE_WINDOW_MS = 5000;
+export const RATE_WINDOW_MS = 5000;
 
 const TOTALS = {
   publish: 'published',
@@ -14,7 +14,7 @@ const TOTALS = {
 } as const;
 const NAMES = Object.keys(TOTALS) as (keyof typeof TOTALS)[]; // `Object.keys` loses the type of the keys
 
-export type Stats = Partial<Record<keyof typeof TOTALS, { readonly total: number; readonly rate: number }>>;
+export type Stats = Partial<Record<keyof typeof TOTALS, { total: number; rate: number }>>;
 
 interface Sample {
   readonly at: number;
@@ -53,6 +53,13 @@ export class MessageStats {
     return rate === undefined ? stats : { ...stats, publish: { total: totals?.published ?? 0, rate } };
   }
 
+  /** For a queue from `idleCounts`. */
+  ofIdle(known: KnownQueue, totals: QueueTotals): Stats {
+    const stats = this.#sample(known, totals);
+    if (known.identity.node === undefined) stats.publish = { total: totals.published ?? 0, rate: 0 };
+    return stats;
+  }
+
   /**
    * `NAME_details` for each length: its change per second and, if `maxAgeMs` is positive, the up to three samples that
    * requests have taken in that time, newest first.
@@ -80,12 +87,12 @@ export class MessageStats {
     const samples = advance(isReset ? undefined : kept, now);
     this.#samples.set(known, samples);
     const seconds = Math.max(now.at - samples.older.at, RATE_WINDOW_MS) / 1000;
-    return Object.fromEntries(
-      NAMES.map((name) => [
-        name,
-        { total: count(now, name), rate: (count(now, name) - count(samples.older, name)) / seconds },
-      ]),
-    );
+    const stats: Stats = {};
+    for (const name of NAMES) {
+      const total = count(now, name);
+      stats[name] = { total, rate: (total - count(samples.older, name)) / seconds };
+    }
+    return stats;
   }
 
   /** Read from the queue's topic, so that an autoscaler's first request already gets the current rate. */
@@ -99,9 +106,13 @@ export class MessageStats {
   }
 }
 
-export function addStats(a: Stats, b: Stats): Stats {
-  const sum = (name: keyof Stats, field: 'total' | 'rate'): number => (a[name]?.[field] ?? 0) + (b[name]?.[field] ?? 0);
-  return Object.fromEntries(NAMES.map((name) => [name, { total: sum(name, 'total'), rate: sum(name, 'rate') }]));
+export function addStats(sums: Stats, stats: Stats): void {
+  for (const name of NAMES) {
+    sums[name] ??= { total: 0, rate: 0 };
+    const [sum, one] = [sums[name], stats[name]];
+    sum.total += one?.total ?? 0;
+    sum.rate += one?.rate ?? 0;
+  }
 }
 
 export function statsToJson(stats: Stats): Json {

@@ -1,6 +1,7 @@
 /** Cluster-wide endpoints: totals, nodes, feature flags. */
 
 import { settlesWithin } from '@robustmq/core/internal';
+import type { KnownQueue } from '../topology/catalog.ts';
 import { DELAYED_EXCHANGE } from '../topology/declarations.ts';
 import { ROUTINGS } from '../topology/entries.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
@@ -11,8 +12,8 @@ import { visibleConnections, withIncompleteNodes } from './connections.ts';
 import { visibleExchanges } from './exchanges.ts';
 import type { Json } from './json.ts';
 import { columnSelector, listing, mapInBatches } from './listing.ts';
-import { addStats, type Stats, statsToJson } from './message-stats.ts';
-import { heldIn, inspectQueue, visibleQueues } from './queues.ts';
+import { addStats, statsToJson } from './message-stats.ts';
+import { type Inspection, idleInspector, inspectQueue, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
@@ -23,17 +24,7 @@ export const nodeEndpoints: readonly Endpoint[] = [
     const { ctx, reports } = call.managed;
     const report = await reports.collect({ kind: 'status', ...visibleConnections(call) }, call.pace);
     const queues = await visibleQueues(call);
-    const totals = { ready: 0, unacknowledged: 0, held: 0, consumers: 0 };
-    let allStats: Stats = {};
-    await mapInBatches(call, queues, async (known) => {
-      const { counts, stats = {} } = await inspectQueue(call, known);
-      totals.ready += counts?.messages ?? 0;
-      totals.unacknowledged += counts?.unacknowledged ?? 0;
-      const held = counts === undefined ? 0 : await heldIn(call, known, counts);
-      totals.held += held;
-      totals.consumers += counts?.consumers ?? 0;
-      allStats = addStats(allStats, stats);
-    });
+    const totals = await totalsOf(call, queues);
     const overview = {
       product_name: 'RobustMQ',
       rabbitmq_version: RABBITMQ_VERSION,
@@ -44,7 +35,7 @@ export const nodeEndpoints: readonly Endpoint[] = [
       ...(call.mayAs('describe', { tag: 'monitoring' }) && {
         listeners: report.rows.flatMap(({ listeners = [] }) => listeners),
       }),
-      message_stats: statsToJson(allStats),
+      message_stats: statsToJson(totals.stats),
       rates_mode: 'basic',
       disable_stats: false,
       queue_totals: {
@@ -81,6 +72,27 @@ export const nodeEndpoints: readonly Endpoint[] = [
     ok(requireFound((await listNodes(call)).find(({ name }) => name === call.param('name')))),
   ),
 ];
+
+async function totalsOf(call: Call, queues: readonly KnownQueue[]) {
+  const [inspectIdle, heldElsewhere] = await Promise.all([idleInspector(call), call.topology.store.heldElsewhere()]);
+  const totals = { ready: 0, unacknowledged: 0, held: 0, consumers: 0, stats: {} };
+  const add = ({ identity }: KnownQueue, { counts, stats = {} }: Inspection): void => {
+    addStats(totals.stats, stats);
+    if (counts === undefined) return;
+    totals.ready += counts.messages;
+    totals.unacknowledged += counts.unacknowledged;
+    totals.held += (counts.held?.count ?? 0) + heldElsewhere(identity);
+    totals.consumers += counts.consumers;
+  };
+  const busy: KnownQueue[] = [];
+  await call.pace.map(queues, (known) => {
+    const inspection = inspectIdle(known);
+    if (inspection === undefined) busy.push(known);
+    else add(known, inspection);
+  });
+  await mapInBatches(call, busy, async (known) => add(known, await inspectQueue(call, known)));
+  return totals;
+}
 
 function sum(rows: readonly Json[], field: string): number {
   return rows.reduce((total, row) => total + Number(row[field] ?? 0), 0);

@@ -6,8 +6,17 @@ import { isReplyQueue } from '../topology/reply-names.ts';
 import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
 import { columnSelector, listing, visibleIn } from './listing.ts';
-import { type Stats, statsToJson } from './message-stats.ts';
+import { RATE_WINDOW_MS, type Stats, statsToJson } from './message-stats.ts';
 import { appliedPoliciesToJson } from './policies.ts';
+
+/** For a request about more queues, it is cheaper to ask each node for all its idle queues first. */
+const MAX_INSPECTED_SINGLY = 500;
+
+/** Both are undefined while the queue is unavailable. `stats` is also left out if the request does not need it. */
+export interface Inspection {
+  readonly counts?: QueueCounts;
+  readonly stats?: Stats;
+}
 
 export const queueEndpoints: readonly Endpoint[] = [
   endpoint('GET queues', 'Queues with their counts', listQueues),
@@ -47,22 +56,36 @@ export function queueDeclarationToJson({ name, identity, arguments: table }: Kno
   return { name, vhost, durable, auto_delete: autoDelete, arguments: tableToJson(table) };
 }
 
-/** Both are undefined while the queue is unavailable. `stats` is also left out if the request does not need it. */
-export async function inspectQueue(call: Call, known: KnownQueue): Promise<{ counts?: QueueCounts; stats?: Stats }> {
-  const { columns, sort = '', disable_stats: isDisabled } = call.request.query;
-  const withTotals = isDisabled !== 'true' && (!columns || `${columns},${sort}`.includes('message_stats'));
+/** For requests about most queues. Returns a function that inspects a queue at once, if it is idle. */
+export async function idleInspector(call: Call): Promise<(known: KnownQueue) => Inspection | undefined> {
+  const idle = await call.topology.store.idleCounts(RATE_WINDOW_MS);
+  const withTotals = needsStats(call);
+  return (known) => {
+    const counts = idle.get(known.id);
+    if (counts?.totals === undefined) return undefined;
+    return withTotals ? { counts, stats: call.managed.stats.ofIdle(known, counts.totals) } : { counts };
+  };
+}
+
+export async function inspectQueue(call: Call, known: KnownQueue): Promise<Inspection> {
+  const withTotals = needsStats(call);
   const counts = await known.queue.counts({ isUse: false, withTotals }).catch(() => undefined);
   if (counts === undefined) return {};
   return withTotals ? { counts, stats: await call.managed.stats.of(known, counts.totals) } : { counts };
 }
 
-export async function heldIn(call: Call, { identity }: KnownQueue, counts: QueueCounts): Promise<number> {
-  return (counts.held?.count ?? 0) + (await call.topology.store.heldElsewhere(identity));
+function needsStats({ request }: Call): boolean {
+  const { columns, sort = '', disable_stats: isDisabled } = request.query;
+  return isDisabled !== 'true' && (!columns || `${columns},${sort}`.includes('message_stats'));
 }
 
-async function queueToJson(call: Call, known: KnownQueue): Promise<Json> {
+async function heldIn(call: Call, { identity }: KnownQueue, counts: QueueCounts): Promise<number> {
+  return (counts.held?.count ?? 0) + (await call.topology.store.heldElsewhere())(identity);
+}
+
+async function queueToJson(call: Call, known: KnownQueue, inspection?: Inspection): Promise<Json> {
   const { identity, resource } = known;
-  const { counts, stats } = await inspectQueue(call, known);
+  const { counts, stats } = inspection ?? (await inspectQueue(call, known));
   return {
     ...queueDeclarationToJson(known),
     exclusive: identity.exclusive,
@@ -91,5 +114,10 @@ async function lengthsToJson(call: Call, known: KnownQueue, counts: QueueCounts)
 }
 
 async function listQueues(call: Call): Promise<HttpResponse> {
-  return listing(call, await visibleQueues(call), (known) => queueToJson(call, known));
+  let inspectIdle: ReturnType<typeof idleInspector> | undefined;
+  let shown = 0;
+  return listing(call, await visibleQueues(call), async (known) => {
+    if (++shown > MAX_INSPECTED_SINGLY) inspectIdle ??= idleInspector(call);
+    return await queueToJson(call, known, (await inspectIdle)?.(known));
+  });
 }

@@ -5,7 +5,7 @@
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { HeldMessage, QueueSource, RecordToWrite } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
-import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
+import type { PublishSink, Queue, QueueCounts, QueueDeclaration } from './port.ts';
 import type { TtlHistory } from './ttl-history.ts';
 import type { UnappliedLog } from './unapplied-log.ts';
 
@@ -46,8 +46,10 @@ export interface QueueStore {
   unroutable(vhost: string, exchange: string): void;
   /** Counts and logs a message that was refused before it reached its queue. */
   refused(queue: QueueIdentity): void;
-  /** The number of held messages that the queue's own counts leave out. */
-  heldElsewhere(queue: QueueIdentity): Promise<number>;
+  /** Returns a function that gives the number of held messages that a queue's own counts leave out. */
+  heldElsewhere(): Promise<(queue: QueueIdentity) => number>;
+  /** By queue id: the counts that need no read. Queues whose topics have grown within `idleMs` are left out. */
+  idleCounts(idleMs: number): Promise<ReadonlyMap<string, QueueCounts>>;
   /** Creates the queue's storage. Idempotent. */
   create(queue: QueueIdentity): Promise<void>;
   /**

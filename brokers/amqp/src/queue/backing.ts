@@ -66,6 +66,8 @@ export interface Backing {
   sync(isCounted: boolean): Promise<void> | undefined;
   /** Like `sync(false)`, for a new consumer, whose channel must not wait for one of several stores. */
   syncUnlessLate?(): Promise<unknown>;
+  /** Whether `sync(true)` has nothing to do, and the queue's topic has not grown since this monotonic time. */
+  isIdleSince?(time: number): boolean;
   /**
    * `returned` (requeued), `finished` and `deadLetter` each report what became of an item that was taken from its ready
    * list.

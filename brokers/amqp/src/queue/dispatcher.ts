@@ -127,6 +127,11 @@ export class QueueDispatcher {
     return this.knownCounts;
   }
 
+  /** Whether the dispatcher has nothing to deliver or drop right now. */
+  protected get isSettled(): boolean {
+    return !this.#isStopped && !this.#isScheduled && this.#paused === undefined;
+  }
+
   protected get knownCounts(): QueueCounts {
     const { count, bytes } = this.ready;
     const { held } = this.backing;

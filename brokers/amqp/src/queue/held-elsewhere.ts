@@ -36,12 +36,18 @@ export class HeldElsewhere {
     return this.#service.serve(() => this.#countLocal());
   }
 
-  async of({ id, vhost, name, node }: QueueIdentity): Promise<number> {
+  async of(identity: QueueIdentity): Promise<number> {
+    return (await this.counter())(identity);
+  }
+
+  /** Like {@link of}, for many queues. */
+  async counter(): Promise<(queue: QueueIdentity) => number> {
     const { clock, storage } = this.#shared;
     if (clock.monotonic() >= this.#refreshAt) this.#refreshed = settlesWithin(clock, WAIT_MS, this.#refresh());
     await this.#refreshed;
-    if (this.#counts.size === 0) return 0;
-    return this.#counts.get(node === undefined ? (storage.topic(topicNameOf(vhost, name))?.id ?? '') : id) ?? 0;
+    if (this.#counts.size === 0) return () => 0;
+    return ({ id, vhost, name, node }) =>
+      this.#counts.get(node === undefined ? (storage.topic(topicNameOf(vhost, name))?.id ?? '') : id) ?? 0;
   }
 
   /** A node that does not answer, or runs an earlier release, adds nothing. Never rejects. */

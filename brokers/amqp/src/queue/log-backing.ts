@@ -5,7 +5,7 @@
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
 import type { QueueCounters } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
-import { Backoff, endWhenOpened, hasOtherStores, readWithDeadline } from '@robustmq/core/internal';
+import { Backoff, endWhenOpened, hasOtherStores, offsetsIfOpen, readWithDeadline } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices } from './backing.ts';
@@ -33,6 +33,8 @@ const COPY_AFTER_MS = 1000;
 const IDLE_MS = 10_000;
 /** How often an idle queue checks whether its topic has gained shards. */
 const POLL_INTERVAL_MS = 60_000;
+/** A backlog is counted once it has lasted this long, so consumers that keep up cause no second read. */
+const COUNT_AFTER_MS = 500;
 const RETRY_MS = 100;
 const MAX_RETRY_MS = 2000;
 
@@ -60,6 +62,10 @@ export class LogBacking implements Backing {
   #hasConsumers = false;
   readonly #reported = { unfinished: 0, readAhead: 0 };
   #copiedAt = 0;
+  /** When to count the messages that no client has asked about. */
+  #countAt = NEVER;
+  /** When the shards were last seen to grow, and the sum of their end offsets. */
+  #grown = { at: -NEVER, published: 0 };
   #activeAt = -NEVER;
   /** Ends the loop's wait. */
   #wake: (() => void) | undefined;
@@ -165,6 +171,15 @@ export class LogBacking implements Backing {
     return readWithDeadline(this.#shared, this.#firstShard, this.sync(false), maySkip);
   }
 
+  isIdleSince(time: number): boolean {
+    if (this.#grown.at > time || this.#grown.published !== this.published || this.#hasWork()) return false;
+    const isCurrent = (readyList: LogReadyList): boolean => {
+      const offsets = offsetsIfOpen(readyList.shard);
+      return offsets !== undefined && readyList.isCurrent(offsets);
+    };
+    return this.readyLists.length === this.#firstShard.topic.shards && this.readyLists.every(isCurrent);
+  }
+
   returned(item: Item): void {
     this.readyLists[item.listIndex]?.returned(item);
   }
@@ -259,8 +274,11 @@ export class LogBacking implements Backing {
       const tasks = this.#tasks.splice(0);
       try {
         await this.#round(tasks, pace);
+        await this.#countAhead();
+        const { published } = this;
+        if (published !== this.#grown.published) this.#grown = { at: clock.monotonic(), published };
         backoff.reset();
-        if (!this.#hasWork()) await this.#sleepUntilWoken();
+        if (!this.#hasWork() && clock.monotonic() < this.#countAt) await this.#sleepUntilWoken();
       } catch (err) {
         for (const task of tasks) task.failed(this.#isStopped ? queueMovedError(this.#spec) : err);
         if (this.#isStopped) return;
@@ -283,8 +301,7 @@ export class LogBacking implements Backing {
     if (this.#mayHaveNewRecords || tasks.length > 0) {
       this.#mayHaveNewRecords = false;
       const offsets = await Promise.all(this.readyLists.map(({ shard }) => shard.offsets()));
-      for (const [at, readyList] of this.readyLists.entries())
-        readyList.end = Math.max(readyList.end, offsets[at]?.lastStable ?? 0);
+      for (const [at, current] of offsets.entries()) this.readyLists[at]?.update(current);
     }
     const isCounted = this.#isLimited || tasks.some((task) => task.isCounted);
     // counting a long queue takes a while, so consumers are served meanwhile
@@ -304,6 +321,22 @@ export class LogBacking implements Backing {
     }
     if (this.#isStopped) throw queueMovedError(this.#spec);
     for (const task of tasks) task.run();
+  }
+
+  /** Counts a part of the backlog in each round, and stores the count, so that no client has to wait for all of it. */
+  async #countAhead(): Promise<void> {
+    const { clock, logger } = this.#shared;
+    const behind = (): LogReadyList | undefined => this.readyLists.find(({ wantsCount }) => wantsCount);
+    try {
+      if (clock.monotonic() >= this.#countAt && this.#tasks.length === 0) await behind()?.countMore();
+    } catch (err) {
+      // deliveries continue, and a client that asks for the count gets the error
+      logger.debug({ err, queue: this.#spec.identity.name }, 'cannot count a queue now');
+      this.#countAt = clock.monotonic() + POLL_INTERVAL_MS;
+    }
+    if (this.readyLists.some(({ hasNewCount }) => hasNewCount)) this.#progressWriter.soon();
+    if (behind() === undefined) this.#countAt = NEVER;
+    else if (this.#countAt === NEVER) this.#countAt = clock.monotonic() + COUNT_AFTER_MS;
   }
 
   async #addReadyList(): Promise<void> {
@@ -332,6 +365,7 @@ export class LogBacking implements Backing {
       restored.push(this.#progressWriter.deadLetters.restore(readyList, item, reason)),
     );
     this.readyLists.push(readyList);
+    this.#grown.published += Math.min(initialEnd, readyList.end);
     for (const add of restored) add();
     this.#watching?.abort();
   }
@@ -386,6 +420,8 @@ export class LogBacking implements Backing {
     this.#watched = { at: now, tails: positions.reduce((sum, { from }) => sum + from, 0) };
     // back off, because waiting on a failing shard returns immediately every time
     if (before.tails === this.#watched.tails && now - before.at < RETRY_MS) await sleep({ clock, signal }, RETRY_MS);
-    await storage.wait(positions, { maxWaitMs: now - this.#activeAt < IDLE_MS ? IDLE_MS : POLL_INTERVAL_MS, signal });
+    const maxWaitMs = now - this.#activeAt < IDLE_MS ? IDLE_MS : POLL_INTERVAL_MS;
+    const untilCountMs = Math.max(1, Math.ceil(this.#countAt - now));
+    await storage.wait(positions, { maxWaitMs: Math.min(maxWaitMs, untilCountMs), signal });
   }
 }

@@ -4,11 +4,12 @@
  *     finished or unacked | in memory | counted | not read yet
  *                       next        readTo   countedTo         end
  *
- * Offsets cannot be used to count messages, since transaction markers and aborted records have offsets too. Only one
- * reading method may run at a time.
+ * Offsets cannot be used to count messages, since transaction markers and aborted records have offsets too. The count
+ * of a long list is stored with its progress. Only one reading method may run at a time.
  */
 import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
-import type { Clock, MemoryShare, Shard, UnreadRange } from '@robustmq/core';
+import type { BacklogCount } from '@robustmq/broker-common/internal';
+import type { BatchHeader, Clock, MemoryShare, Shard, ShardOffsets, UnreadRange } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import { copyOf } from '../record/record.ts';
 import { DEATH_REASONS, type DeathReason } from './death.ts';
@@ -16,12 +17,15 @@ import { expiryOf } from './expiry.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
-import { type Item, ReadyList } from './ready-list.ts';
+import { ITEM_OVERHEAD_BYTES, type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
+import { canStoreCount, isCountValid } from './stored-count.ts';
 
 const READ_BYTES = 256 * 1024;
 const COUNT_BYTES = 1024 * 1024;
+/** A count is stored once it saves the next dispatcher about this much reading. */
+const STORED_COUNT_WEIGHT = 256 * 1024;
 /** The read-ahead target. One read may add as much again, and a compressed batch adds at most `MAX_READ_WEIGHT`. */
 const READ_AHEAD_WEIGHT = 1024 * 1024;
 const MAX_READ_WEIGHT = 8 * 1024 * 1024;
@@ -52,7 +56,14 @@ export class LogReadyList extends ReadyList {
   #readTo = 0;
   #countedTo = 0;
   readonly #counted = { count: 0, bytes: 0 };
+  #anchor: BacklogCount['anchor'] | undefined;
+  /** The weight of the messages that were counted since the last report to the progress log. */
+  #unreportedWeight = 0;
+  /** The start of the log and the number of its lost offsets, as last seen. */
+  #logStart = 0;
+  #lostOffsets = 0;
   #freshWeight = 0;
+  #freshBytes = 0;
   /** An earlier dispatcher may have delivered messages below this offset. */
   #maybeDeliveredTo = 0;
   /** Messages below this offset were already in the shard when this node last confirmed that it serves the queue. */
@@ -121,6 +132,30 @@ export class LogReadyList extends ReadyList {
     return this.#changes.size > 0 || this.#next > this.#reportedNext;
   }
 
+  /** Whether the count is worth storing even without {@link hasChanges}. */
+  get hasNewCount(): boolean {
+    return this.#unreportedWeight >= STORED_COUNT_WEIGHT;
+  }
+
+  /** Whether to count before a client asks. Archived messages are left alone, because deliveries wait for each read. */
+  get wantsCount(): boolean {
+    return this.#countedTo < this.end && canStoreCount(this.shard) && this.shard.isNear(this.#countedTo);
+  }
+
+  /** Takes the shard's current offsets, and discards the count if counted messages may have been removed. */
+  update({ logStart, lastStable, gaps = [] }: ShardOffsets): void {
+    const lost = gaps.reduce((sum, { base, end }) => sum + end - base, 0);
+    if (logStart > Math.max(this.#readTo, this.#logStart) || lost > this.#lostOffsets) this.#resetCount();
+    this.#logStart = logStart;
+    this.#lostOffsets = lost;
+    this.end = Math.max(this.end, lastStable);
+  }
+
+  /** Whether the count is exact for a shard with these offsets. */
+  isCurrent({ logStart, lastStable }: ShardOffsets): boolean {
+    return this.#countedTo >= lastStable && logStart <= this.#readTo;
+  }
+
   /**
    * Resumes from the stored progress. `untouched` is the first offset that no earlier dispatcher can have delivered.
    * Messages that wait to be dead-lettered are passed to `onHeld`.
@@ -131,16 +166,23 @@ export class LogReadyList extends ReadyList {
       readonly next: number;
       readonly unfinished: readonly (readonly [number, number])[];
       readonly held?: QueueAdvance['held'];
+      readonly backlog?: BacklogCount | undefined;
     },
     untouched: number,
     clock: Clock,
     onHeld: (item: Item, reason: DeathReason) => void,
   ): Promise<void> {
-    const { lastStable, committed } = await this.shard.offsets();
-    this.end = lastStable;
+    const offsets = await this.shard.offsets();
+    this.update(offsets);
     this.floor = stored.floor;
     this.#reportedNext = this.#readTo = this.#countedTo = stored.next;
-    this.#maybeDeliveredTo = Math.min(untouched, committed);
+    this.#maybeDeliveredTo = Math.min(untouched, offsets.committed);
+    const { backlog } = stored;
+    if (backlog !== undefined && (await isCountValid(this.shard, offsets, stored.next, backlog))) {
+      this.#addCounted(backlog.count, backlog.bytes);
+      this.#countedTo = backlog.to;
+      this.#anchor = backlog.anchor;
+    }
     const reader = new ItemReader(this.shard, this.#spec);
     this.#copiedTo = this.#agedTo = stored.next;
     const returns = new Map(stored.unfinished);
@@ -196,6 +238,7 @@ export class LogReadyList extends ReadyList {
     for (const item of items) {
       if (item.offset < this.#countedTo) this.#addCounted(-1, -item.message.body.length);
       this.push(item);
+      this.#freshBytes += item.message.body.length;
     }
     this.#freshWeight += weight;
     this.#updateEnd(next, end, this.#readTo);
@@ -207,12 +250,18 @@ export class LogReadyList extends ReadyList {
   async countMore(): Promise<void> {
     let count = 0;
     let bytes = 0;
+    let last: BatchHeader | undefined;
     const { next, end } = await readLog(this.shard, this.#countedTo, COUNT_BYTES, (cursor) => {
       count++;
+      last = cursor.header;
       bytes += cursor.value?.length ?? 0;
       return true;
     });
     this.#addCounted(count, bytes);
+    if (last !== undefined && canStoreCount(this.shard)) {
+      this.#anchor = [last.baseOffset, last.crc];
+      this.#unreportedWeight += bytes + count * ITEM_OVERHEAD_BYTES;
+    }
     this.#updateEnd(next, end, this.#countedTo);
     this.#countedTo = next;
   }
@@ -222,7 +271,7 @@ export class LogReadyList extends ReadyList {
     const { first } = this.fresh;
     if (first === undefined || this.fresh.size === 1) return;
     this.#readTo = first.offset;
-    this.#freshWeight = 0;
+    this.#freshWeight = this.#freshBytes = 0;
     for (let item = this.fresh.shift(); item !== undefined; item = this.fresh.shift()) {
       this.#counted.count++;
       this.#counted.bytes += item.message.body.length;
@@ -294,7 +343,7 @@ export class LogReadyList extends ReadyList {
   }
 
   /** Returns the changes to report to the progress log. They must be stored before the next call. */
-  takeChanges(): QueueAdvance {
+  takeChanges(): QueueAdvance & { readonly backlog: BacklogCount | undefined } {
     const from = this.#reportedNext;
     const changes = [...this.#changes.values()];
     for (const offset of this.#taken) {
@@ -306,12 +355,14 @@ export class LogReadyList extends ReadyList {
     this.#changes = new Map();
     this.#taken = [];
     this.#reportedNext = this.#next;
-    return { from, next: this.#reportedNext, changes, held };
+    this.#unreportedWeight = 0;
+    return { from, next: this.#reportedNext, changes, held, backlog: this.#backlog };
   }
 
   protected override takeFresh(item: Item): void {
     super.takeFresh(item);
     this.#freshWeight -= item.weight;
+    this.#freshBytes -= item.message.body.length;
     this.#trackUnfinished(item);
     // finished messages must not accumulate while the log accepts no writes
     if (this.#taken.length > 2 * this.unfinished.size + 4096)
@@ -321,6 +372,12 @@ export class LogReadyList extends ReadyList {
 
   get #next(): number {
     return this.fresh.first?.offset ?? this.#readTo;
+  }
+
+  get #backlog(): BacklogCount | undefined {
+    if (this.#anchor === undefined || !canStoreCount(this.shard)) return undefined;
+    const count = this.#counted.count + this.fresh.size;
+    return { to: this.#countedTo, count, bytes: this.#counted.bytes + this.#freshBytes, anchor: this.#anchor };
   }
 
   #trackUnfinished(item: Item): void {
@@ -336,6 +393,8 @@ export class LogReadyList extends ReadyList {
   #resetCount(): void {
     this.#addCounted(-this.#counted.count, -this.#counted.bytes);
     this.#countedTo = this.#readTo;
+    this.#anchor = undefined;
+    this.#unreportedWeight = 0;
   }
 
   #addCounted(count: number, bytes: number): void {

@@ -121,7 +121,7 @@ export class ProgressWriter {
 
   #hasWork(): boolean {
     const waits = this.#waiting.length + this.#unconfirmed.size;
-    return waits > 0 || this.#readyLists.some((readyList) => readyList.hasChanges);
+    return waits > 0 || this.#readyLists.some(needsWrite);
   }
 
   #writeProgress(): Promise<void> {
@@ -145,7 +145,7 @@ export class ProgressWriter {
 
   async #advance(readyList: LogReadyList): Promise<void> {
     for (const isNew of [false, true]) {
-      const changes = isNew && readyList.hasChanges ? readyList.takeChanges() : this.#unconfirmed.get(readyList);
+      const changes = isNew && needsWrite(readyList) ? readyList.takeChanges() : this.#unconfirmed.get(readyList);
       if (changes === undefined) continue;
       this.#unconfirmed.set(readyList, changes);
       readyList.floor = (await this.#progress.advance(readyList.shard, changes)) ?? readyList.floor;
@@ -205,4 +205,8 @@ export class ProgressWriter {
       'failed to write the state or a dead letter of a queue; retrying',
     );
   }
+}
+
+function needsWrite({ hasChanges, hasNewCount }: LogReadyList): boolean {
+  return hasChanges || hasNewCount;
 }

@@ -44,6 +44,11 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
     return counts;
   }
 
+  /** See {@link Backing.isIdleSince}. */
+  countsIfIdle(since: number): QueueCounts | undefined {
+    return this.isSettled && this.backing.isIdleSince?.(since) !== false ? this.knownCounts : undefined;
+  }
+
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
     // after a policy has removed the limit, new messages must not overtake those that are waiting for admission
     if (!refusesWhenFull(this.#spec.rules) && this.#admitting === undefined)

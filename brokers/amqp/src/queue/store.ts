@@ -10,6 +10,7 @@ import { releaseAbandonedClaims } from './abandoned-claims.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { HeldElsewhere } from './held-elsewhere.ts';
+import { IdleCounts } from './idle-counts.ts';
 import { LateClaims } from './late-claims.ts';
 import { LostMessageCounters } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
@@ -36,6 +37,7 @@ class Store implements QueueStore {
   readonly unapplied: UnappliedLog;
   readonly #shared: QueueServices;
   readonly #held: HeldElsewhere;
+  readonly #idle: IdleCounts;
   readonly #broker: string;
   /** Handles by queue id, and by topic name. */
   readonly #handles = new Map<string, QueueHandle>();
@@ -70,14 +72,15 @@ class Store implements QueueStore {
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };
     this.#held = new HeldElsewhere(this.#shared, ctx);
+    this.#idle = new IdleCounts(this.#shared, ctx.instance, this.#handles);
     this.source = new AmqpSource(this.#shared, ctx.instance, this.#handles, this.#held);
     metrics.gauge(
       'robust_amqp_queue_memory_bytes',
       'Bytes of messages in in-memory AMQP queues',
       () => queueMemory.used,
     );
-    this.#unregisterServices = [serveRelays, serveCounts, () => this.#held.serve()].map((serve) =>
-      serve(this.#shared, (id) => this.#handles.get(id)?.served),
+    this.#unregisterServices = [serveRelays, serveCounts, () => this.#held.serve(), () => this.#idle.serve()].map(
+      (serve) => serve(this.#shared, (id) => this.#handles.get(id)?.served),
     );
     this.#watch().catch((err: unknown) => {
       if (!this.#abort.signal.aborted) ctx.logger.error({ err }, 'AMQP queues stopped watching for topic changes');
@@ -111,8 +114,12 @@ class Store implements QueueStore {
     this.#shared.losses.refused(identity);
   }
 
-  heldElsewhere(identity: QueueIdentity): Promise<number> {
-    return this.#held.of(identity);
+  heldElsewhere(): Promise<(queue: QueueIdentity) => number> {
+    return this.#held.counter();
+  }
+
+  idleCounts(idleMs: number): ReturnType<QueueStore['idleCounts']> {
+    return this.#idle.collect(idleMs);
   }
 
   async create(identity: QueueIdentity): Promise<void> {

@@ -12,6 +12,7 @@ import {
   ttlHistoryKeyOf,
 } from './entries.ts';
 import { loadTable, textOf } from './fields.ts';
+import { NameMap } from './name-map.ts';
 import { type AppliedPolicies, applyPolicies, type HostPolicies } from './policies/applied.ts';
 import { PolicySet } from './policies/policy-set.ts';
 import { ConsistentHashRouter } from './routers/consistent-hash.ts';
@@ -55,9 +56,9 @@ export interface KnownBinding extends Route, Omit<BindingEntry, 'arguments'> {
 
 export interface KnownHost extends HostPolicies {
   readonly name: string;
-  readonly exchanges: Map<string, KnownExchange>;
+  readonly exchanges: NameMap<KnownExchange>;
   readonly limits: Map<string, number>;
-  readonly queues: Map<string, KnownQueue>;
+  readonly queues: NameMap<KnownQueue>;
 }
 
 const ROUTERS: Readonly<Record<Routing, new (nameOf: (id: string) => string | undefined) => Router>> = {
@@ -231,9 +232,9 @@ export class Catalog {
     if (host !== undefined) return host;
     host = {
       name: vhost,
-      exchanges: new Map(),
+      exchanges: new NameMap(),
       limits: new Map(),
-      queues: new Map(),
+      queues: new NameMap(),
       policies: new PolicySet(),
       operatorPolicies: new PolicySet(),
     };

@@ -2,6 +2,7 @@ import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
+import { countReads } from '../../../common/test/count-reads.ts';
 import { AT_LEAST_ONCE, bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
 
 let cluster: Nodes;
@@ -218,4 +219,18 @@ test('dead letters that wait for a full queue stay held through a failover', asy
   await all[0].kill();
   expect([await q.drain(), await q.held()]).toEqual([['d'], 2]);
   await expect.poll((await dead.consume()).bodies).toEqual([...'abc']);
+});
+
+test('after a failover, a backlog is counted without reading it', async () => {
+  const { all, declare, move } = await start([1, 2, 3]);
+  const [first, , last] = await declare('q');
+  await move('q', 1);
+  for (let at = 0; at < 40; at++) await first.put('x'.repeat(50_000));
+  (await first.get()).settle('ack');
+  await first.queue.counts({ flush: true });
+  const { storage } = all[2];
+  const reads = countReads(storage.shard(storage.topic('q'), 0));
+  await all[0].kill();
+  expect(await last.ready()).toBe(39);
+  expect(reads.bytes).toBeLessThan(500_000);
 });

@@ -1,0 +1,51 @@
+import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
+import { Pace } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal';
+import type { QueueCounts } from '../model/port.ts';
+import type { QueueServices } from './backing.ts';
+import type { QueueHandle } from './handle.ts';
+
+const CALL_TIMEOUT_MS = 1000;
+
+type Entries = (readonly [id: string, counts: QueueCounts])[];
+
+/** Collects the counts that dispatchers know without reading, with one call for each node instead of each queue. */
+export class IdleCounts {
+  readonly #shared: QueueServices;
+  readonly #handles: ReadonlyMap<string, QueueHandle>;
+  readonly #service: Service<number, Entries>;
+
+  constructor(shared: QueueServices, broker: string, handles: ReadonlyMap<string, QueueHandle>) {
+    this.#shared = shared;
+    this.#handles = handles;
+    this.#service = valueService(shared.nodes, `${broker}.idle-counts`);
+  }
+
+  /** @returns a function that stops serving */
+  serve(): () => void {
+    return this.#service.serve((idleMs) => this.#countLocal(idleMs));
+  }
+
+  /** A node that does not answer, or runs an earlier release, adds nothing. */
+  async collect(idleMs: number): Promise<Map<string, QueueCounts>> {
+    const { storage, node, nodes } = this.#shared;
+    const others = nodes === undefined ? [] : reachableNodes(storage).flatMap(({ id }) => (id === node.id ? [] : id));
+    const remote = this.#service.callAll(others, idleMs, { timeoutMs: CALL_TIMEOUT_MS });
+    const all = new Map(await this.#countLocal(idleMs));
+    for (const { response } of (await remote).responses) for (const [id, counts] of response) all.set(id, counts);
+    return all;
+  }
+
+  async #countLocal(idleMs: number): Promise<Entries> {
+    const { storage, clock } = this.#shared;
+    const entries: Entries = [];
+    // an isolated node does not learn that another node has taken over
+    if (storage.isIsolated?.() === true) return entries;
+    const since = clock.monotonic() - idleMs;
+    await new Pace(clock).map(this.#handles.values(), ({ served, identity }) => {
+      const counts = served?.countsIfIdle(since);
+      if (counts !== undefined) entries.push([identity.id, counts]);
+    });
+    return entries;
+  }
+}

@@ -1,0 +1,27 @@
+import { batchesIn } from '@robustmq/broker-common';
+import type { BacklogCount } from '@robustmq/broker-common/internal';
+import type { Shard, ShardOffsets } from '@robustmq/core';
+
+/** Compaction removes messages unnoticed, so a count of such a topic is not kept. */
+export function canStoreCount({ topic }: Shard): boolean {
+  return !topic.settings.cleanup.includes('compact');
+}
+
+/** Whether the shard still has the messages that were counted from the offset `from`. Never rejects. */
+export async function isCountValid(
+  shard: Shard,
+  { logStart, lastStable, gaps = [] }: ShardOffsets,
+  from: number,
+  { to, anchor: [offset, crc] }: BacklogCount,
+): Promise<boolean> {
+  if (!canStoreCount(shard) || logStart > from || to > lastStable) return false;
+  if (gaps.some(({ base, end }) => base < to && end > from)) return false;
+  try {
+    // after a restore, the same offsets may hold other records
+    const [batch] = batchesIn(await shard.read(offset, { maxBytes: 1, isolation: 'stable' }), offset);
+    return batch?.header.baseOffset === offset && batch.header.crc === crc;
+  } catch {
+    // the messages before an unreadable batch must still be delivered
+    return false;
+  }
+}
