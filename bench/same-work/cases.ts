@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch, type RecordToWrite } from '@robustmq/core';
+import { RATE_WINDOW_MS } from '../../brokers/amqp/src/management/message-stats.ts';
 import { Request } from '../../brokers/rocketmq/src/remoting/codes.ts';
 import type { Ports, StartOptions } from '../../test/support/server-process.ts';
 import { CONCURRENCY, each } from '../tenfold/job.ts';
@@ -132,6 +134,8 @@ export const CASES: Readonly<Record<string, Case>> = {
         await each(count, (at) => channel.assertQueue(`other-${at}`));
         for (let at = 0; at < count; at++) channel.sendToQueue(`other-${at}`, BODY, { persistent: true });
         await channel.waitForConfirms();
+        // until then the messages count toward the publish rates, so the queues are not yet unused
+        await sleep(RATE_WINDOW_MS);
       }),
     workloads: { amqpMessages, temporaryQueues, queuePage, overview },
   },
@@ -196,6 +200,8 @@ export const CASES: Readonly<Record<string, Case>> = {
       await createTopic(ports);
       await append(ports, TOPIC, 1, { key: Buffer.from(OLDEST_KEY) });
       await append(ports, TOPIC, count, { key: Buffer.from('other') });
+      // a topic is indexed once RocketMQ producers have sent it 4 MiB
+      await withRemoting(ports, (wire) => each(4, () => wire.send(TOPIC, 'x'.repeat(2 ** 20))));
     },
     workloads: { kafkaMessages, rocketMessages, keyLookup },
   },
