@@ -5,6 +5,7 @@ import { isStorageError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Storage } from '../storage-interface.ts';
+import { NAME_INDEX_TOPIC } from '../topics/internal-names.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock } from '../world.ts';
 import { snapshotDisturbedError } from './cut.ts';
@@ -33,6 +34,7 @@ export async function readTopics(cluster: LiveCluster, beforeCut: readonly Topic
   const topics: TopicAtCut[] = [];
   for await (const { key, value } of rowsOf(meta, TOPICS)) {
     const { id, name, shards, overrides, mirror, promoted } = topicCodec.decode(value, key);
+    if (name === NAME_INDEX_TOPIC) continue; // rebuilt from the log
     if (mirror === undefined && mirrors.has(id)) throw snapshotDisturbedError(`the mirror ${name} was promoted`);
     await unlessDeleted(cluster, id, async () => {
       const topic = await withRetries(cluster, name, async () => {
