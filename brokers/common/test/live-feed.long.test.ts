@@ -454,12 +454,15 @@ describe('a subscriber that resumes', () => {
     feed.leave(first);
     for (let at = 0; at < 600; at++) await put(shard, `device/${at}/state`, `${at} ${'x'.repeat(500)}`);
     await settled();
-    const before = shard.reads;
+    const read = vi.spyOn(shard, 'read');
     const sink = new Sink();
     await feed.resume(new Inbox(sink, feed), subscriptions, (each) => positions.get(each));
     await settled();
     expect(sink.payloads.map((payload) => payload.split(' ')[0])).toEqual(['7']);
-    expect(shard.reads - before).toBeLessThan(6); // two are the index's; reading everything would take eighty reads
+    // the indexer's reads, which serve all subscribers, have no isolation
+    const own = read.mock.calls.filter(([, { isolation }]) => isolation === 'stable');
+    expect(own.length).toBeGreaterThan(0);
+    expect(own.length).toBeLessThan(4); // reading everything would take eighty reads
   });
 
   test('gets requested history only for the subscription that asked for it', async () => {

@@ -18,7 +18,7 @@ const numbers = (count, max, salt = 0) => fc.sample(fc.noBias(fc.nat(max)), { nu
 /** One name in twenty is `hot`, which takes several answers. */
 const randomNames = (count, salt) =>
   numbers(count, 1999, salt).map((n) => (n >= 1900 ? 'hot' : `dev/${n % 500}/${n % 3}`));
-const FILTERS = [['dev/7/#'], ['dev/8/1', 'dev/9/+'], ['hot', 'dev/1/#'], ['dev/#'], ['nothing']];
+const FILTERS = [['dev/7/#'], ['dev/8/1', 'dev/9/+'], ['hot', 'dev/1/#'], ['dev/#'], ['nothing'], ['+/7/1']];
 
 class World {
   storage = new FakeStorage();
@@ -54,14 +54,14 @@ class World {
   }
 
   /** An index with small runs. Closing it writes nothing, so it is the same as a kill. */
-  index(depths = () => 0b1110) {
+  index(shapes = () => [0b1, 0b11, 0b111]) {
     const index = new ShardIndex(this.shard, {
       ...this.options,
       meta: this.meta,
       random: systemRandom,
       store: new RunStore({ ...this.options, signal: new AbortController().signal, broker: 'mqtt' }),
       merges: new Semaphore(1),
-      depths,
+      shapes,
       maxRecentEntries: () => 700,
     });
     onTestFinished(() => index.close());
@@ -140,12 +140,12 @@ describe('the index of a shard leaves out nothing that a plain scan finds', () =
     await world.compare(world.index());
   });
 
-  test('at depths that are not indexed, or were added later', async () => {
+  test('in shapes that are not indexed, or were added later', async () => {
     const world = await World.with(randomNames(4000));
-    let depths = 0b10;
-    const index = world.index(() => depths);
+    let shapes = [0b1];
+    const index = world.index(() => shapes);
     await world.compare(index);
-    depths = 0b110;
+    shapes = [0b1, 0b11];
     await world.append(randomNames(1000, 1));
     await world.compare(index);
     await eventually(() => world.surplus(index)).toBe(0);

@@ -7,7 +7,7 @@ const paths = (levels, depth) =>
   depth === 0 ? [] : [...levels, ...paths(levels, depth - 1).flatMap((path) => levels.map((one) => `${path}/${one}`))];
 const DEEP = 'a/a/a/a/a/a/a/a/a/é';
 
-test.each(['{key}', 'a/{key}', '{key}/a', 'a{key}é/a', 'a/{key}/é/a'])(
+test.each(['{key}', 'a/{key}', '{key}/a', 'a{key}é/a', 'a/{key}/é/a', 'é/a{key}a'])(
   'with the template %s, every key that a filter matches has one of its prefixes',
   (template) => {
     const mapping = new TopicMapping([{ match: '#', topic: 't', template }], 'mqtt');
@@ -19,7 +19,7 @@ test.each(['{key}', 'a/{key}', '{key}/a', 'a{key}é/a', 'a/{key}/é/a'])(
       for (const [key, name] of prefixes === undefined ? [] : named) {
         if (name === undefined || !filterMatches(filter, name)) continue;
         const hashes = [];
-        hashPrefixes(Buffer.from(key), prefixes.depths, hashes);
+        hashPrefixes(Buffer.from(key), prefixes.shapes, hashes);
         if (!hashes.some((hash) => prefixes.hashes.includes(hash))) expect.fail(`${filter} misses the key ${key}`);
         matches++;
       }

@@ -1,10 +1,10 @@
-import { type Meta, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
+import { type Counter, type Meta, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
 import { Loop, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
 import { valueService } from '../../state/values.ts';
 import type { LiveFeedOptions } from '../fanout/live-feed-options.ts';
 import { shardKey } from '../fanout/subscription.ts';
 import { type Candidates, type Query, unindexed } from './candidates.ts';
-import { prefixesOf } from './prefixes.ts';
+import { hasShapes, prefixesOf, type Shapes } from './prefixes.ts';
 import { HEAD_PREFIX, headCodec, WANTED_KEY, type Want, wantedCodec } from './rows.ts';
 import { RunStore } from './run-store.ts';
 import { ShardIndex } from './shard-index.ts';
@@ -17,6 +17,8 @@ const MAX_NODE_ENTRIES = 2 ** 21;
 const BYTES_PER_ENTRY = 16;
 /** With more filters, reading the log is faster. */
 const MAX_FILTERS = 256;
+/** Each shape costs an entry per record. A topic with this many gets no further shapes that leave out a level. */
+const MAX_SHAPES = 8;
 const MAX_LOOKUPS_PER_SHARD = 16;
 const LOOKUP_TIMEOUT_MS = 3000;
 /** After a timeout, the shard's subscribers read without asking for this long. */
@@ -44,7 +46,8 @@ export class NameIndex {
   readonly #stop = new AbortController();
   readonly #merges = new Semaphore(1);
   readonly #loop: Loop;
-  /** By topic name and depths. */
+  readonly #covered: Counter;
+  /** By topic name and shape. */
   readonly #wants = new Map<string, Want>();
   /** By topic id: the function that stops following its shards. */
   readonly #followed = new Map<string, () => void>();
@@ -70,6 +73,17 @@ export class NameIndex {
         used: () => [...this.#indexes.values()].reduce((sum, one) => sum + one.recentEntries * BYTES_PER_ENTRY, used()),
       },
     });
+    metrics.gauge(
+      'robust_session_index_lag_seconds',
+      "How long the index for offline sessions has been catching up or failing, in the worst of this node's shards",
+      () => Math.max(0, ...[...this.#indexes.values()].map(({ lagMs }) => lagMs)) / 1000,
+      { protocol },
+    );
+    this.#covered = metrics.counter(
+      'robust_session_index_covered_total',
+      'Offsets in which the index for offline sessions located the messages of a subscriber, summed over its lookups',
+      { protocol },
+    );
     this.#loop = new Loop({
       name: 'name index',
       intervalMs: SYNC_INTERVAL_MS,
@@ -86,9 +100,11 @@ export class NameIndex {
     const until = Math.min(clock.wall() + forMs, Number.MAX_SAFE_INTEGER);
     for (const filter of filters)
       for (const topic of mapping.configured(filter)) {
-        const depths = prefixesOf(mapping, topic, [filter])?.depths ?? 0;
-        if ((depths & ~this.#depthsOf(topic, until)) === 0) continue;
-        this.#addWant([topic, depths, until + WANT_MARGIN_MS]);
+        const indexed = this.#shapesOf(topic);
+        const allows = (shape: number): boolean => indexed.length < MAX_SHAPES || indexed.includes(shape);
+        const shapes = prefixesOf(mapping, topic, [filter], allows)?.shapes ?? [];
+        if (hasShapes(this.#shapesOf(topic, until), shapes)) continue;
+        for (const shape of shapes) this.#addWant([topic, shape, until + WANT_MARGIN_MS]);
         this.#followWanted();
         this.#loop.run();
       }
@@ -97,8 +113,9 @@ export class NameIndex {
   /** Returns `undefined` if no index can serve these filters. Never rejects. */
   find(shard: Shard, from: number, end: number, filters: ReadonlySet<string>): Promise<Candidates> | undefined {
     const { mapping, clock } = this.#options;
-    if (filters.size > MAX_FILTERS || this.#depthsOf(shard.topic.name) === 0) return undefined;
-    const prefixes = prefixesOf(mapping, shard.topic.name, filters);
+    const indexed = this.#shapesOf(shard.topic.name);
+    if (filters.size > MAX_FILTERS || indexed.length === 0) return undefined;
+    const prefixes = prefixesOf(mapping, shard.topic.name, filters, (shape) => indexed.includes(shape));
     if (prefixes === undefined) return undefined;
     const query = { ...prefixes, from, end };
     const lookups = this.#lookups.get(shard) ?? { limit: new Semaphore(MAX_LOOKUPS_PER_SHARD), pausedUntil: 0 };
@@ -110,12 +127,13 @@ export class NameIndex {
       const found = (await settlesWithin(clock, LOOKUP_TIMEOUT_MS, answer)) ? await answer : undefined;
       if (found === undefined && clock.monotonic() - began > LOOKUP_TIMEOUT_MS / 2)
         lookups.pausedUntil = clock.monotonic() + LOOKUP_PAUSE_MS;
+      if (found?.offsets !== undefined) this.#covered.value += found.to - from;
       return found ?? unindexed(query);
     });
   }
 
   onTopic({ topic }: TopicEvent): void {
-    if (this.#depthsOf(topic.name) !== 0) this.#followWanted();
+    if (this.#shapesOf(topic.name).length > 0) this.#followWanted();
   }
 
   close(): void {
@@ -138,15 +156,15 @@ export class NameIndex {
     return (await this.#indexes.get(source)?.find(query)) ?? unindexed(query);
   }
 
-  #depthsOf(topic: string, at: number = this.#options.clock.wall()): number {
-    let all = 0;
-    for (const [name, depths, until] of this.#wants.values()) if (name === topic && until >= at) all |= depths;
+  #shapesOf(topic: string, at: number = this.#options.clock.wall()): Shapes {
+    const all: number[] = [];
+    for (const [name, shape, until] of this.#wants.values()) if (name === topic && until >= at) all.push(shape);
     return all;
   }
 
   #addWant(want: Want): void {
-    const [topic, depths, until] = want;
-    const key = `${topic}/${depths}`;
+    const [topic, shape, until] = want;
+    const key = `${topic}/${shape}`;
     if (until >= (this.#wants.get(key)?.[2] ?? 0)) this.#wants.set(key, want);
   }
 
@@ -227,7 +245,7 @@ export class NameIndex {
       meta: this.#options.broker?.meta,
       store: this.#store,
       merges: this.#merges,
-      depths: () => this.#depthsOf(shard.topic.name),
+      shapes: () => this.#shapesOf(shard.topic.name),
       maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
     });
     this.#indexes.set(shardKey(shard), index);

@@ -1,67 +1,99 @@
 /**
- * The index holds prefixes of record keys instead of MQTT names, so it stays valid when the mappings change. The depth
- * of a prefix is its number of levels. In a set of depths, bit `depth` stands for that depth.
+ * The index holds prefixes of record keys instead of MQTT names, so it stays valid when the mappings change. A prefix
+ * may leave levels out. Its shape has a bit for each level that it includes: 0b11 for `dev/7`, 0b101 for `dev/+/7`.
  */
-import { hasWildcard } from '../../topics/mqtt-names.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 
 /** Deeper prefixes are cut to this many levels. */
 const MAX_DEPTH = 8;
 const SLASH = 0x2f;
 
+/** Without duplicates. */
+export type Shapes = readonly number[];
+
 export interface Prefixes {
-  readonly depths: number;
+  readonly shapes: Shapes;
   readonly hashes: readonly number[];
 }
 
-/** Every record of the topic that matches a filter has one of these prefixes. `undefined` if any key may match. */
-export function prefixesOf(mapping: TopicMapping, topic: string, filters: Iterable<string>): Prefixes | undefined {
+/**
+ * Every record of the topic that matches a filter has one of these prefixes. `undefined` if any key may match.
+ * @param allows a prefix whose shape it refuses ends before its first wildcard
+ */
+export function prefixesOf(
+  mapping: TopicMapping,
+  topic: string,
+  filters: Iterable<string>,
+  allows: (shape: number) => boolean = () => true,
+): Prefixes | undefined {
   const templates = mapping.rules.flatMap((rule) => (rule.topic === topic ? (rule.template ?? '{key}') : []));
   if (topic === mapping.catchAll) templates.push('{key}');
   if (templates.length === 0) return undefined; // all records have the topic's name
   const hashes: number[] = [];
-  let depths = 0;
+  const shapes = new Set<number>();
   for (const filter of filters) {
     if (!mapping.mayHold({ name: topic, internal: false }, filter)) continue;
-    for (const template of templates) {
-      const prefixes = keyPrefixes(filter, template);
-      if (prefixes === undefined) return undefined;
-      for (const prefix of prefixes) {
-        const bit = 1 << prefix.split('/', MAX_DEPTH).length;
-        depths |= bit;
-        hashPrefixes(Buffer.from(prefix), bit, hashes);
-      }
+    for (const levels of templates.flatMap((template) => keyPrefixes(filter, template))) {
+      const literal = levels
+        .slice(0, MAX_DEPTH)
+        .reduce((bits, level, at) => (level === '+' ? bits : bits | (1 << at)), 0);
+      const shape = allows(literal) ? literal : literal & ~(literal + 1);
+      if (shape === 0) return undefined;
+      shapes.add(shape);
+      hashPrefixes(Buffer.from(levels.join('/')), [shape], hashes);
     }
   }
-  return { depths, hashes: [...new Set(hashes)] };
+  return { shapes: [...shapes], hashes: [...new Set(hashes)] };
 }
 
-/** Appends the signed 32-bit FNV-1a hash of the key's prefix at each of the depths that the key reaches. */
-export function hashPrefixes(key: Uint8Array, depths: number, hashes: number[]): void {
-  let hash = 0x811c9dc5 | 0;
-  let left = depths >> 1;
-  for (let at = 0; at < key.length && left > 0; at++) {
-    const byte = key[at] ?? 0;
-    if (byte === SLASH) {
-      if (left & 1) hashes.push(hash);
-      left >>= 1;
+/** Appends the signed 32-bit FNV-1a hash of the key's prefix in each shape for which the key has enough levels. */
+export function hashPrefixes(key: Uint8Array, shapes: Shapes, hashes: number[]): void {
+  for (const shape of shapes) {
+    let hash = 0x811c9dc5 | 0;
+    let left = shape;
+    for (let at = 0; at < key.length; at++) {
+      const byte = key[at] ?? 0;
+      if (byte === SLASH) left >>= 1;
+      if (left === 0) break;
+      if (left & 1 || byte === SLASH) hash = Math.imul(hash ^ byte, 0x01000193);
     }
-    hash = Math.imul(hash ^ byte, 0x01000193);
+    if (left <= 1) hashes.push(hash);
   }
-  if (left & 1) hashes.push(hash);
 }
 
-function keyPrefixes(filter: string, template: string): string[] | undefined {
-  const levels = filter.split('/');
-  const wildcardAt = levels.findIndex(hasWildcard);
-  if (wildcardAt === 0) return undefined;
-  const literal = wildcardAt < 0 ? filter : levels.slice(0, wildcardAt).join('/');
-  const [before = '', after = ''] = template.split('{key}');
-  if (!literal.startsWith(before)) return before.startsWith(literal) ? undefined : [];
-  const rest = literal.slice(before.length);
-  const prefixes = [rest];
-  // the literal levels may reach beyond the key, into the rest of the template
-  for (let length = 1; length <= after.length; length++)
-    if (rest.endsWith(after.slice(0, length))) prefixes.push(rest.slice(0, -length));
+export function hasShapes(all: Shapes, some: Shapes): boolean {
+  return some.every((shape) => all.includes(shape));
+}
+
+export function areSameShapes(a: Shapes, b: Shapes): boolean {
+  return a.length === b.length && hasShapes(a, b);
+}
+
+/** The levels that a key may begin with, if its name matches the filter. `+` stands for any level. */
+function keyPrefixes(filter: string, template: string): string[][] {
+  const [before = [], after = []] = template.split('{key}').map((part) => part.split('/'));
+  // these share a level with the key
+  const [lead, trail] = [before.pop() ?? '', after.shift() ?? ''];
+  const isOpen = filter.endsWith('#');
+  const levels = filter.split('/').slice(0, isOpen ? -1 : undefined);
+  if (!mayBegin(before, levels.splice(0, before.length))) return [];
+  const [first = '+'] = levels;
+  if (first !== '+') {
+    if (!first.startsWith(lead)) return [];
+    levels[0] = first.slice(lead.length);
+  }
+  const prefixes = isOpen ? [levels] : [];
+  // the filter's last `beyond` levels match the rest of the template instead of the key
+  for (let beyond = isOpen ? 0 : after.length; beyond <= after.length; beyond++) {
+    const at = levels.length - 1 - beyond;
+    const last = levels[at];
+    if (last === undefined || !mayBegin(after, levels.slice(at + 1))) continue;
+    if (last === '+') prefixes.push(levels.slice(0, at));
+    else if (last.endsWith(trail)) prefixes.push([...levels.slice(0, at), last.slice(0, last.length - trail.length)]);
+  }
   return prefixes;
+}
+
+function mayBegin(levels: readonly string[], pattern: readonly string[]): boolean {
+  return pattern.every((level, at) => level === '+' || level === levels[at]);
 }

@@ -1,20 +1,21 @@
 /** The name index's rows in Meta. Snapshots leave them out (core/src/snapshot/meta-rows.ts). */
 import type { RowCodec } from '@robustmq/core';
 import { checkedCodec } from '../../state/record-format.ts';
+import type { Shapes } from './prefixes.ts';
 import type { StoredRun } from './run-store.ts';
 
 export const WANTED_KEY = 'name-index/wanted';
 /** Followed by the key of the indexed shard. */
 export const HEAD_PREFIX = 'name-index/shard/';
 
-/** Until this wall time in ms, a session may look up prefixes of these depths in the topic of this name. */
-export type Want = readonly [topic: string, depths: number, until: number];
+/** Until this wall time in ms, a session may look up prefixes of this shape in the topic of this name. */
+export type Want = readonly [topic: string, shape: number, until: number];
 
 export interface Run extends StoredRun {
   /** The indexed range: `from` inclusive, `to` exclusive. */
   readonly from: number;
   readonly to: number;
-  readonly depths: number;
+  readonly shapes: Shapes;
   /** The number of merges that its entries went through. */
   readonly level: number;
   /** Identifies the batch at `to`. If the log still has that batch, the records before it are the indexed ones. */

@@ -16,7 +16,7 @@ import { readSkippingTrimmed } from '../../log/read-shard.ts';
 import { batchesIn, openBatch } from '../../log/records-in.ts';
 import { shardKey } from '../fanout/subscription.ts';
 import { type Candidates, candidatesOf, MAX_CANDIDATES, type Query, unindexed } from './candidates.ts';
-import { hashPrefixes } from './prefixes.ts';
+import { areSameShapes, hashPrefixes, hasShapes, type Shapes } from './prefixes.ts';
 import { HEAD_PREFIX, headCodec, type Run } from './rows.ts';
 import { countBelow, MAX_SPAN, type RunStore } from './run-store.ts';
 
@@ -51,7 +51,7 @@ export interface ShardIndexOptions {
   readonly maxDecompressedBytes: number;
   /** Limits the node's concurrent merges, which hold their runs in memory. */
   readonly merges: Semaphore;
-  depths(): number;
+  shapes(): Shapes;
   maxRecentEntries(): number;
 }
 
@@ -59,7 +59,7 @@ export interface ShardIndexOptions {
 interface Recent {
   readonly from: number;
   to: number;
-  readonly depths: number;
+  readonly shapes: Shapes;
   readonly hashes: number[];
   readonly offsets: number[];
   logBytes: number;
@@ -80,6 +80,8 @@ export class ShardIndex {
   #redoFrom = Number.POSITIVE_INFINITY;
   #round: { readonly done: Promise<void>; readonly began: number } | undefined;
   #isFailing = false;
+  /** When the first round since the last successful one began. */
+  #behindSince: number | undefined;
 
   constructor(shard: Shard, options: ShardIndexOptions) {
     this.#shard = shard;
@@ -93,13 +95,17 @@ export class ShardIndex {
     return this.#recent.hashes.length;
   }
 
+  get lagMs(): number {
+    return this.#behindSince === undefined ? 0 : this.#options.clock.monotonic() - this.#behindSince;
+  }
+
   /** @throws any error from reading the stored runs */
   async find(query: Query): Promise<Candidates> {
     // a round that is under way may stop short of the query's end, and only the first round finds the index's start
     for (let round = 0; round < 3; round++) {
       this.#extendBackTo(query);
-      const { to, depths } = this.#recent;
-      const isCurrent = to >= query.end && this.#redoFrom >= query.end && depths === this.#options.depths();
+      const { to, shapes } = this.#recent;
+      const isCurrent = to >= query.end && this.#redoFrom >= query.end && areSameShapes(shapes, this.#options.shapes());
       if (isCurrent || !(await this.#waitForRound())) break;
     }
     let found: number[] = [];
@@ -108,10 +114,10 @@ export class ShardIndex {
     // the scan has to meet the removed offsets, because it reports them
     if (at < this.#logStart) [found, at] = [[at], this.#logStart];
     for (const part of [...this.#runs, this.#recent]) {
-      const { from, to, depths } = part;
+      const { from, to, shapes } = part;
       if (to <= at) continue;
       if (at >= query.end || found.length >= MAX_CANDIDATES || searches >= MAX_SEARCHES) break;
-      const isCovered = from <= at && (query.depths & ~depths) === 0;
+      const isCovered = from <= at && hasShapes(shapes, query.shapes);
       const offsets = isCovered ? await this.#search(part, query.hashes, at) : undefined;
       if (offsets === undefined && at === query.from) return unindexed(query, from > at ? from : to);
       if (offsets === undefined) break;
@@ -130,9 +136,9 @@ export class ShardIndex {
    * After an upgrade or a restore, sessions are older than the index. It starts over if that at least doubles its
    * range, with a margin for sessions that left a little earlier.
    */
-  #extendBackTo({ from: offset, depths }: Query): void {
-    if ((depths & ~this.#options.depths()) !== 0) return;
-    const lacking = this.#runs.findLast((run) => (depths & ~run.depths) !== 0);
+  #extendBackTo({ from: offset, shapes }: Query): void {
+    if (!hasShapes(this.#options.shapes(), shapes)) return;
+    const lacking = this.#runs.findLast((run) => !hasShapes(run.shapes, shapes));
     const start = lacking?.to ?? (this.#runs[0] ?? this.#recent).from;
     const missing = start - Math.max(offset, this.#logStart);
     if (missing > this.#recent.to - start && this.#runs.length < MAX_RUNS / 2)
@@ -191,20 +197,23 @@ export class ShardIndex {
           'cannot update the index for offline sessions; they read the log instead',
         );
       this.#isFailing = err !== undefined;
+      if (!this.#isFailing) this.#behindSince = undefined;
       this.#round = undefined;
     };
+    this.#behindSince ??= clock.monotonic();
     this.#round ??= { began: clock.monotonic(), done: this.#catchUp().then(ended, ended) };
     return this.#round;
   }
 
   /** Records of open and aborted transactions are indexed too. The scan leaves them out. */
   async #catchUp(): Promise<void> {
-    const { clock, depths, maxDecompressedBytes } = this.#options;
+    const { clock, shapes, maxDecompressedBytes } = this.#options;
     const { signal } = this.#stop;
     const { logStart, committed } = await this.#shard.offsets();
     this.#logStart = logStart;
     if (this.#saved === undefined) await this.#load(committed);
-    if (this.#redoFrom < this.#recent.to || this.#recent.depths !== depths()) this.#truncate(this.#redoFrom);
+    if (this.#redoFrom < this.#recent.to || !areSameShapes(this.#recent.shapes, shapes()))
+      this.#truncate(this.#redoFrom);
     this.#redoFrom = Number.POSITIVE_INFINITY;
     await this.#save();
     const pace = new Pace(clock, TIME_SLICE_MS, MAX_TIME_SLICE_MS);
@@ -255,16 +264,16 @@ export class ShardIndex {
   }
 
   #recentFrom(from: number): Recent {
-    return { from, to: from, depths: this.#options.depths(), hashes: [], offsets: [], logBytes: 0 };
+    return { from, to: from, shapes: this.#options.shapes(), hashes: [], offsets: [], logBytes: 0 };
   }
 
   /** Turns the recent entries into a run that ends before the cursor's record. */
   async #flush({ offset: to, header }: RecordCursor, pace: Pace): Promise<void> {
-    const { from, depths, hashes, offsets } = this.#recent;
+    const { from, shapes, hashes, offsets } = this.#recent;
     const entries = new Float64Array(hashes.length);
     for (let at = 0; at < entries.length; at++)
       entries[at] = (hashes[at] ?? 0) * MAX_SPAN + ((offsets[at] ?? 0) - from);
-    const run = await this.#write({ from, to, depths, level: 0, anchor: anchorOf(header) }, entries.sort(), pace);
+    const run = await this.#write({ from, to, shapes, level: 0, anchor: anchorOf(header) }, entries.sort(), pace);
     this.#runs = [...this.#runs, run];
     this.#recent = this.#recentFrom(to);
     do await this.#save();
@@ -276,7 +285,7 @@ export class ShardIndex {
     const runs = this.#runs.slice(-RUNS_PER_MERGE);
     const [first, last] = [runs[0], runs[RUNS_PER_MERGE - 1]];
     if (first === undefined || last === undefined || last.to - first.from > MAX_SPAN) return false;
-    if (runs.some(({ level, depths }) => level !== last.level || depths !== last.depths)) return false;
+    if (runs.some(({ level, shapes }) => level !== last.level || !areSameShapes(shapes, last.shapes))) return false;
     const total = runs.reduce((sum, { entries }) => sum + entries, 0);
     if (total > MAX_MERGED_ENTRIES) return false;
     const merged = new Float64Array(total);
@@ -329,7 +338,7 @@ function isFull({ from, hashes, logBytes }: Recent, offset: number, maxEntries: 
 
 function addRecord(recent: Recent, { key, offset }: RecordCursor): void {
   const { hashes, offsets } = recent;
-  if (key !== null) hashPrefixes(key, recent.depths, hashes);
+  if (key !== null) hashPrefixes(key, recent.shapes, hashes);
   while (offsets.length < hashes.length) offsets.push(offset);
   recent.to = offset + 1;
 }
