@@ -24,8 +24,8 @@ const MIN_SENT_BYTES = 4 * 1024 * 1024;
 const RECORD_OVERHEAD_BYTES = 256;
 const LOOKUP_TIMEOUT_MS = 3000;
 const SYNC_INTERVAL_MS = 60_000;
-/** Keys are indexed whole, so all runs have the same set of depths. */
-const DEPTHS = 1;
+/** Keys are indexed whole, so all runs have the same shape. */
+const SHAPES = [1];
 
 /** Without a query, it only starts the topic's index. */
 interface Request {
@@ -84,7 +84,7 @@ export class KeyIndex {
   /** Null if the owner fails, is late or runs a release without the index. */
   async find(shard: Shard, from: number, end: number, keyOrId: string): Promise<Candidates | null> {
     const { clock, nodes, node } = this.#ctx;
-    const query = { shard: shard.index, from, end, depths: DEPTHS, hashes: hashesFor(keyOrId) };
+    const query = { shard: shard.index, from, end, shapes: SHAPES, hashes: hashesFor(keyOrId) };
     const request = { topicId: shard.topic.id, query };
     const isLocal = nodes === undefined || shard.owner === node.id;
     const answer = (isLocal ? this.#answer(request) : this.#service.call(shard.owner, request)).catch(() => null);
@@ -154,7 +154,7 @@ export class KeyIndex {
         maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
         startMargin: Number.POSITIVE_INFINITY,
         hashRecord,
-        depths: () => DEPTHS,
+        shapes: () => SHAPES,
         maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
       });
     this.#indexes.delete(source);
