@@ -11,12 +11,20 @@ export async function forEachConcurrently<Item>(
   world: { readonly clock: Clock; readonly signal: AbortSignal },
   work: (item: Item, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
+  world.signal.throwIfAborted();
   const failed = new AbortController();
-  const signal = AbortSignal.any([world.signal, failed.signal]);
-  await new Pace(world.clock).map(
-    items,
-    (item) => (signal.aborted ? undefined : work(item, signal).catch((error: unknown) => failed.abort(error))),
-    atOnce,
-  );
+  const { signal } = failed;
+  // not `AbortSignal.any`: Node keeps such a signal's listeners alive, and with them a simulated node that was killed
+  const stop = (): void => failed.abort(world.signal.reason);
+  world.signal.addEventListener('abort', stop);
+  try {
+    await new Pace(world.clock).map(
+      items,
+      (item) => (signal.aborted ? undefined : work(item, signal).catch((error: unknown) => failed.abort(error))),
+      atOnce,
+    );
+  } finally {
+    world.signal.removeEventListener('abort', stop);
+  }
   signal.throwIfAborted();
 }
