@@ -2,14 +2,17 @@
  * `npm run bench -- sleeping [--messages 2000000 --devices 10000 --seconds 60]`: devices subscribe and disconnect. Each
  * gets two commands, spread among `--messages` readings of other devices. The node is killed and restarted. Some
  * devices return one by one, and then all others evenly over `--seconds`. Prints time and bytes read per device.
+ * `--kafka` writes the messages as Kafka batches of about the same size, which is faster.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { encodeBatch } from '@robustmq/core';
 import { Semaphore } from '@robustmq/core/internal';
 import mqttPacket from 'mqtt-packet';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { usageOf } from '../peers/brokers.ts';
 import { PUBLISH, SUBACK } from '../peers/frames.ts';
@@ -21,6 +24,7 @@ const { values } = parseArgs({
     messages: { type: 'string', default: '2000000' },
     devices: { type: 'string', default: '10000' },
     seconds: { type: 'string', default: '60' },
+    kafka: { type: 'boolean', default: false },
   },
 });
 const [messages, devices, seconds] = [Number(values.messages), Number(values.devices), Number(values.seconds)];
@@ -28,7 +32,10 @@ const COMMANDS = 2;
 const SENSORS = 50_000;
 /** Messages published before the publisher waits for an acknowledgement. */
 const WINDOW = 1000;
+const RECORDS_PER_BATCH = 500;
 const ids = Array.from({ length: devices }, (_, at) => at);
+/** The order of the commands is unrelated to the order in which the devices return. */
+const recipients = ids.toSorted((a, b) => Math.imul(a, 0x9e3779b1) - Math.imul(b, 0x9e3779b1));
 const alone = Math.min(100, Math.ceil(devices / 2));
 
 const data = await mkdtemp(join(tmpdir(), 'robust-bench-'));
@@ -39,7 +46,7 @@ try {
   await server.ready();
   const connecting = new Semaphore(100);
   await Promise.all(ids.map((id) => connecting.run(() => subscribe(id))));
-  await publish();
+  await (values.kafka ? produce() : publish());
   await server.kill();
   server = new ServerProcess(options);
   await server.ready();
@@ -76,8 +83,6 @@ async function publish(): Promise<void> {
       retain: false,
     });
   const readings = Array.from({ length: SENSORS }, (_, at) => packet(`dev/x${at}/reading`, 0));
-  // the order of the commands is unrelated to the order in which the devices return
-  const recipients = ids.toSorted((a, b) => Math.imul(a, 0x9e3779b1) - Math.imul(b, 0x9e3779b1));
   let unacknowledged = 0;
   let acknowledged = (): void => {};
   const client = await RawMqttClient.open(server.ports.mqtt, 'publisher', () => {
@@ -95,6 +100,26 @@ async function publish(): Promise<void> {
   client.socket.end();
   const micros = ((usageOf(server.pid).seconds - before) * 1e6) / messages;
   console.log(`${messages} messages published: ${micros.toFixed(1)} µs of the node's CPU time each`);
+}
+
+async function produce(): Promise<void> {
+  // as large as a payload of 100 bytes with the headers that MQTT adds
+  const [timestamp, value] = [Date.now(), Buffer.alloc(170)];
+  const record = (name: string) => ({ timestamp, key: Buffer.from(name), value });
+  const readings = Array.from({ length: SENSORS }, (_, at) => record(`dev/x${at}/reading`));
+  const wire = await KafkaWire.open(server.ports.kafka);
+  await wire.createTopic('mqtt', 1);
+  const began = performance.now();
+  for (let sent = 0, commands = 0; sent < messages; ) {
+    const records = readings.slice(sent % SENSORS, (sent % SENSORS) + Math.min(RECORDS_PER_BATCH, messages - sent));
+    sent += records.length;
+    for (; commands < (COMMANDS * devices * sent) / messages; commands++)
+      records.push(record(`dev/d${recipients[commands % devices]}/cmd`));
+    const { error } = await wire.produce('mqtt', 0, encodeBatch(records));
+    if (error !== 0) throw new Error(`Produce failed with error ${error}`);
+  }
+  wire.close();
+  console.log(`${messages} messages produced in ${((performance.now() - began) / 1000).toFixed(1)} s`);
 }
 
 /** @returns the ms from connecting to the last command */

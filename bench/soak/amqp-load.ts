@@ -11,6 +11,7 @@ export async function runAmqpLoad(
   sequence: Sequence,
   perSecond: number,
   signal: AbortSignal,
+  messagesPerConnection: number = MESSAGES_PER_CONNECTION,
 ): Promise<void> {
   let connection: ChannelModel | undefined;
   let channel: ConfirmChannel | undefined;
@@ -33,7 +34,7 @@ export async function runAmqpLoad(
     return opened;
   };
   const send = async (body: string): Promise<void> => {
-    if (++sent % MESSAGES_PER_CONNECTION === 0) channel = undefined;
+    if (++sent % messagesPerConnection === 0) channel = undefined;
     const current = channel ?? (await reconnect());
     current.sendToQueue(QUEUE, Buffer.from(body), { persistent: true });
     await current.waitForConfirms();

@@ -9,8 +9,8 @@ export const KAFKA_TOPICS = ['local', 'memory', 's3', 'archived'] as const;
 export const TABLE_TOPICS = ['archived', 'mqtt', 'amqp', 'rocketmq'] as const;
 const START_TIMEOUT_MS = 180_000;
 
-/** The nodes under test, not yet started. Their logs are `folder/ID.log`. */
-export function createNodes(count: number, folder: string, s3: S3Server): ClusterNodes {
+/** The nodes under test, not yet started. Their logs are `folder/ID.log`. Other ages are multiples of `segmentMs`. */
+export function createNodes(count: number, folder: string, s3: S3Server, segmentMs = 60_000): ClusterNodes {
   const { endpoint, region, accessKeyId, secretAccessKey } = s3;
   // the cache is small enough to fill up during the warm-up
   const engine = {
@@ -22,7 +22,12 @@ export function createNodes(count: number, folder: string, s3: S3Server): Cluste
     flushIntervalMs: '1s',
     cacheBytes: '8MiB',
   };
-  const archive = { to: 'warm', after: '1m', keepLocal: '2m', tiers: [{ to: 'cold', after: '4m' }] };
+  const archive = {
+    to: 'warm',
+    after: segmentMs,
+    keepLocal: 2 * segmentMs,
+    tiers: [{ to: 'cold', after: 4 * segmentMs }],
+  };
   const topics = [
     { match: 'memory', engine: 'ram' },
     { match: 's3', engine: 'warm' },
@@ -34,9 +39,9 @@ export function createNodes(count: number, folder: string, s3: S3Server): Cluste
     // sealed segments stay in memory until a checkpoint, so the warm-up must include one
     ...(count > 1 ? ['engines.journal={use: journal, checkpointBytes: 4MiB}', 'defaults.engine=journal'] : []),
     `topics=${JSON.stringify(topics)}`,
-    'defaults.segment.ms=1m',
-    'defaults.retention.ms=8m',
-    'brokers.amqp.keepAcknowledgedMs=4m',
+    `defaults.segment.ms=${segmentMs}`,
+    `defaults.retention.ms=${8 * segmentMs}`,
+    `brokers.amqp.keepAcknowledgedMs=${4 * segmentMs}`,
     'tables.graceMs=1m',
   ];
   process.env.NODE_OPTIONS = `--import=${pathToFileURL(join(import.meta.dirname, 'collected-memory.mjs'))}`;
