@@ -49,6 +49,7 @@ export const UPGRADE_SCRIPTS: readonly string[] = [
   'members',
   'strangers',
   'held-messages',
+  'sleeping-devices',
   'run',
   'with-features',
 ];

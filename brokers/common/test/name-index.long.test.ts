@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seed } from '../../../test/support/seeds.ts';
 import { Inbox, LiveFeed, TopicMapping } from '../src/index.ts';
 import { prefixesOf } from '../src/mqtt/name-index/prefixes.ts';
-import { HEAD_PREFIX, headCodec } from '../src/mqtt/name-index/rows.ts';
+import { HEAD_PREFIX, headCodec, WANTED_KEY, wantedCodec } from '../src/mqtt/name-index/rows.ts';
 import { RunStore } from '../src/mqtt/name-index/run-store.ts';
 import { ShardIndex } from '../src/mqtt/name-index/shard-index.ts';
 import { filterMatches } from '../src/topics/mqtt-names.ts';
@@ -133,11 +133,15 @@ describe('the index of a shard leaves out nothing that a plain scan finds', () =
     await eventually(() => world.surplus(index)).toBe(0);
   });
 
-  test('when its pages cannot be written', async () => {
+  test('when its pages cannot be written, and reports its lag meanwhile', async () => {
     const { world, pages } = await stored();
-    vi.spyOn(pages, 'append').mockRejectedValue(new StorageError('DISK_FULL', 'full'));
+    const append = vi.spyOn(pages, 'append').mockRejectedValue(new StorageError('DISK_FULL', 'full'));
     await world.append(randomNames(2000, 1));
-    await world.compare(world.index());
+    const index = world.index();
+    await world.compare(index);
+    expect(index.lagMs).toBeGreaterThan(0);
+    append.mockRestore();
+    await eventually(() => index.lagMs).toBe(0);
   });
 
   test('in shapes that are not indexed, or were added later', async () => {
@@ -223,6 +227,27 @@ describe('returning subscribers', () => {
     await eventually(() => all.every(({ inbox }) => inbox.behind === 0)).toBe(true);
     expect(all.map(({ got }) => got)).toEqual(own.map((_, at) => [at]));
     expect(world.shard.reads - before).toBeLessThan(30); // one pass takes fifty large reads
+  });
+
+  test.each(['dev/+/7', '+/a/7'])('skip the other traffic with the filter %s', async (filter) => {
+    const world = await World.with(Array.from({ length: 5000 }, (_, at) => `dev/a/${at % 2500}`));
+    const read = vi.spyOn(world.shard, 'read');
+    await expectServed(world, [await resume(world.feed(), [filter], 0)]);
+    const own = read.mock.calls.filter(([from, { isolation }]) => isolation === 'stable' && from < 5000);
+    expect(own.map(([from]) => from)).toEqual([7, 2507]);
+  });
+
+  test('get their messages when their filters have more shapes than are indexed', async () => {
+    const levels = (bits, other) => [0, 1, 2, 3].map((at) => (bits & (1 << at) ? 'a' : other)).join('/');
+    const world = await World.with(Array.from({ length: 160 }, (_, at) => levels(at, 'b')));
+    const feed = world.feed();
+    const all = [];
+    for (let bits = 15; bits > 0; bits--) all.push(await resume(feed, [levels(bits, '+')], 0));
+    await expectServed(world, all);
+    const wanted = async () => wantedCodec.decode((await world.meta.get(WANTED_KEY)).value, WANTED_KEY).wants;
+    await eventually(async () => (await wanted()).map(([, shape]) => shape)).toEqual([
+      15, 14, 13, 12, 11, 10, 9, 8, 7, 1, 3,
+    ]);
   });
 
   test('leave no index behind when their sessions have expired', async () => {

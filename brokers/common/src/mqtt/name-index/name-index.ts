@@ -12,7 +12,7 @@ import { ShardIndex } from './shard-index.ts';
 /** A node's further shards are not indexed. */
 const MAX_SHARDS = 1024;
 /** Limits on the entries that are not in a run yet, for one shard and for the node. */
-const MAX_SHARD_ENTRIES = 65_536;
+const MAX_SHARD_ENTRIES = 16_384;
 const MAX_NODE_ENTRIES = 2 ** 21;
 const BYTES_PER_ENTRY = 16;
 /** With more filters, reading the log is faster. */

@@ -22,7 +22,7 @@ import { countBelow, MAX_SPAN, type RunStore } from './run-store.ts';
 
 const READ_BYTES = 262_144;
 /** A run is written after this much of the log at the latest, which limits what the next owner reads again. */
-const RUN_LOG_BYTES = 16 * 1024 * 1024;
+const RUN_LOG_BYTES = 4 * 1024 * 1024;
 const RUNS_PER_MERGE = 5;
 const MAX_MERGED_ENTRIES = 2 ** 21;
 const ENTRIES_PER_CLOCK_CHECK = 16_384;
