@@ -54,7 +54,7 @@ class World {
   }
 
   /** An index with small runs. Closing it writes nothing, so it is the same as a kill. */
-  index(shapes = () => [0b1, 0b11, 0b111]) {
+  index(shapes = () => [0b1, 0b11, 0b111], isPaused = undefined) {
     const index = new ShardIndex(this.shard, {
       ...this.options,
       meta: this.meta,
@@ -62,6 +62,7 @@ class World {
       store: new RunStore({ ...this.options, signal: new AbortController().signal, broker: 'mqtt' }),
       merges: new Semaphore(1),
       shapes,
+      isPaused,
       maxRecentEntries: () => 700,
     });
     onTestFinished(() => index.close());
@@ -155,6 +156,18 @@ describe('the index of a shard leaves out nothing that a plain scan finds', () =
     await eventually(() => world.surplus(index)).toBe(0);
   });
 
+  test('while it is paused, when only a lookup reads the log', async () => {
+    const world = await World.with(randomNames(10));
+    const isPaused = vi.fn(() => true);
+    const index = world.index(undefined, isPaused);
+    await world.compare(index);
+    const before = world.shard.reads;
+    await world.append(randomNames(1000, 1));
+    await eventually(() => isPaused.mock.calls.length).toBeGreaterThan(1);
+    expect(world.shard.reads).toBe(before);
+    expect(await world.surplus(index)).toBe(0);
+  });
+
   test('after retention, which also removes its runs', async () => {
     const { world } = await stored();
     await world.shard.trim(7000);
@@ -229,12 +242,53 @@ describe('returning subscribers', () => {
     expect(world.shard.reads - before).toBeLessThan(30); // one pass takes fifty large reads
   });
 
+  test('do not wait for a subscriber that reads everything', async () => {
+    const world = await World.with([...Array(40_000).fill('dev/other'), 'dev/1', 'dev/2']);
+    const feed = world.feed();
+    await expectServed(world, [await resume(feed, ['dev/1'], 0)]);
+    const [began, gate] = [Promise.withResolvers(), Promise.withResolvers()];
+    const read = world.shard.read.bind(world.shard);
+    world.shard.read = async (from, options) => {
+      if (from === 0) await (began.resolve() ?? gate.promise);
+      return read(from, options);
+    };
+    const backend = await resume(feed, ['dev/other'], 0);
+    await began.promise;
+    const devices = [await resume(feed, ['dev/2'], 0), await resume(feed, ['dev/1'], 39_990)];
+    await expectServed(world, devices);
+    await world.append(['dev/1', 'dev/2']);
+    await expectServed(world, devices);
+    gate.resolve();
+    await expectServed(world, [backend, ...devices]);
+  });
+
+  const offsetsRead = (read, end) =>
+    read.mock.calls.flatMap(([from, { isolation }]) => (isolation === 'stable' && from < end ? from : []));
+
+  test.each(['dev/#', 'ota/1/update'])('skip the other traffic although they add %s on their return', async (filter) => {
+    const world = await World.with(Array.from({ length: 5000 }, (_, at) => `dev/${at % 2500}`));
+    const read = vi.spyOn(world.shard, 'read');
+    const feed = world.feed();
+    const { got, inbox } = await resume(feed, ['dev/7'], 0);
+    await feed.subscribe(inbox, subscription(filter));
+    await world.append([filter.replace('#', 'new')]);
+    await eventually(() => got).toEqual([7, 2507, 5000]);
+    expect(offsetsRead(read, 5000)).toEqual([7, 2507]);
+  });
+
+  test('skip the other traffic in a crowd that gets the same few messages', async () => {
+    const world = await World.with(Array.from({ length: 5000 }, (_, at) => (at % 2500 === 7 ? 'all' : 'other')));
+    const read = vi.spyOn(world.shard, 'read');
+    const feed = world.feed();
+    await expectServed(world, await Promise.all(Array.from({ length: 300 }, () => resume(feed, ['all'], 0))));
+    expect(new Set(offsetsRead(read, 5000))).toEqual(new Set([7, 2507]));
+  });
+
   test.each(['dev/+/7', '+/a/7'])('skip the other traffic with the filter %s', async (filter) => {
     const world = await World.with(Array.from({ length: 5000 }, (_, at) => `dev/a/${at % 2500}`));
     const read = vi.spyOn(world.shard, 'read');
     await expectServed(world, [await resume(world.feed(), [filter], 0)]);
-    const own = read.mock.calls.filter(([from, { isolation }]) => isolation === 'stable' && from < 5000);
-    expect(own.map(([from]) => from)).toEqual([7, 2507]);
+    expect(offsetsRead(read, 5000)).toEqual([7, 2507]);
   });
 
   test('get their messages when their filters have more shapes than are indexed', async () => {

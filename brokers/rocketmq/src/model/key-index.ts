@@ -9,7 +9,7 @@ import {
   valueService,
 } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MAX_DECOMPRESSED_BYTES, type Shard, type Topic } from '@robustmq/core';
-import { Loop, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+import { Loop, loopUtilization, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
 import { hashesFor, hashRecord } from './key-hashes.ts';
 
 /** Beyond this, a lookup closes the index that was used least recently. */
@@ -22,6 +22,9 @@ const BYTES_PER_ENTRY = 16;
 const MIN_SENT_BYTES = 4 * 1024 * 1024;
 /** The approximate size of a record without its body. */
 const RECORD_OVERHEAD_BYTES = 256;
+/** Indexing pauses while producers keep the event loop busier than this. */
+const MAX_UTILIZATION = 0.7;
+const SAMPLE_MS = 500;
 const LOOKUP_TIMEOUT_MS = 3000;
 const SYNC_INTERVAL_MS = 60_000;
 /** Keys are indexed whole, so all runs have the same shape. */
@@ -50,6 +53,8 @@ export class KeyIndex {
   /** By {@link shardKey}, in order of last use. */
   readonly #indexes = new Map<string, ShardIndex>();
   readonly #sentBytes = new WeakMap<Topic, number>();
+  readonly #utilization = loopUtilization();
+  #load = { sampledAt: 0, isPeak: false, hasSent: false };
 
   constructor(ctx: BrokerContext) {
     const { storage, clock, logger } = ctx;
@@ -72,6 +77,7 @@ export class KeyIndex {
 
   /** Counts a message that a producer sends. The request is repeated, because a node may have missed it. */
   sent(topic: Topic, bodyBytes: number): void {
+    this.#load.hasSent = true;
     const bytes = (this.#sentBytes.get(topic) ?? 0) + bodyBytes + RECORD_OVERHEAD_BYTES;
     this.#sentBytes.set(topic, bytes % MIN_SENT_BYTES);
     if (bytes < MIN_SENT_BYTES) return;
@@ -154,6 +160,7 @@ export class KeyIndex {
         maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
         startMargin: Number.POSITIVE_INFINITY,
         hashRecord,
+        isPaused: () => this.#isAtPeak(),
         shapes: () => SHAPES,
         maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
       });
@@ -162,6 +169,14 @@ export class KeyIndex {
     const [oldest = source] = this.#indexes.keys();
     if (this.#indexes.size > MAX_SHARDS) this.#drop(oldest);
     return index;
+  }
+
+  #isAtPeak(): boolean {
+    const now = this.#ctx.clock.monotonic();
+    const { sampledAt, hasSent } = this.#load;
+    if (now - sampledAt >= SAMPLE_MS)
+      this.#load = { sampledAt: now, isPeak: this.#utilization() > MAX_UTILIZATION && hasSent, hasSent: false };
+    return this.#load.isPeak;
   }
 
   #drop(source: string): void {

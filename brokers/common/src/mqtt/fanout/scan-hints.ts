@@ -1,6 +1,7 @@
 import type { TailReader } from '../../log/tail-reader.ts';
 import type { Candidates } from '../name-index/candidates.ts';
 import { countBelow } from '../name-index/run-store.ts';
+import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { Inbox } from './inbox.ts';
 
 /** Approximate number of records per batch, which are read together. */
@@ -17,6 +18,9 @@ export type LookUp = (from: number, filters: ReadonlySet<string>) => Promise<Can
 
 interface Hint {
   readonly filters: ReadonlySet<string>;
+  /** The subscriber's other filters. The hint ends where the first of them starts. */
+  readonly omitted: Set<string>;
+  readonly behind: CatchUpCursor;
   candidates: Candidates;
 }
 
@@ -25,29 +29,42 @@ export class ScanHints {
   readonly #tail: TailReader;
   readonly #lookUp: LookUp;
   readonly #hints = new Map<Inbox, Hint>();
+  /** How many hints list each offset. */
+  readonly #listed = new Map<number, number>();
 
   constructor(tail: TailReader, lookUp: LookUp) {
     this.#tail = tail;
     this.#lookUp = lookUp;
   }
 
-  /** Looks up the subscriber's messages, unless its hint covers `from`. Never rejects. */
-  fetch(inbox: Inbox, from: number): Promise<void> | undefined {
+  /** Looks up the subscriber's messages, unless its hint covers its cursor. Never rejects. */
+  fetch(inbox: Inbox, behind: CatchUpCursor): Promise<void> | undefined {
+    const from = behind.cursor;
     if (this.#covering(inbox, from) !== undefined) return undefined;
-    const filters = new Set(inbox.subscriptions.keys());
-    const hint: Hint = { filters, candidates: { from, to: this.#tail.position } };
+    const [filters, omitted] = [new Set<string>(), new Set<string>()];
+    for (const filter of inbox.subscriptions.keys())
+      (startOf(filter, inbox, behind) > from ? omitted : filters).add(filter);
+    const hint: Hint = { filters, omitted, behind, candidates: { from, to: this.#tail.position } };
+    this.forget(inbox);
     this.#hints.set(inbox, hint);
-    // the answer has no effect if the hint is forgotten meanwhile
     return this.#lookUp(from, filters)?.then((candidates) => {
+      if (this.#hints.get(inbox) !== hint) return;
       hint.candidates = candidates;
+      this.#count(hint, 1);
     });
   }
 
   subscribed(inbox: Inbox, filter: string): void {
-    if (this.#hints.get(inbox)?.filters.has(filter) === false) this.forget(inbox);
+    const hint = this.#hints.get(inbox);
+    if (hint?.filters.has(filter) === false) hint.omitted.add(filter);
+  }
+
+  unsubscribed(inbox: Inbox, filter: string): void {
+    this.#hints.get(inbox)?.omitted.delete(filter);
   }
 
   forget(inbox: Inbox): void {
+    this.#count(this.#hints.get(inbox), -1);
     this.#hints.delete(inbox);
   }
 
@@ -55,23 +72,44 @@ export class ScanHints {
   next(inbox: Inbox, from: number): NextMatch {
     const candidates = this.#covering(inbox, from);
     if (candidates?.offsets === undefined) return { at: from, isAlone: false };
-    const at = candidates.offsets[countBelow(candidates.offsets, from)];
-    return { at: at ?? candidates.to, isAlone: at !== undefined };
+    const at = candidates.offsets[countBelow(candidates.offsets, from)] ?? candidates.to;
+    return { at: Math.min(at, candidates.to), isAlone: at < candidates.to };
+  }
+
+  /** The offset up to which the subscriber's few messages are known. */
+  knownTo(inbox: Inbox, from: number): number {
+    const candidates = this.#covering(inbox, from);
+    return candidates?.offsets === undefined ? from : candidates.to;
   }
 
   /** Whether the subscribers together want so many records that hardly a batch could be skipped. */
   areDense(): boolean {
-    let count = 0;
     let lowest = this.#tail.position;
-    for (const { candidates } of this.#hints.values()) {
-      count += candidates.offsets?.length ?? 0;
-      lowest = Math.min(lowest, candidates.from);
+    for (const { candidates } of this.#hints.values()) lowest = Math.min(lowest, candidates.from);
+    return this.#listed.size * RECORDS_PER_BATCH >= this.#tail.position - lowest;
+  }
+
+  #count(hint: Hint | undefined, change: 1 | -1): void {
+    for (const offset of hint?.candidates.offsets ?? []) {
+      const count = (this.#listed.get(offset) ?? 0) + change;
+      if (count === 0) this.#listed.delete(offset);
+      else this.#listed.set(offset, count);
     }
-    return count * RECORDS_PER_BATCH >= this.#tail.position - lowest;
   }
 
   #covering(inbox: Inbox, offset: number): Candidates | undefined {
-    const candidates = this.#hints.get(inbox)?.candidates;
-    return candidates !== undefined && candidates.from <= offset && offset < candidates.to ? candidates : undefined;
+    const hint = this.#hints.get(inbox);
+    if (hint === undefined) return undefined;
+    const { candidates } = hint;
+    let { to } = candidates;
+    // not stored, because a rewind moves a subscription's start
+    for (const filter of hint.omitted) to = Math.min(to, startOf(filter, inbox, hint.behind));
+    if (offset < candidates.from || offset >= to) return undefined;
+    return to === candidates.to ? candidates : { ...candidates, to };
   }
+}
+
+function startOf(filter: string, { subscriptions }: Inbox, { since }: CatchUpCursor): number {
+  const subscription = subscriptions.get(filter);
+  return (subscription && since.get(subscription)) ?? 0;
 }

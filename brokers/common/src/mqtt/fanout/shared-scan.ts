@@ -25,8 +25,17 @@ export interface SharedScanOptions {
   failed(inbox: Inbox, error: unknown): void;
 }
 
+/** Subscribers that share readers. */
+interface Lane {
+  /** Those that have capacity and are not attached to a reader. */
+  readonly waiting: Map<Inbox, CatchUpCursor>;
+  readonly readers: Set<Reader>;
+  readonly scheduler: ScanScheduler;
+}
+
 /** One pass through the log, and the subscribers attached to it. */
 interface Reader {
+  readonly lane: Lane;
   position: number;
   readonly attached: Set<Inbox>;
   /** Subscribers that detached because their queue filled up while the current records were delivered. */
@@ -67,35 +76,29 @@ export class SharedScan {
   readonly #tail: TailReader;
   readonly #options: SharedScanOptions;
   readonly #cursors = new Map<Inbox, CatchUpCursor>();
-  /** Subscribers that have capacity and are not attached to a reader. */
-  readonly #waiting = new Map<Inbox, CatchUpCursor>();
+  /** Returning subscribers with little to read have their own lane, so that no long backlog delays them. */
+  readonly #quick: Lane;
+  readonly #slow: Lane;
+  readonly #laneOf = new WeakMap<CatchUpCursor, Lane>();
   /** Returning subscribers that get no reader until the name index has answered. */
   readonly #lookingUp = new Set<CatchUpCursor>();
   readonly #hints: ScanHints;
   readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
-  readonly #readers = new Set<Reader>();
   /** Reused from message to message. */
   readonly #matches = new Map<Inbox, Match>();
   /** Wakes the readers that are waiting for a subscriber to have capacity. */
   readonly #wake = new Set<() => void>();
-  readonly #scheduler: ScanScheduler;
 
   constructor(tail: TailReader, options: SharedScanOptions) {
     this.#tail = tail;
     this.#options = options;
     this.#hints = new ScanHints(tail, options.lookUp);
-    this.#scheduler = new ScanScheduler({
-      clock: options.clock,
-      readers: this.#readers,
-      waiting: this.#waiting,
-      isLong: (from) => this.#isLong(from),
-      start: (from, kind) => void this.#run(from, kind),
-    });
+    this.#quick = this.#newLane();
+    this.#slow = this.#newLane();
   }
 
   join(inbox: Inbox, behind: CatchUpCursor): void {
     this.#cursors.set(inbox, behind);
-    this.#scheduler.subscriberJoined(behind);
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
     if (behind.full || behind.ahead) return;
     const lookup = behind.isLive ? undefined : this.#fetchHint(inbox);
@@ -106,10 +109,12 @@ export class SharedScan {
   leave(inbox: Inbox): void {
     if (!this.#cursors.delete(inbox)) return;
     this.#hints.forget(inbox);
-    this.#waiting.delete(inbox);
-    for (const { attached: attachedInboxes, detached: detachedInboxes } of this.#readers) {
-      attachedInboxes.delete(inbox);
-      detachedInboxes.delete(inbox);
+    for (const { waiting, readers } of [this.#quick, this.#slow]) {
+      waiting.delete(inbox);
+      for (const { attached, detached } of readers) {
+        attached.delete(inbox);
+        detached.delete(inbox);
+      }
     }
     for (const filter of inbox.subscriptions.keys()) this.unsubscribed(inbox, filter);
   }
@@ -120,6 +125,7 @@ export class SharedScan {
   }
 
   unsubscribed(inbox: Inbox, filter: string): void {
+    this.#hints.unsubscribed(inbox, filter);
     this.#trie.delete(filter, inbox);
   }
 
@@ -138,13 +144,36 @@ export class SharedScan {
 
   /** Called when the tail stops. */
   close(): void {
-    this.#scheduler.close();
+    this.#quick.scheduler.close();
+    this.#slow.scheduler.close();
     for (const wake of this.#wake) wake();
   }
 
+  #newLane(): Lane {
+    const waiting = new Map<Inbox, CatchUpCursor>();
+    const readers = new Set<Reader>();
+    const scheduler = new ScanScheduler({
+      clock: this.#options.clock,
+      readers,
+      waiting,
+      isLong: (from) => this.#isLong(lane, from),
+      start: (from, kind) => void this.#run(lane, from, kind),
+    });
+    const lane: Lane = { waiting, readers, scheduler };
+    return lane;
+  }
+
   #wait(inbox: Inbox, behind: CatchUpCursor): void {
-    this.#waiting.set(inbox, behind);
-    this.#scheduler.subscriberWaiting(behind);
+    const before = this.#laneOf.get(behind);
+    const isShort = this.#tail.position - this.#hints.knownTo(inbox, behind.cursor) < LONG_BACKLOG;
+    const lane = isShort && !behind.isLive && before !== this.#slow ? this.#quick : this.#slow;
+    if (lane !== before) {
+      this.#laneOf.set(behind, lane);
+      lane.scheduler.subscriberJoined(behind);
+      for (const { detached } of before?.readers ?? []) detached.delete(inbox);
+    }
+    lane.waiting.set(inbox, behind);
+    lane.scheduler.subscriberWaiting(behind);
   }
 
   async #waitAfter(lookup: Promise<void>, inbox: Inbox, behind: CatchUpCursor): Promise<void> {
@@ -158,14 +187,14 @@ export class SharedScan {
     const behind = this.#cursors.get(inbox);
     if (behind === undefined) return undefined;
     const isShort = this.#tail.position - behind.cursor < (behind.isLive ? LONG_BACKLOG : SHORT_BACKLOG);
-    return isShort ? undefined : this.#hints.fetch(inbox, behind.cursor);
+    return isShort ? undefined : this.#hints.fetch(inbox, behind);
   }
 
   /** Renews the hints that end at the reader's position. */
-  #renewHints({ attached, position }: Reader): Promise<unknown> | undefined {
+  #renewHints({ lane, attached, position }: Reader): Promise<unknown> | undefined {
     if (this.#isDenseCrowd()) return undefined;
     const inboxes = [...attached];
-    for (const [inbox, { cursor }] of this.#waiting) if (cursor === position) inboxes.push(inbox);
+    for (const [inbox, { cursor }] of lane.waiting) if (cursor === position) inboxes.push(inbox);
     const lookups = inboxes.flatMap((inbox) => this.#fetchHint(inbox) ?? []);
     return lookups.length === 0 ? undefined : Promise.all(lookups);
   }
@@ -175,18 +204,18 @@ export class SharedScan {
   }
 
   /** Whether the scan would be long, and so is worth delaying for more subscribers. */
-  #isLong(from: number): boolean {
+  #isLong(lane: Lane, from: number): boolean {
     if (this.#tail.position - from < LONG_BACKLOG) return false;
-    const { at, isAlone } = this.#nextMatch(from, []);
+    const { at, isAlone } = this.#nextMatch(lane, from, []);
     return !isAlone && this.#tail.position - at >= LONG_BACKLOG;
   }
 
-  async #run(from: number, kind: ReaderKind): Promise<void> {
+  async #run(lane: Lane, from: number, kind: ReaderKind): Promise<void> {
     const began = this.#options.clock.monotonic();
     const isForLive = kind === 'live';
     const newFrom = isForLive ? 0 : this.#tail.position;
-    const reader: Reader = { position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
-    this.#readers.add(reader);
+    const reader: Reader = { lane, position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
+    lane.readers.add(reader);
     let renewedAt = -1;
     while (!this.#tail.stopped) {
       const next = this.#skip(reader);
@@ -218,14 +247,14 @@ export class SharedScan {
       } else await this.#serveInPieces(reader, read.records, Math.max(read.next, begin), pace);
       if (this.#hasReachedOtherReader(reader, begin)) break;
     }
-    this.#readers.delete(reader);
+    lane.readers.delete(reader);
     for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
-    if (!this.#tail.stopped) this.#scheduler.readerEnded(began);
+    if (!this.#tail.stopped) lane.scheduler.readerEnded(began);
   }
 
   /** Whether this reader has caught up with another one, which then takes over. */
   #hasReachedOtherReader(reader: Reader, begin: number): boolean {
-    for (const other of this.#readers)
+    for (const other of reader.lane.readers)
       if (other !== reader && other.position > begin && other.position <= reader.position) return true;
     return false;
   }
@@ -235,26 +264,26 @@ export class SharedScan {
     for (;;) {
       if (reader.attached.size === 0) {
         let lowest = Number.POSITIVE_INFINITY;
-        for (const { cursor } of this.#waiting.values())
+        for (const { cursor } of reader.lane.waiting.values())
           if (cursor >= reader.position && cursor < lowest) lowest = cursor;
         if (lowest === Number.POSITIVE_INFINITY) return undefined;
         reader.position = lowest;
       }
       const at = reader.position;
-      const next = this.#nextMatch(at, reader.attached);
+      const next = this.#nextMatch(reader.lane, at, reader.attached);
       if (next.at > at) this.#advance(reader, at, next.at);
       if (next.at <= at || next.isAlone) return next;
     }
   }
 
-  #nextMatch(at: number, attachedInboxes: Iterable<Inbox>): NextMatch {
+  #nextMatch(lane: Lane, at: number, attachedInboxes: Iterable<Inbox>): NextMatch {
     if (this.#isDenseCrowd()) return { at, isAlone: false };
     let first: NextMatch = { at: this.#tail.position, isAlone: false };
     const add = (next: NextMatch): void => {
       if (next.at < first.at || (next.at === first.at && !next.isAlone)) first = next;
     };
     for (const inbox of attachedInboxes) add(this.#hints.next(inbox, at));
-    for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(this.#hints.next(inbox, cursor));
+    for (const [inbox, { cursor }] of lane.waiting) if (cursor >= at) add(this.#hints.next(inbox, cursor));
     return first;
   }
 
@@ -287,9 +316,11 @@ export class SharedScan {
     if (reader.detached.size === 0) return;
     const since = clock.monotonic();
     while (reader.detached.size > 0 && !this.#tail.stopped) {
-      const left = since + (reader.attached.size > 0 ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
+      // a single record is cheap to read again
+      const isBrief = reader.attached.size > 0 || (reader.lane === this.#quick && records.length === 1);
+      const left = since + (isBrief ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
       if (left <= 0 || !(await this.#waitForCapacity(left))) break;
-      if ([...reader.detached].some((inbox) => this.#waiting.has(inbox))) this.#deliver(reader, records, from, next);
+      if ([...reader.detached].some((inbox) => reader.lane.waiting.has(inbox))) this.#deliver(reader, records, from, next);
     }
     reader.detached.clear();
   }
@@ -320,7 +351,7 @@ export class SharedScan {
       this.#trie.match(message.topic, (inbox, subscription) => {
         const behind = this.#cursors.get(inbox);
         if (behind === undefined || !accepts(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
-        if (this.#lookingUp.has(behind)) return;
+        if (this.#laneOf.get(behind) !== reader.lane) return;
         if (subscription.noLocal && client === inbox.sink.clientId) return;
         if (!subscriptionWants(subscription, stored)) return;
         let match = this.#matches.get(inbox);
@@ -342,9 +373,9 @@ export class SharedScan {
    */
   #advance(reader: Reader, from: number, next: number): void {
     reader.position = next;
-    for (const [inbox, behind] of this.#waiting) {
+    for (const [inbox, behind] of reader.lane.waiting) {
       if (behind.cursor < from || behind.cursor > next) continue;
-      this.#waiting.delete(inbox);
+      reader.lane.waiting.delete(inbox);
       reader.detached.delete(inbox);
       behind.attach(reader);
       reader.attached.add(inbox);
@@ -380,8 +411,8 @@ export class SharedScan {
     const behind = this.#cursors.get(inbox);
     behind?.detach(cursor);
     reader.attached.delete(inbox);
-    if (behind === undefined || behind.full) this.#waiting.delete(inbox);
-    else this.#waiting.set(inbox, behind);
+    if (behind === undefined || behind.full) reader.lane.waiting.delete(inbox);
+    else reader.lane.waiting.set(inbox, behind);
   }
 
   #shouldDrop({ awayUntil }: CatchUpCursor, offset: number, { timestamp }: Message): boolean {

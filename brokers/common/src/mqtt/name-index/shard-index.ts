@@ -55,6 +55,8 @@ export interface ShardIndexOptions {
   readonly startMargin?: number;
   /** Appends the hashes under which a record is indexed, instead of those of its key's prefixes. */
   hashRecord?(cursor: RecordCursor, hashes: number[]): void;
+  /** While this is true, only a lookup starts a round. */
+  isPaused?(): boolean;
   shapes(): Shapes;
   maxRecentEntries(): number;
 }
@@ -187,7 +189,8 @@ export class ShardIndex {
         // the next round gets the same error
         await storage.wait([position], { maxWaitMs: IDLE_WAIT_MS, signal }).catch(() => {});
       }
-      await sleep({ clock, signal }, backoff.next());
+      do await sleep({ clock, signal }, backoff.next());
+      while (!signal.aborted && this.#options.isPaused?.());
     }
   }
 
