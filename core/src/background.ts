@@ -27,6 +27,8 @@ import { unopenedShardsWithWork } from './topics/sweep.ts';
 import type { TopicTable } from './topics/table.ts';
 
 const REOPEN_CONCURRENCY = 8;
+/** Thousands of seals at once would delay the heartbeats and appends of the other nodes beyond their timeouts. */
+const REPLICATED_SEAL_CONCURRENCY = 256;
 /** The status has a warning about work that has waited this long. */
 const BEHIND_AFTER_MS: number = 10 * 60 * 1000;
 /** How often the topics that {@link ScanSchedule} finds due are scanned for unopened shards with pending work. */
@@ -177,7 +179,7 @@ export class Background {
     const { manifests } = this.#options;
     const { clock, engines } = this.#environment;
     const logs = (): ShardLog[] => [...this.#options.logs()];
-    const sealed = this.stop().then(() => Promise.all(logs().map((log) => log.drain())));
+    const sealed = this.stop().then(() => this.#drainAll(logs()));
     const finish = async (instance: string): Promise<void> => {
       const hadRound = await this.#lastRound(instance, logs());
       if (!manifests.instances.includes(instance)) return;
@@ -190,6 +192,13 @@ export class Background {
       await manifests.drain(instance);
     };
     await Promise.all([sealed, ...[...engines.keys()].map(finish)]);
+  }
+
+  async #drainAll(logs: readonly ShardLog[]): Promise<void> {
+    const isReplicated = ({ open }: ShardLog): boolean => open?.instance.engine.replication !== undefined;
+    const replicated = logs.filter(isReplicated);
+    const others = logs.filter((log) => !isReplicated(log)).map((log) => log.drain());
+    await Promise.all([...others, this.#pace().map(replicated, (log) => log.drain(), REPLICATED_SEAL_CONCURRENCY)]);
   }
 
   /** @returns whether any shard is archived to the instance in rounds */

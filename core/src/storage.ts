@@ -25,6 +25,7 @@ import { sleep } from './async/sleep.ts';
 import { settlesWithin } from './async/timeout.ts';
 import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
+import { handOverInBatches } from './cluster/batch-handover.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
 import { nodesLacking } from './cluster/engines-everywhere.ts';
@@ -555,6 +556,15 @@ class NodeStorage implements InternalStorage {
   release(): void {
     this.#environment.pause.release();
     this.#environment.coldReads.end();
+  }
+
+  async handOverInBatches(timeoutMs: number): Promise<void> {
+    const environment = this.#environment;
+    const { cluster } = environment;
+    if (cluster === undefined || this.#cluster.replaced !== undefined) return;
+    const topicById = (id: string): Topic | undefined => this.#table.byId(id)?.topic;
+    const log = (topic: Topic, index: number): ShardLog => this.#shards.shard(topic, index).log;
+    await handOverInBatches({ environment, cluster, topicById, log }, timeoutMs);
   }
 
   async drain(): Promise<void> {

@@ -376,6 +376,14 @@ export class Cluster {
     await this.#nodes.change(String(node), change);
   }
 
+  /** This node gets no more shards until it restarts. */
+  async markDraining(): Promise<void> {
+    await this.changeNode(this.node, (row) => {
+      if (row === undefined) throw new Error(`node ${this.node} has no row`);
+      return { ...row, draining: true };
+    });
+  }
+
   living(): ClusterNode[] {
     return [...this.#nodes.entries()].flatMap(([id, row]) =>
       row.state === 'up'

@@ -93,10 +93,7 @@ export async function handOverShards(
 ): Promise<void> {
   const until = clock.monotonic() + timeoutMs;
   const { node: self } = cluster;
-  await cluster.changeNode(self, (row) => {
-    if (row === undefined) throw new Error(`node ${self} has no row`);
-    return { ...row, draining: true };
-  });
+  await cluster.markDraining();
   const ownsShards = (): boolean => cluster.owned.countOf(self) > 0;
   const hasSuccessor = (): boolean => cluster.upBrokers().some(({ isDraining }) => !isDraining);
   while (clock.monotonic() < until && hasSuccessor() && ownsShards()) await sleep({ clock }, HANDOVER_POLL_MS);

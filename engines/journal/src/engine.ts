@@ -20,6 +20,7 @@ import {
 } from '@robustmq/core';
 import { IdLocks } from '@robustmq/engine-segment-store';
 import { newCopyName } from './copy-name.ts';
+import { CreationQueue } from './creation-queue.ts';
 import type { Members } from './members.ts';
 import { dropCopies, placeSegment } from './new-segment.ts';
 import { isAmong } from './placement.ts';
@@ -67,6 +68,7 @@ export class JournalEngine implements StorageEngine {
   readonly replication: EngineReplication;
   readonly #parts: EngineParts;
   readonly #locks = new IdLocks();
+  readonly #creations: CreationQueue;
   readonly #writers = new Map<SegmentId, JournalWriter>();
   /** Cached rows of segments that were opened for reading. */
   readonly #cachedRows = new Map<SegmentId, SegmentRow>();
@@ -76,6 +78,7 @@ export class JournalEngine implements StorageEngine {
 
   constructor(parts: EngineParts) {
     this.#parts = parts;
+    this.#creations = new CreationQueue(parts.members, parts.clock);
     this.incarnation = parts.incarnation;
     this.replication = parts.replication;
   }
@@ -158,7 +161,9 @@ export class JournalEngine implements StorageEngine {
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const createCopy = ({ node, storage }: Disk): Promise<void> =>
       members.of(node).create({ copy, storage }, { base, state });
-    const { replicas, quorum, wanted } = await placeSegment(this.#parts, { id, copy, config, make: createCopy });
+    const { replicas, quorum, wanted } = await this.#creations.run((graceMs) =>
+      placeSegment(this.#parts, { id, copy, config, graceMs, make: createCopy }),
+    );
     const row: SegmentRow = {
       copy,
       base,

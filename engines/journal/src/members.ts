@@ -229,6 +229,12 @@ export class Members {
     return this.#options.clock.monotonic() - (this.#unresponsiveAt.get(node) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS;
   }
 
+  /** How long the node has failed every ping. */
+  missingMs(node: number): number {
+    const now = this.#options.clock.monotonic();
+    return now - (this.#missingSince.get(node) ?? now);
+  }
+
   /** How long all calls to the node, for any segment, have failed with NODE_DOWN. */
   downMs(node: number): number {
     const now = this.#options.clock.monotonic();

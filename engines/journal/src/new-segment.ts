@@ -15,6 +15,8 @@ export interface NewSegment {
   readonly id: SegmentId;
   readonly copy: string;
   readonly config: Partial<ReplicationSettings>;
+  /** See `RecruitOptions.graceMs`. */
+  readonly graceMs?: number;
   /** Creates the copy on a disk. */
   make(disk: Disk): Promise<unknown>;
 }
@@ -26,7 +28,7 @@ export interface NewSegment {
  */
 export async function placeSegment(
   options: PlacementOptions,
-  { id, copy, config, make }: NewSegment,
+  { id, copy, config, graceMs, make }: NewSegment,
 ): Promise<Pick<SegmentRow, 'replicas' | 'quorum' | 'wanted'>> {
   const { members } = options;
   const { replicas: wanted, quorum } = await replicationFor(options, config);
@@ -46,6 +48,7 @@ export async function placeSegment(
       candidates,
       wanted,
       quorum,
+      graceMs,
       make: attempt,
     });
     await localCreation;

@@ -12,6 +12,8 @@ export interface RecruitOptions {
   readonly candidates: readonly Member[];
   readonly wanted: number;
   readonly quorum: number;
+  /** How long to wait for the disks beyond the quorum. */
+  readonly graceMs?: number | undefined;
   /** Creates the copy on a disk. */
   make(disk: Disk): Promise<unknown>;
 }
@@ -22,7 +24,7 @@ export interface RecruitOptions {
  */
 export async function recruit(
   { members, clock }: { readonly members: Members; readonly clock: Clock },
-  { id, have, candidates, wanted, quorum, make }: RecruitOptions,
+  { id, have, candidates, wanted, quorum, graceMs = GRACE_MS, make }: RecruitOptions,
 ): Promise<GatherResult<Disk>> {
   const succeeded = [...have];
   const failed: unknown[] = [];
@@ -43,7 +45,7 @@ export async function recruit(
       byFreeSpace: true,
     });
     untried = untried.filter((member) => !next.includes(member));
-    const round = await gather(clock, next.map(createCopy), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
+    const round = await gather(clock, next.map(createCopy), { enough: quorum - succeeded.length, graceMs });
     succeeded.push(...round.succeeded);
     failed.push(...round.failed);
     // a node that refuses is replaced; a slow one is not, since that would add another wait to every new segment

@@ -207,8 +207,14 @@ export class Checkpointer {
     const failures: unknown[] = [];
     const dirty = table.takeDirty();
     const work = dirty[Symbol.iterator]();
+    let left = dirty.length;
     const persist = async (): Promise<void> => {
-      for (const segment of work)
+      for (const segment of work) {
+        if (this.#closed && left > MAX_SEGMENTS_SYNCED_ON_CLOSE) {
+          if (!segment.deleted) table.touch(segment);
+          continue;
+        }
+        left--;
         try {
           const persisting = this.#segments.persist(segment);
           this.#persisting.set(segment, persisting);
@@ -219,6 +225,7 @@ export class Checkpointer {
         } finally {
           this.#persisting.delete(segment);
         }
+      }
     };
     try {
       // after startup the backlog may be the whole WAL; one segment at a time leaves disk and threads for other work
@@ -231,6 +238,8 @@ export class Checkpointer {
       for (let turn = 0; turn < workers.length; turn++) await workers[turn];
       this.#expedite = undefined;
       if (dirty.length > 0) this.#directoryChanged = true;
+      // interrupted by `close`: the WAL still has the data, as after a failed round
+      if (left > 0) return;
       if (this.#directoryChanged) await this.#syncDirectory();
       if (failures.length > 0) throw failures[0];
       await this.#segments.dropSealed();

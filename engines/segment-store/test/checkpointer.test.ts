@@ -488,6 +488,16 @@ describe('closing', () => {
     expect(w.disk.calls).toEqual([]);
   });
 
+  test('interrupts a round with more than 1024 segments left, and keeps the log', async () => {
+    const w = world();
+    for (let i = 0; i < 1030; i++) segment(w, `s${i}`, { batches: 1 });
+    const round = w.checkpointer.run();
+    await null; // the round has taken its first segment
+    await Promise.all([w.checkpointer.close(), round]);
+    expect(w.disk.calls.filter((call) => /^(sync|release)/.test(call))).toEqual([`sync ${of('s0', 'log')}`]);
+    expect(w.written()).toBeUndefined();
+  });
+
   test('syncs up to 1024 segments', async () => {
     const w = world();
     for (let i = 0; i < 1024; i++) segment(w, `s${i}`, { batches: 0 });

@@ -1,7 +1,7 @@
 /** What a disposable broker does differently when it starts and stops. */
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Meta, nodeFileSystem, RobustError, type Storage } from '@robustmq/core';
+import { type Meta, nodeFileSystem, RobustError } from '@robustmq/core';
 import { removeDisposable, settlesWithin } from '@robustmq/core/internal';
 import { type DataDirectory, hasFiles } from './data-directory.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -36,15 +36,6 @@ export async function prepareDirectory(data: DataDirectory, isDisposable: boolea
     });
   await writeFile(join(path, MARKER), 'This directory is emptied at every start.\n', { mode: 0o600 });
   await nodeFileSystem.syncDirectory(path);
-}
-
-/** Moves this broker's shards to the others while it still serves. Takes at most half of `node.drainTimeoutMs`. */
-export async function handOverShards({ config, machineClock, logger }: NodeParts, storage: Storage): Promise<void> {
-  const timeoutMs = config.node.drainTimeoutMs / 2;
-  const handedOver = storage.cluster?.handOverShards?.(timeoutMs) ?? Promise.resolve();
-  await settlesWithin(machineClock, timeoutMs, handedOver).catch((error: unknown) =>
-    logger.warn({ err: error }, 'could not hand the shards over; other brokers take them when this one has stopped'),
-  );
 }
 
 /** Removes this broker from its cluster. Meta then refuses its calls, so everything else must be closed already. */

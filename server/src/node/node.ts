@@ -7,7 +7,7 @@ import { followAddedEngines } from '../features/engines/rows.ts';
 import { nodeFeatures } from '../features/registry.ts';
 import { clashWarnings, withOwners } from '../plugins/name-clashes.ts';
 import { fatalIssues } from './config-issues.ts';
-import { handOverShards } from './disposable.ts';
+import { handOverShards } from './hand-over.ts';
 import { journalOf, withJournal } from './journal.ts';
 import { createLogger } from './logger.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
@@ -168,7 +168,8 @@ async function stop(
   storage.release?.();
   await shutdown.stop({
     drain: async () => {
-      if (parts.traits.isDisposable === true) await handOverShards(parts, storage);
+      const isServingMember = storage.cluster !== undefined && readiness.phase !== 'failed' && meta.isAvailable();
+      if (parts.traits.isDisposable === true || isServingMember) await handOverShards(parts, storage);
       await Promise.all(brokers.map((broker) => broker.drain()));
     },
     isMetaAvailable: meta.isAvailable,

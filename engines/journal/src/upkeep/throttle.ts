@@ -17,6 +17,8 @@ export interface ThrottleOptions {
 export function throttle(options: ThrottleOptions): ByteThrottle {
   const { clock, signal, bytesPerSecond, slowAppendMs, synced } = options;
   let slowAt = Number.NEGATIVE_INFINITY;
+  /** When the bytes of all callers so far have been paid for. */
+  let freeAt = Number.NEGATIVE_INFINITY;
   return async (bytes) => {
     // measured here, so that the append path has no measurement overhead
     const began = clock.monotonic();
@@ -24,7 +26,8 @@ export function throttle(options: ThrottleOptions): ByteThrottle {
     const now = clock.monotonic();
     if (now - began > slowAppendMs) slowAt = now;
     const rate = now - slowAt < SLOW_FOR_MS ? bytesPerSecond / 2 : bytesPerSecond;
-    await sleep(options, Math.max(0, (bytes / rate) * 1000 - (now - began)));
+    freeAt = Math.max(freeAt, began) + (bytes / rate) * 1000;
+    await sleep(options, Math.max(0, freeAt - now));
     if (signal.aborted) throw new StorageError('CLOSED', 'The engine is closed');
   };
 }

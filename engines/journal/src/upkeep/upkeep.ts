@@ -1,4 +1,11 @@
-import type { Counter, MaintainOptions, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
+import {
+  type Counter,
+  type MaintainOptions,
+  Pace,
+  type SegmentConfigs,
+  type SegmentId,
+  type StorageError,
+} from '@robustmq/core';
 import { isAmong, type Member, misplacedMembers } from '../placement.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
@@ -14,6 +21,19 @@ import { StrayCopies } from './stray-copies.ts';
 import { throttle } from './throttle.ts';
 
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
+/** Open segments whose rows change concurrently, and so share Meta's writes. */
+const WRITER_CONCURRENCY = 64;
+/**
+ * With more than `MANY_WRITERS` open segments, the idle ones keep a silent replica for this long. It has all their
+ * records, and dropping it means sealing, repairing and replacing each of them. A missed append still drops it.
+ */
+const RESTART_GRACE_MS = 120_000;
+const MANY_WRITERS = 256;
+/** With this many missing copies, the small ones are made first, and concurrently. */
+const MANY_MISSING = 64;
+const SMALL_SEGMENT_RECORDS = 1000;
+const SMALL_COPY_CONCURRENCY = 16;
+const SMALL_COPY_INTERVAL_MS = 5000;
 
 /**
  * Background replica maintenance. Moves copies to the nodes where they belong, by rolling open segments and by copying
@@ -32,6 +52,7 @@ export class Upkeep {
   #working: Promise<void> | undefined;
   #isRepairDue = false;
   #isFirstRepair = true;
+  #copySmallAt = 0;
 
   constructor(options: UpkeepOptions, movedBytes: Counter) {
     this.#options = options;
@@ -98,14 +119,8 @@ export class Upkeep {
     const { members, gauge, logger } = this.#options;
     this.#configs = configs;
     void gauge.measure();
-    const all = await members.pingAll();
-    const liveMembers = all.filter(({ presence }) => presence === 'up');
-    for (const [id, writer] of writers) {
-      if (signal.aborted) return;
-      for (const disk of writer.row.replicas) if (!isAmong(disk, liveMembers)) await writer.leaveOut(disk.node);
-      if (this.#misplacedMembers(id, writer.row, liveMembers).length > 0) writer.rollSoon();
-      for (const { node, isUnverified } of liveMembers) if (isUnverified === true) await writer.rollUnlessIntact(node);
-    }
+    await this.#checkWriters(writers, await members.pingAll(), signal);
+    if (signal.aborted) return;
     if (members.hasReplicas) {
       await this.index.start();
       if (!this.index.isLoaded) return;
@@ -124,6 +139,26 @@ export class Upkeep {
   async close(): Promise<void> {
     this.#closing.abort();
     await Promise.all([this.#working, this.index.close()]);
+  }
+
+  /** Drops dead replicas from the open segments, and rolls those whose successor would be placed better. */
+  async #checkWriters(
+    writers: ReadonlyMap<SegmentId, JournalWriter>,
+    all: readonly Member[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { members, clock } = this.#options;
+    const mayBeRestarting = ({ node, presence, hasBadDisk }: Member): boolean =>
+      presence === 'silent' && hasBadDisk !== true && members.missingMs(node) < RESTART_GRACE_MS;
+    const kept = all.filter((one) => one.presence === 'up' || (writers.size > MANY_WRITERS && mayBeRestarting(one)));
+    const restored = all.filter(({ presence, isUnverified }) => presence === 'up' && isUnverified === true);
+    const check = async ([id, writer]: [SegmentId, JournalWriter]): Promise<void> => {
+      if (signal.aborted) return;
+      for (const disk of writer.row.replicas) if (!isAmong(disk, kept)) await writer.leaveOut(disk.node);
+      if (this.#misplacedMembers(id, writer.row, kept).length > 0) await writer.rollSoon();
+      for (const { node } of restored) await writer.rollUnlessIntact(node);
+    };
+    await new Pace(clock).map([...writers], check, WRITER_CONCURRENCY);
   }
 
   #wanted(id: SegmentId, row: Placement): number {
@@ -165,16 +200,47 @@ export class Upkeep {
     if (!this.#isRepairDue) return;
     this.#isRepairDue = false;
     const { replica } = this.#options;
+    const examined = new Set<SegmentId>();
+    const repairEach = (segments: readonly string[], repair: (segment: string) => Promise<void>): Promise<void> =>
+      this.#forEach(segments, async (segment) => {
+        // a pass can take minutes, during which more segments are sealed
+        await this.#copySmallSegmentsIfDue(examined);
+        await repair(segment);
+      });
     try {
-      await this.#forEach([...replica.suspects], (id) => this.#checkSuspect(id));
-      await this.#forEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
-      await this.#forEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
+      await repairEach([...replica.suspects], (id) => this.#checkSuspect(id));
+      await repairEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
+      await repairEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
     } finally {
       // Cleared again, so that slow repairs leave the rest of a round to the scrubber. But the first pass may begin
       // before this node knows the others' addresses, so the round that follows their arrival must not be dropped.
       if (!this.#isFirstRepair) this.#isRepairDue = false;
       this.#isFirstRepair = false;
     }
+  }
+
+  /** After a restart, this node may lack thousands of segments whose cost is round trips rather than bytes. */
+  async #copySmallSegmentsIfDue(examined: Set<SegmentId>): Promise<void> {
+    const { rows, members, replica, clock } = this.#options;
+    if (clock.monotonic() < this.#copySmallAt) return;
+    this.#copySmallAt = clock.monotonic() + SMALL_COPY_INTERVAL_MS;
+    const isMissing = (id: SegmentId): boolean => {
+      const placement = examined.has(id) ? undefined : this.index.get(id);
+      return placement?.state === 'SEALED' && !isAmong(members.self, placement.replicas);
+    };
+    const missing = new Set([...replica.suspects, ...this.audit.misplacedHere].filter(isMissing));
+    if (missing.size < MANY_MISSING) return;
+    const copyIfSmall = async (id: SegmentId): Promise<void> => {
+      examined.add(id);
+      const placement = this.index.get(id);
+      if (placement === undefined || !this.#healer.hasStep(id, placement)) return;
+      const known = await rows.get(id);
+      if (known?.row.state !== 'SEALED' || isAmong(members.self, known.row.replicas)) return;
+      if (known.row.end - known.row.base > SMALL_SEGMENT_RECORDS) return;
+      replica.suspects.delete(id);
+      await this.#healer.heal(known);
+    };
+    await this.#forEach([...missing], copyIfSmall, SMALL_COPY_CONCURRENCY);
   }
 
   async #verifyRestored(): Promise<void> {
@@ -195,21 +261,24 @@ export class Upkeep {
   }
 
   /** A failure does not stop the other segments. Its cause remains, so the next round retries it. */
-  async #forEach(segments: readonly string[], run: (segment: string) => Promise<void>): Promise<void> {
+  async #forEach(segments: readonly string[], run: (segment: string) => Promise<void>, atOnce = 1): Promise<void> {
+    const { clock, logger } = this.#options;
     const { signal } = this.#closing;
-    for (const segment of segments)
+    const attempt = async (segment: string): Promise<void> => {
       try {
-        signal.throwIfAborted();
-        await run(segment);
+        if (!signal.aborted) await run(segment);
       } catch (error) {
-        if (signal.aborted) throw error;
-        this.#options.logger.warn({ segment, err: error }, 'maintenance of a segment copy failed and will be retried');
+        if (!signal.aborted)
+          logger.warn({ segment, err: error }, 'maintenance of a segment copy failed and will be retried');
       }
+    };
+    await new Pace(clock).map(segments, attempt, atOnce);
+    signal.throwIfAborted();
   }
 
   async #checkSuspect(id: SegmentId): Promise<void> {
     const { rows, members, replica } = this.#options;
-    replica.suspects.delete(id);
+    if (!replica.suspects.delete(id)) return;
     try {
       const known = await rows.get(id);
       if (known === undefined) return;

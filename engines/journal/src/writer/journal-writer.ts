@@ -179,20 +179,20 @@ export class JournalWriter implements SegmentWriter {
 
   /**
    * Requests a roll, because a new segment would have more or better placed replicas. An idle segment is sealed
-   * immediately, so that it gets its missing copies and the next append starts a new one.
+   * immediately, so that it gets its missing copies and the next append starts a new one. Never rejects.
    */
-  rollSoon(): void {
+  async rollSoon(): Promise<void> {
     // an empty segment is not sealed on the first call, since its first append is probably in flight
     const isAbandoned = this.#mustRoll && !this.#isStopped();
     this.#mustRoll = true;
     const { committed, end } = this.#ensemble;
     // if sealing fails, the next append gets the error
-    if ((this.#isRolling() || isAbandoned) && committed === end) this.seal().catch(() => {});
+    if ((this.#isRolling() || isAbandoned) && committed === end) await this.seal().catch(() => {});
   }
 
   /** Rolls if the replica on a node whose disk was restored from a backup predates the restore. */
   async rollUnlessIntact(node: number): Promise<void> {
-    if (!(await this.#ensemble.isIntact(node))) this.rollSoon();
+    if (!(await this.#ensemble.isIntact(node))) void this.rollSoon();
   }
 
   /** Removes the replica of a node that is gone. */
