@@ -35,7 +35,7 @@ export async function writeToShards(nodes: ClusterNodes, target: Shards): Promis
   const write = async (id: number, partitions: number[]): Promise<void> => {
     const wire = await KafkaWire.open(nodes.portsOf(id).kafka);
     while (partitions.length > 0)
-      for (const done of await wire.produceToEach(target.topic, partitions.splice(-perRequest), batch))
+      for (const [done] of await wire.produceToEach(target.topic, partitions.splice(-perRequest), batch))
         left.delete(done);
     wire.close();
   };

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch } from '@robustmq/core';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { eventually, until } from '../../test/support/wait.ts';
+import { eventually } from '../../test/support/wait.ts';
 
 const PARTITIONS_PER_REQUEST = 500;
 const POLL_MS = 10;
@@ -9,6 +9,17 @@ const METADATA_BACKOFF_MS = 250;
 const FLUSH_TIMEOUT_MS = 600_000;
 const READERS = 48;
 const FETCH_BYTES = 1024 * 1024;
+const FETCH_TIMEOUT_MS = 120_000;
+const OFFSET_OUT_OF_RANGE = 1;
+const NO_LEADER: Fetched = { error: 5, highWatermark: -1, records: new Uint8Array(0) };
+
+interface Acknowledged {
+  readonly offset: number;
+  readonly value: string;
+  readonly broker: number;
+}
+
+type Fetched = Awaited<ReturnType<KafkaWire['fetch']>>;
 
 /** Writes to the leaders of one topic with acks=all, retries forever, and remembers what was acknowledged. */
 export class WideProducer {
@@ -16,9 +27,9 @@ export class WideProducer {
   readonly #topic: string;
   /** The partitions that have a record to send, and since when. */
   readonly #waiting = new Map<number, number>();
-  /** Not sent to a new leader meanwhile, or the acknowledgements could arrive out of the log's order. */
+  /** Not sent to a new leader meanwhile, like the records of a client that keeps their order. */
   readonly #inFlight = new Set<number>();
-  readonly #acknowledged = new Map<number, string[]>();
+  readonly #acknowledged = new Map<number, Acknowledged[]>();
   readonly #loops: Promise<void>[];
   #leaders: readonly number[] = [];
   #needsMetadata = true;
@@ -48,12 +59,23 @@ export class WideProducer {
     return longest;
   }
 
-  /** @returns the number of acknowledged records. @throws if one of them cannot be read */
-  async verify(): Promise<number> {
+  /**
+   * @param chainOf describes a partition's segments
+   * @returns the number of acknowledged records. @throws if one of them is not at its acknowledged offset
+   */
+  async verify(chainOf: (topic: string, partition: number) => Promise<string>): Promise<number> {
     const left = [...this.#acknowledged];
     const read = async (): Promise<void> => {
       const wires = await Promise.all(this.#ports.map((port) => KafkaWire.open(port)));
-      for (let next = left.pop(); next !== undefined; next = left.pop()) await this.#find(wires, ...next);
+      for (let next = left.pop(); next !== undefined; next = left.pop()) {
+        const [partition, records] = next;
+        const miss = await this.#findMiss(wires, partition, records);
+        if (miss === undefined) continue;
+        const chain = await chainOf(this.#topic, partition).catch(String);
+        throw new Error(
+          `${this.#topic}/${partition}: ${miss}\nacknowledged: ${JSON.stringify(records)}\nchain: ${chain}`,
+        );
+      }
       for (const wire of wires) wire.close();
     };
     await Promise.all(Array.from({ length: READERS }, read));
@@ -90,7 +112,7 @@ export class WideProducer {
       for (const partition of own) this.#inFlight.add(partition);
       try {
         wire ??= await KafkaWire.open(port);
-        if (await this.#produce(wire, own)) continue;
+        if (await this.#produce(wire, broker, own)) continue;
       } catch {
         wire?.close();
         wire = undefined;
@@ -104,41 +126,64 @@ export class WideProducer {
   }
 
   /** @returns whether all partitions accepted their record */
-  async #produce(wire: KafkaWire, partitions: readonly number[]): Promise<boolean> {
+  async #produce(wire: KafkaWire, broker: number, partitions: readonly number[]): Promise<boolean> {
     const value = `<request ${this.#requests++}>`;
     const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.from(value.padEnd(100)) }]);
     const accepted = await wire.produceToEach(this.#topic, partitions, batch);
     const now = performance.now();
-    for (const partition of accepted) {
+    for (const [partition, offset] of accepted) {
       this.#longestWaitMs = Math.max(this.#longestWaitMs, now - (this.#waiting.get(partition) ?? now));
       this.#waiting.delete(partition);
-      const values = this.#acknowledged.get(partition) ?? [];
-      values.push(value);
-      this.#acknowledged.set(partition, values);
+      const records = this.#acknowledged.get(partition) ?? [];
+      records.push({ offset, value, broker });
+      this.#acknowledged.set(partition, records);
     }
-    return accepted.length === partitions.length;
+    return accepted.size === partitions.length;
   }
 
-  /** Reads the partition until it has returned all `values` in order. Retries may have left duplicates. */
-  async #find(wires: readonly KafkaWire[], partition: number, values: readonly string[]): Promise<void> {
-    let offset = 0;
-    let found = 0;
-    await until(`the acknowledged records of ${this.#topic}/${partition}`, async () => {
-      const wire = wires[(this.#leaders[partition] ?? 0) - 1];
-      const answer = await wire?.fetch(this.#topic, partition, offset, FETCH_BYTES);
-      if (answer?.error !== 0) this.#needsMetadata = true;
-      // each batch has one record, and starts with its offset (8 bytes) and the length of the rest (4 bytes)
-      for (let rest = Buffer.from(answer?.records ?? []); rest.length >= 12 && found < values.length; ) {
-        const length = 12 + rest.readInt32BE(8);
-        if (length > rest.length) break;
-        if (rest.subarray(0, length).includes(values[found] ?? '')) found++;
-        offset = Number(rest.readBigInt64BE(0)) + 1;
-        rest = rest.subarray(length);
-      }
-      return (
-        found === values.length ||
-        `${values[found]} is missing (error ${answer?.error}) below offset ${offset}; expected ${values.join()}`
-      );
-    });
+  /** Describes the first record that is not at its offset. */
+  async #findMiss(
+    wires: readonly KafkaWire[],
+    partition: number,
+    records: readonly Acknowledged[],
+  ): Promise<string | undefined> {
+    let found = new Map<number, string>();
+    for (const { offset, value } of records) {
+      if (found.get(offset) === value) continue;
+      const answer = await this.#fetch(wires, partition, offset).catch(String);
+      if (typeof answer === 'string') return `UNAVAILABLE: ${answer}`;
+      // a wrong record in the previous response must not be hidden by reading again
+      if (!found.has(offset)) found = valuesByOffset(answer.records);
+      if (found.get(offset) !== value)
+        return `MISSING: ${value} at ${offset}. Error ${answer.error}, end ${answer.highWatermark}, found ${JSON.stringify([...found])}`;
+    }
+    return undefined;
   }
+
+  /** Retries until a leader returns records, or says that it has none at the offset. */
+  async #fetch(wires: readonly KafkaWire[], partition: number, offset: number): Promise<Fetched> {
+    const poll = async (): Promise<Fetched> => {
+      const wire = wires[(this.#leaders[partition] ?? 0) - 1];
+      const answer = (await wire?.fetch(this.#topic, partition, offset, FETCH_BYTES)) ?? NO_LEADER;
+      if (answer.error !== 0) this.#needsMetadata = true;
+      return answer;
+    };
+    const isFinal = ({ error, highWatermark, records }: Fetched): boolean =>
+      error === OFFSET_OUT_OF_RANGE ||
+      (error === 0 && (records.length > 0 || (highWatermark >= 0 && highWatermark <= offset)));
+    return await eventually(poll, isFinal, FETCH_TIMEOUT_MS, `offset ${offset}`);
+  }
+}
+
+/** Each batch has one record, and starts with its offset (8 bytes) and the length of the rest (4 bytes). */
+function valuesByOffset(batches: Uint8Array): Map<number, string> {
+  const values = new Map<number, string>();
+  for (let rest = Buffer.from(batches); rest.length >= 12; ) {
+    const length = 12 + rest.readInt32BE(8);
+    if (length > rest.length) break;
+    const text = rest.toString('latin1', 0, length);
+    values.set(Number(rest.readBigInt64BE(0)), /<request \d+>/.exec(text)?.[0] ?? text);
+    rest = rest.subarray(length);
+  }
+  return values;
 }

@@ -4,8 +4,9 @@
  * and reads every acknowledged record back. Two light loads of 50 records/s run during the restarts: one on a small
  * topic, and one across the wide topic. A pause is the longest time until one of their records was acknowledged.
  * Apache Kafka has three replicas and `min.insync.replicas=2`, and does not sync appends, which is its default.
+ * Each record must be at the offset in its acknowledgement. A failed run keeps the data and logs of RobustMQ's nodes.
  */
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -51,6 +52,7 @@ interface Broker {
   stop(): Promise<boolean>;
   /** Resolves when the next broker may be stopped. */
   start(): Promise<void>;
+  chainOf?(topic: string, shard: number): Promise<string>;
 }
 
 const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableStack) => Promise<Broker[]>>> = {
@@ -63,6 +65,7 @@ const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableSt
       pid: () => nodes.node(id).pid,
       stop: async () => (await nodes.node(id).stop()) === 0,
       start: () => nodes.start(id).then(() => nodes.allUp()),
+      chainOf: (topic, shard) => nodes.admin(id, 'GET', `topics/${topic}/layout?skip=${shard}&limit=1`),
     }));
   },
 
@@ -87,10 +90,15 @@ const SYSTEMS: Readonly<Record<string, (folder: string, stack: AsyncDisposableSt
 
 console.log(await machineFacts(flags.dir));
 for (const [name, start] of selectByName(SYSTEMS, flags.systems)) {
-  await using stack = new AsyncDisposableStack();
-  const { path } = stack.use(await mkdtempDisposable(join(flags.dir, 'robust-bench-')));
+  const folder = await mkdtemp(join(flags.dir, 'robust-bench-'));
   console.log(`\n${name}, ${SHARDS} shards`);
-  await measure(await start(path, stack));
+  try {
+    await using stack = new AsyncDisposableStack();
+    await measure(await start(folder, stack));
+  } catch (cause) {
+    throw new Error(`the run failed, and ${folder} was kept`, { cause });
+  }
+  await rm(folder, { recursive: true });
 }
 
 async function measure(brokers: readonly Broker[]): Promise<void> {
@@ -112,7 +120,10 @@ async function measure(brokers: readonly Broker[]): Promise<void> {
   await restartInTurn(brokers.slice(0, Number(flags.restarts)), small, wide);
   await writeToAll('one more record for each shard, after the restarts');
   await small.flush();
-  console.log(`  all ${(await small.verify()) + (await wide.verify())} acknowledged records were read back`);
+  const chainOf = brokers[0]?.chainOf ?? (async () => 'unknown');
+  console.log(
+    `  all ${(await small.verify(chainOf)) + (await wide.verify(chainOf))} acknowledged records were read back`,
+  );
 }
 
 /** Grows the topic with CreatePartitions, version 0. */

@@ -35,7 +35,7 @@ export function fill(port: number, topic: Topic, megabytes: number): Promise<num
     const batch = newBatch();
     for (let written = 0; written <= megabytes; written += topic.partitions.length * BATCH_MEGABYTES) {
       const accepted = await wire.produceToEach(topic.name, topic.partitions, batch);
-      if (accepted.length < topic.partitions.length) throw new Error('the source refused a batch');
+      if (accepted.size < topic.partitions.length) throw new Error('the source refused a batch');
     }
     return await recordsIn(wire, topic);
   });

@@ -115,20 +115,22 @@ export class KafkaWire {
     });
   }
 
-  /** Sends the batch to each partition, in one request. @returns the partitions that have accepted it */
-  async produceToEach(topic: string, partitions: readonly number[], batch: Uint8Array): Promise<number[]> {
+  /** Sends the batch to each partition, in one request. @returns its offset in each partition that accepted it */
+  async produceToEach(topic: string, partitions: readonly number[], batch: Uint8Array): Promise<Map<number, number>> {
     const body = new Fields().string(null).int16(-1).int32(30_000).int32(1).string(topic).int32(partitions.length);
     for (const partition of partitions) body.int32(partition).bytes(batch);
     const reply = await this.request(0, 7, body);
-    const [accepted = []] = reply.takeArray(() => {
+    const offsets = new Map<number, number>();
+    reply.takeArray(() => {
       reply.takeString();
-      return reply.takeArray(() => {
-        const [partition, error] = [reply.takeInt32(), reply.takeInt16()];
-        for (let field = 0; field < 3; field++) reply.takeInt64(); // offset, log append time, log start
-        return error === 0 ? [partition] : [];
+      reply.takeArray(() => {
+        const [partition, error, offset] = [reply.takeInt32(), reply.takeInt16(), reply.takeInt64()];
+        reply.takeInt64(); // log append time
+        reply.takeInt64(); // log start
+        if (error === 0) offsets.set(partition, offset);
       });
     });
-    return accepted.flat();
+    return offsets;
   }
 
   /** The first offset (-2), the end offset (-1), or the first offset at or after a timestamp. */
