@@ -20,7 +20,7 @@ import {
 } from '@robustmq/core';
 import { IdLocks } from '@robustmq/engine-segment-store';
 import { newCopyName } from './copy-name.ts';
-import { CreationQueue } from './creation-queue.ts';
+import type { CreationQueue } from './creation-queue.ts';
 import type { Members } from './members.ts';
 import { dropCopies, placeSegment } from './new-segment.ts';
 import { isAmong } from './placement.ts';
@@ -52,6 +52,7 @@ export interface EngineParts {
   readonly replica: Replica;
   readonly store: CopyStore;
   readonly upkeep: Upkeep;
+  readonly creations: CreationQueue;
   readonly replication: EngineReplication;
   readonly counters: JournalCounters;
   readonly clock: Clock;
@@ -68,7 +69,6 @@ export class JournalEngine implements StorageEngine {
   readonly replication: EngineReplication;
   readonly #parts: EngineParts;
   readonly #locks = new IdLocks();
-  readonly #creations: CreationQueue;
   readonly #writers = new Map<SegmentId, JournalWriter>();
   /** Cached rows of segments that were opened for reading. */
   readonly #cachedRows = new Map<SegmentId, SegmentRow>();
@@ -78,7 +78,6 @@ export class JournalEngine implements StorageEngine {
 
   constructor(parts: EngineParts) {
     this.#parts = parts;
-    this.#creations = new CreationQueue(parts.members, parts.clock);
     this.incarnation = parts.incarnation;
     this.replication = parts.replication;
   }
@@ -161,7 +160,7 @@ export class JournalEngine implements StorageEngine {
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const createCopy = ({ node, storage }: Disk): Promise<void> =>
       members.of(node).create({ copy, storage }, { base, state });
-    const { replicas, quorum, wanted } = await this.#creations.run((graceMs) =>
+    const { replicas, quorum, wanted } = await this.#parts.creations.run((graceMs) =>
       placeSegment(this.#parts, { id, copy, config, graceMs, make: createCopy }),
     );
     const row: SegmentRow = {

@@ -26,3 +26,15 @@ export const GRACE_MS = 300;
 
 /** A writer without enough replicas fails after this long. Recovery then reports what is missing. */
 export const NO_QUORUM_TIMEOUT_MS = 10_000;
+
+/** The numbers of segments from which a node works differently. Simulations lower them. */
+export interface Thresholds {
+  /** More concurrent creations than this are paced. */
+  readonly creations: number;
+  /** With more open segments than this, the idle ones wait for a replica that may be restarting. */
+  readonly writers: number;
+  /** With this many missing copies, the small ones are made first, and concurrently. */
+  readonly missingCopies: number;
+}
+
+export const THRESHOLDS: Thresholds = { creations: 16, writers: 256, missingCopies: 64 };

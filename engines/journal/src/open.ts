@@ -10,8 +10,10 @@ import {
 import { registerPools, type WalEndContext } from '@robustmq/core/internal';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
 import { Census } from './census.ts';
+import { CreationQueue } from './creation-queue.ts';
 import { DiskProbe } from './disk-probe.ts';
 import { JournalEngine } from './engine.ts';
+import { THRESHOLDS, type Thresholds } from './limits.ts';
 import { Members } from './members.ts';
 import { freeBatches } from './replica/held-batches.ts';
 import { type CopyStore, Replica } from './replica/replica.ts';
@@ -96,6 +98,7 @@ type JournalContext = Pick<
 export async function openOn(
   ctx: JournalContext,
   { store, marker, probe, freeBytes, close }: JournalDisk,
+  thresholds: Thresholds = THRESHOLDS,
 ): Promise<StorageEngine> {
   const { instance, node, nodes, clock, random, logger, metrics } = ctx;
   const settings = { ...DEFAULT_SETTINGS, ...ctx.config };
@@ -131,7 +134,7 @@ export async function openOn(
     logger.warn({}, 'there is one node: data on this engine is not replicated until the node joins a cluster');
   const labels = { instance };
   const upkeep = new Upkeep(
-    { settings, rows, members, replica, store, gauge, restored, clock, random, logger },
+    { settings, thresholds, rows, members, replica, store, gauge, restored, clock, random, logger },
     metrics.counter('robust_journal_rebalanced_bytes_total', HELP.rebalanced, labels),
   );
   metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.audit.lacking.size, labels);
@@ -159,6 +162,7 @@ export async function openOn(
     logger,
     settings,
     upkeep,
+    creations: new CreationQueue(members, clock, thresholds.creations),
     counters,
     replication: describeReplication({ settings, rows, members, probeDisk, census: census.take.bind(census) }),
     leave: () => {

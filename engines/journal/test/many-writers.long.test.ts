@@ -7,6 +7,8 @@ import { append, createSegment, nodesOf } from './nodes.ts';
 import { World } from './sim/world.ts';
 
 const SEGMENTS = 260;
+/** The seed of a layout with a fourth node. */
+const FOUR_NODES = 6;
 
 test("a replica's restart changes only the rows of segments that were written meanwhile", async () => {
   const { world, writers, finish, maintain, puts } = await openSegments();
@@ -24,18 +26,18 @@ test("a replica's restart changes only the rows of segments that were written me
   expect(writers[1].offsets().committed).toBe(2);
 });
 
-test('a replica that stays away is dropped from 64 segments at a time, and catches up with 16 at a time', async () => {
+test('a replica that stays away is dropped from 16 segments at a time, and catches up with 16 at a time', async () => {
   const { world, writers, finish, maintain, puts } = await openSegments();
   world.kill(world.machines[2]);
   await maintain();
   await world.clock.advance(2000);
   await maintain();
-  expect(puts).toMatchObject({ all: SEGMENTS, mostAtOnce: 64 });
+  expect(puts).toMatchObject({ all: SEGMENTS, mostAtOnce: 16 });
 
   await finish(world.start(3));
   await maintain();
   expect(writers.filter((writer) => writer.offsets().sealed)).toHaveLength(SEGMENTS);
-  expect(puts.mostAtOnce).toBe(64);
+  expect(puts.mostAtOnce).toBe(16);
 
   puts.mostAtOnce = 0;
   await maintain(3);
@@ -58,6 +60,22 @@ test('a burst of new segments waits for a replica that is busy', async () => {
   expect((await finish(created)).filter(({ row }) => row.replicas.length === 3)).toHaveLength(84);
 });
 
+test('a burst of new segments waits only once for a replica that hangs', async () => {
+  const { world, finish, create } = await startNodes();
+  world.machines[2].process.pause();
+  const began = world.clock.monotonic();
+  await finish(create(SEGMENTS));
+  expect(world.clock.monotonic() - began).toBeLessThan(1200);
+});
+
+test('idle segments drop a silent replica at once if another node can take its place', async () => {
+  const { world, writers, finish, maintain } = await openSegments(FOUR_NODES);
+  await finish(world.start(4));
+  world.kill(world.machines[2]);
+  await maintain();
+  expect(writers.filter(({ row }) => nodesOf(row).includes(3))).toHaveLength(0);
+});
+
 test('concurrent copies share the rate limit', async () => {
   const { clock } = new World(0);
   const { signal } = new AbortController();
@@ -70,8 +88,8 @@ test('concurrent copies share the rate limit', async () => {
 });
 
 /** Three nodes without random faults. */
-async function startNodes() {
-  const world = new World(0);
+async function startNodes(seed = 0) {
+  const world = new World(seed);
   const finish = (work) => advanceUntil(world.clock, work, 50);
   for (const part of [world.weather, world.network, ...world.machines.map(({ disk }) => disk)]) part.calm = true;
   world.isOver = true;
@@ -82,8 +100,8 @@ async function startNodes() {
 }
 
 /** The first node has written a record to each of many segments. */
-async function openSegments() {
-  const { world, finish, create } = await startNodes();
+async function openSegments(seed = 0) {
+  const { world, finish, create } = await startNodes(seed);
   const writers = await finish(create(SEGMENTS));
   await finish(Promise.all(writers.map((writer) => append(writer, 0, 1))));
   await world.clock.advance(500);

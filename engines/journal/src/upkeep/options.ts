@@ -1,4 +1,5 @@
 import type { Clock, Logger, Random } from '@robustmq/core';
+import type { Thresholds } from '../limits.ts';
 import type { Members } from '../members.ts';
 import type { CopyStore, Replica } from '../replica/replica.ts';
 import type { RestoredDisk } from '../restored-disk.ts';
@@ -8,6 +9,7 @@ import type { SpaceGauge } from '../space.ts';
 
 export interface UpkeepOptions {
   readonly settings: ResolvedSettings;
+  readonly thresholds: Thresholds;
   readonly rows: SegmentRows;
   readonly members: Members;
   readonly replica: Replica;

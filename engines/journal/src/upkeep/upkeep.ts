@@ -6,7 +6,7 @@ import {
   type SegmentId,
   type StorageError,
 } from '@robustmq/core';
-import { isAmong, type Member, misplacedMembers } from '../placement.ts';
+import { isAmong, type Member, maxReplicas, misplacedMembers } from '../placement.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
 import { wantedReplicas } from '../settings.ts';
@@ -21,16 +21,13 @@ import { StrayCopies } from './stray-copies.ts';
 import { throttle } from './throttle.ts';
 
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
-/** Open segments whose rows change concurrently, and so share Meta's writes. */
-const WRITER_CONCURRENCY = 64;
+/** Open segments whose rows change concurrently, and so share Meta's writes. More would delay appends. */
+const WRITER_CONCURRENCY = 16;
 /**
- * With more than `MANY_WRITERS` open segments, the idle ones keep a silent replica for this long. It has all their
+ * With very many open segments, the idle ones may keep a silent replica for this long. It has all their
  * records, and dropping it means sealing, repairing and replacing each of them. A missed append still drops it.
  */
 const RESTART_GRACE_MS = 120_000;
-const MANY_WRITERS = 256;
-/** With this many missing copies, the small ones are made first, and concurrently. */
-const MANY_MISSING = 64;
 const SMALL_SEGMENT_RECORDS = 1000;
 const SMALL_COPY_CONCURRENCY = 16;
 const SMALL_COPY_INTERVAL_MS = 5000;
@@ -147,14 +144,20 @@ export class Upkeep {
     all: readonly Member[],
     signal: AbortSignal,
   ): Promise<void> {
-    const { members, clock } = this.#options;
+    const { members, clock, thresholds } = this.#options;
     const mayBeRestarting = ({ node, presence, hasBadDisk }: Member): boolean =>
       presence === 'silent' && hasBadDisk !== true && members.missingMs(node) < RESTART_GRACE_MS;
-    const kept = all.filter((one) => one.presence === 'up' || (writers.size > MANY_WRITERS && mayBeRestarting(one)));
-    const restored = all.filter(({ presence, isUnverified }) => presence === 'up' && isUnverified === true);
+    const up = all.filter(({ presence }) => presence === 'up');
+    const expected = writers.size > thresholds.writers ? [...up, ...all.filter(mayBeRestarting)] : up;
+    const machines = maxReplicas(all);
+    const restored = up.filter(({ isUnverified }) => isUnverified === true);
     const check = async ([id, writer]: [SegmentId, JournalWriter]): Promise<void> => {
       if (signal.aborted) return;
-      for (const disk of writer.row.replicas) if (!isAmong(disk, kept)) await writer.leaveOut(disk.node);
+      const { replicas, quorum } = writer.row;
+      // With a spare machine or a smaller quorum, dropping the replica lets the shard serve through a second failure.
+      // Otherwise, any nodes that can form a quorum can also determine the segment's end.
+      const kept = replicas.length >= machines && 2 * quorum > replicas.length ? expected : up;
+      for (const disk of replicas) if (!isAmong(disk, kept)) await writer.leaveOut(disk.node);
       if (this.#misplacedMembers(id, writer.row, kept).length > 0) await writer.rollSoon();
       for (const { node } of restored) await writer.rollUnlessIntact(node);
     };
@@ -229,7 +232,7 @@ export class Upkeep {
       return placement?.state === 'SEALED' && !isAmong(members.self, placement.replicas);
     };
     const missing = new Set([...replica.suspects, ...this.audit.misplacedHere].filter(isMissing));
-    if (missing.size < MANY_MISSING) return;
+    if (missing.size < this.#options.thresholds.missingCopies) return;
     const copyIfSmall = async (id: SegmentId): Promise<void> => {
       examined.add(id);
       const placement = this.index.get(id);

@@ -36,11 +36,14 @@ export class World {
   moves = 0;
   readonly shards;
   readonly #source;
+  #thresholds;
+  readonly #seed;
   isOver = false;
 
   /** `using` is the engine under test or a mutant of it. The options break other parts of the world. */
   constructor(seed, using = source, { forgetsFences = false, fencesNewestOnly = false } = {}) {
     this.#source = using;
+    this.#seed = seed;
     this.random = new SeededRandom(seed);
     const { clock, random } = this;
     this.weather = new MetaFaults(random, clock);
@@ -90,6 +93,8 @@ export class World {
   }
 
   async #scenario() {
+    // as on nodes with thousands of segments
+    if (this.#seed % 4 === 0) this.#thresholds = { creations: 0, writers: 0, missingCopies: 1 };
     await Promise.all(this.machines.map(({ node }) => this.start(node)));
     for (const shard of this.shards) shard.take(this.pick(this.brokers));
     void this.#runController();
@@ -137,6 +142,7 @@ export class World {
         meta: this.weather.of(this.#meta, process),
       },
       machine.disk.forJournal(process),
+      this.#thresholds,
     );
     if (machine.process === process) machine.engine = engine;
   }
