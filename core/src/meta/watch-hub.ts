@@ -7,13 +7,19 @@ interface Commit {
   readonly events: readonly MetaEvent[];
 }
 
+interface Watcher {
+  readonly prefix: string;
+  /** The revision up to which it has seen every change. */
+  position: number;
+}
+
 /** Keeps the newest commits of a Meta implementation in memory and delivers them to each watcher at its own pace. */
 export class WatchHub {
   readonly #minRetained: number;
   readonly #commits: Commit[] = [];
   /** Commits after this revision are in `#commits`. */
   #from: number;
-  readonly #sleeping = new Set<() => void>();
+  readonly #sleeping = new Map<Watcher, () => void>();
   #closed = false;
 
   /**
@@ -30,7 +36,9 @@ export class WatchHub {
       const dropped = this.#commits.splice(0, this.#commits.length - this.#minRetained);
       this.#from = dropped.at(-1)?.revision ?? this.#from;
     }
-    this.#wakeAll();
+    for (const [watcher, wake] of this.#sleeping)
+      if (events.some(({ key }) => key.startsWith(watcher.prefix))) wake();
+      else watcher.position = Math.max(watcher.position, revision);
   }
 
   /** Skips the changes up to this revision, which are not known here. Watchers that are behind it must list again. */
@@ -46,18 +54,19 @@ export class WatchHub {
   }
 
   async *watch(options: { prefix: string; from: number; signal: AbortSignal }): AsyncGenerator<readonly MetaEvent[]> {
-    let position = options.from;
+    const watcher = { prefix: options.prefix, position: options.from };
     while (!options.signal.aborted && !this.#closed) {
+      const { position } = watcher;
       if (position < this.#from)
         throw new StorageError('META_COMPACTED', `changes after revision ${position} are no longer kept`, {
           hint: 'List again and watch from the revision of that list',
         });
       const next = this.#after(position);
       if (next === undefined) {
-        await this.#sleep(options.signal);
+        await this.#sleep(watcher, options.signal);
         continue;
       }
-      position = next.revision;
+      watcher.position = next.revision;
       const events = next.events.filter((event) => event.key.startsWith(options.prefix));
       if (events.length > 0) yield events;
     }
@@ -67,19 +76,19 @@ export class WatchHub {
     return this.#commits[countWhile(this.#commits.length, (at) => (this.#commits[at]?.revision ?? 0) <= revision)];
   }
 
-  #sleep(signal: AbortSignal): Promise<void> {
+  #sleep(watcher: Watcher, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {
-        this.#sleeping.delete(wake);
+        this.#sleeping.delete(watcher);
         signal.removeEventListener('abort', wake);
         resolve();
       };
-      this.#sleeping.add(wake);
+      this.#sleeping.set(watcher, wake);
       signal.addEventListener('abort', wake);
     });
   }
 
   #wakeAll(): void {
-    for (const wake of [...this.#sleeping]) wake();
+    for (const wake of this.#sleeping.values()) wake();
   }
 }
