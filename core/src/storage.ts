@@ -558,13 +558,14 @@ class NodeStorage implements InternalStorage {
     this.#environment.coldReads.end();
   }
 
-  async handOverInBatches(timeoutMs: number): Promise<void> {
+  async handOverInBatches(timeoutMs: number, batchShards?: number): Promise<void> {
     const environment = this.#environment;
     const { cluster } = environment;
     if (cluster === undefined || this.#cluster.replaced !== undefined) return;
     const topicById = (id: string): Topic | undefined => this.#table.byId(id)?.topic;
     const log = (topic: Topic, index: number): ShardLog => this.#shards.shard(topic, index).log;
-    await handOverInBatches({ environment, cluster, topicById, log }, timeoutMs);
+    const hasOpenSegment = (id: string, index: number): boolean => this.#shards.log(id, index)?.open !== undefined;
+    await handOverInBatches({ environment, cluster, topicById, hasOpenSegment, log }, timeoutMs, batchShards);
   }
 
   async drain(): Promise<void> {

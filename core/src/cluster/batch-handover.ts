@@ -7,20 +7,28 @@ import { Pace } from '../async/pace.ts';
 import { META_LIMITS } from '../meta/port.ts';
 import { diskOf, type ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
+import { splitBySize } from '../split-by-size.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { Cluster } from './cluster.ts';
 import { notOwner } from './errors.ts';
 import { Placement } from './placement.ts';
-import { ownerCodec, shardName } from './rows.ts';
+import { type OwnerRow, shardName } from './rows.ts';
 
 /** Each shard takes a guard and a row in its batch's commit. */
 const BATCH_SHARDS = META_LIMITS.operations / 2;
-const CONCURRENT_BATCHES = 4;
+/** A node with no more batches than this skips the handover, because it stops quickly anyway. */
+const FEW_BATCHES = 4;
+/** Concurrent batches end the handover sooner, but the appends of all shards queue behind their seals. */
+const BATCHES_PER_WORKER = 16;
+const MAX_WORKERS = 4;
+/** A shard that is acquired while it drains changes its owner row, which this node may see too late for the guard. */
+const COMMIT_ATTEMPTS = 3;
 
 export interface BatchHandoverOptions {
   readonly environment: ShardEnvironment;
   readonly cluster: Cluster;
   topicById(id: string): Topic | undefined;
+  hasOpenSegment(topicId: string, index: number): boolean;
   log(topic: Topic, index: number): ShardLog;
 }
 
@@ -38,26 +46,32 @@ interface Handover {
  * Starts no batch after `timeoutMs`. The node must stop afterwards, also if this fails: a shard that could not be
  * handed over may reject appends until the controller reassigns it.
  */
-export async function handOverInBatches(options: BatchHandoverOptions, timeoutMs: number): Promise<void> {
+export async function handOverInBatches(
+  options: BatchHandoverOptions,
+  timeoutMs: number,
+  batchShards: number = BATCH_SHARDS,
+): Promise<void> {
   const { environment, cluster } = options;
   const { clock, signal, logger } = environment;
   const until = clock.monotonic() + timeoutMs;
   const mayContinue = (): boolean => !signal.aborted && clock.monotonic() < until && successorsOf(cluster).length > 0;
   const owned = sharedShards(options);
-  // so few would all pause together anyway
-  if (owned.length <= CONCURRENT_BATCHES * BATCH_SHARDS || !mayContinue()) return;
+  if (owned.length <= FEW_BATCHES * batchShards || !mayContinue()) return;
   const [pinned] = await Promise.all([shardsWithLocalSegments(cluster), cluster.markDraining()]);
   const movable = owned.filter(({ topic, index }) => !pinned.has(shardName(topic.id, index)));
-  const batches: OwnedShard[][] = [];
-  for (let at = 0; at < movable.length; at += BATCH_SHARDS) batches.push(movable.slice(at, at + BATCH_SHARDS));
+  // Small topics go first, so that few topics are left at the timeout. Within a topic, shards without an open segment
+  // do: they need no seal now, but would after their next append.
+  const needsSeal = ({ topic, index }: OwnedShard): number => Number(options.hasOpenSegment(topic.id, index));
+  movable.sort((a, b) => a.topic.shards - b.topic.shards || needsSeal(a) - needsSeal(b));
+  const batches = [...splitBySize(movable, batchShards, () => 1)];
   const placement = new Placement(cluster);
   const run = async (batch: readonly OwnedShard[]): Promise<void> => {
     if (!mayContinue()) return;
     const handovers = batch.flatMap((shard) => plan(options, placement, shard) ?? []);
     await Promise.allSettled(handovers.map(({ log, to }) => log.drain(notOwner(log.where, to))));
-    await commitOwners(options, handovers);
+    for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) await commitOwners(cluster, handovers);
   };
-  await new Pace(clock).map(batches, run, CONCURRENT_BATCHES);
+  await new Pace(clock).map(batches, run, Math.min(MAX_WORKERS, Math.ceil(batches.length / BATCHES_PER_WORKER)));
   logger.info({ left: cluster.owned.countOf(cluster.node) }, 'handed shards over to other brokers');
 }
 
@@ -67,11 +81,10 @@ function successorsOf(cluster: Cluster): number[] {
     .flatMap(({ node, isDraining }) => (node !== cluster.node && !isDraining && cluster.canServe(node) ? node : []));
 }
 
-/** This node's shards on storage that all nodes reach. Small topics come first, so that few are left at the timeout. */
+/** This node's shards on storage that all nodes reach. */
 function sharedShards({ environment, cluster, topicById }: BatchHandoverOptions): OwnedShard[] {
   const isShared = (name: string): boolean => environment.engines.get(name)?.capabilities.placement === 'cluster';
-  const topics = [...cluster.owned.shardsOf(cluster.node)].sort(([, a], [, b]) => a.size - b.size);
-  return topics.flatMap(([id, indexes]) => {
+  return [...cluster.owned.shardsOf(cluster.node)].flatMap(([id, indexes]) => {
     const topic = topicById(id);
     // brokers save their state as they close, and the stop runs the last round of `archive.within`
     if (topic === undefined || topic.internal || topic.settings.archive.within !== undefined) return [];
@@ -103,23 +116,15 @@ function plan(options: BatchHandoverOptions, placement: Placement, { topic, inde
  * Changes only the owner rows, as in a failover, so a shard that is not open need not be loaded. Every commit of a
  * shard is guarded by that row, and a shard that is acquired meanwhile changes it, which fails the guard here.
  */
-async function commitOwners(options: BatchHandoverOptions, handovers: readonly Handover[]): Promise<void> {
-  const { environment, cluster } = options;
-  let rows = handovers.flatMap(({ log, to }) => {
-    const owner = cluster.ownerOf(log.topic.id, log.index);
-    if (owner?.node !== cluster.node || !mayLeave(log)) return [];
-    const value = ownerCodec.encode({ node: to, epoch: Math.max(owner.epoch, log.epoch) + 1 });
-    return { guard: cluster.ownerGuard(log.topic.id, log.index), value };
-  });
-  while (rows.length > 0) {
-    const result = await environment.meta.commit({
-      id: environment.random.uuid(),
-      guards: rows.map(({ guard }) => guard),
-      puts: rows.map(({ guard, value }) => ({ key: guard.key, value })),
-    });
-    if (result.ok) return;
-    rows = rows.filter(({ guard }) => guard.key !== result.key);
+async function commitOwners(cluster: Cluster, handovers: readonly Handover[]): Promise<void> {
+  const owners = new Map<string, OwnerRow>();
+  for (const { log, to } of handovers) {
+    const name = shardName(log.topic.id, log.index);
+    const owner = cluster.ownerByName(name);
+    if (owner?.node === cluster.node && mayLeave(log))
+      owners.set(name, { node: to, epoch: Math.max(owner.epoch, log.epoch) + 1 });
   }
+  await cluster.changeOwners(owners);
 }
 
 /** The drain may have failed, or the topic may have moved to a local engine since the handover began. */

@@ -268,6 +268,13 @@ export class Cluster {
     return result.ok;
   }
 
+  /** Writes owner rows by shard name, except those that have changed since this node last saw them. */
+  async changeOwners(owners: ReadonlyMap<string, OwnerRow>): Promise<void> {
+    const rows = new Map<string, FollowedRow<OwnerRow>>();
+    for (const [name, row] of owners) rows.set(name, { row, revision: this.#owners.revisionOf(name) });
+    await this.#owners.putMany(rows);
+  }
+
   /** Cancels requested moves. */
   async cancelMoves(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#moves.change(name, () => undefined);

@@ -33,19 +33,27 @@ test('a shard accepts appends until its own batch is sealed', async () => {
   expect(await run(readAll(staying.shard(topic, last)))).toEqual(['0:a']);
 });
 
-test('a shard whose owner row has changed is left out of its batch', async () => {
+test('a shard whose owner row has changed is handed over in a later batch', async () => {
   const { nodes, owned, handOver, beforeBatches } = await startCluster();
-  const [first] = owned();
   beforeBatches(async ({ puts }) => nodes.meta.commit({ id: 'other', puts: [await nodes.meta.get(puts[0].key)] }));
   await handOver();
-  expect(owned()).toEqual([first]);
+  expect(owned()).toEqual([]);
 });
 
 test('no batch starts after the timeout', async () => {
   const { clock, owned, handOver, beforeBatches } = await startCluster();
   beforeBatches(() => new Promise((resolve) => clock.timer(50, resolve)));
   await handOver(40);
-  expect(owned()).toHaveLength(64);
+  expect(owned()).toHaveLength(320 - 64);
+});
+
+test('shards without an open segment are handed over first', async () => {
+  const { clock, run, owned, append, handOver, beforeBatches } = await startCluster();
+  const [written] = owned();
+  await run(append(written, 'a'));
+  beforeBatches(() => new Promise((resolve) => clock.timer(50, resolve)));
+  await handOver(40);
+  expect(owned()).toContain(written);
 });
 
 test("a shard with a segment on the node's own disk stays, and accepts appends", async () => {

@@ -3,7 +3,7 @@
 //   --from N      the first seed
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
-//   --only NAME   `nodes`, `operators`, `half-dead`, `clocks`, `full-disks`, `mtu`,
+//   --only NAME   `nodes`, `operators`, `handovers`, `half-dead`, `clocks`, `full-disks`, `mtu`,
 //                 `members`, `meta`, `founding`, `rejoin`, `journal` or `io-errors`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -20,8 +20,15 @@ import { seed as defaultSeed } from '../../../test/support/seeds.ts';
 import { ClockWorld } from './cluster/clock-world.ts';
 import { FULL_DISK_MUTANTS, FullDiskWorld } from './cluster/full-disk-world.ts';
 import { HalfDeadWorld } from './cluster/half-dead-world.ts';
+import { HandoverWorld } from './cluster/handover-world.ts';
 import { MtuWorld } from './cluster/mtu-world.ts';
-import { CLOCK_MUTANTS, HALF_DEAD_MUTANTS, MTU_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
+import {
+  CLOCK_MUTANTS,
+  HALF_DEAD_MUTANTS,
+  HANDOVER_MUTANTS,
+  MTU_MUTANTS,
+  OPERATOR_MUTANTS,
+} from './cluster/mutants.ts';
 import { OperatorWorld } from './cluster/operator-world.ts';
 import { REJOIN_MUTANTS, RejoinWorld } from './cluster/rejoin-world.ts';
 import { MUTANTS } from './mutants.ts';
@@ -40,6 +47,12 @@ const WORLDS = [
     what: 'an operator who joins, drains, stops and removes nodes',
     run: async (seed, core) => runWorld(new OperatorWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: OPERATOR_MUTANTS },
+  },
+  {
+    name: 'handovers',
+    what: 'faults while a stopping node hands its shards over in batches',
+    run: async (seed, core) => runWorld(new HandoverWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: HANDOVER_MUTANTS },
   },
   {
     name: 'half-dead',

@@ -21,7 +21,8 @@ export class Load {
     this.#cluster = cluster;
   }
 
-  async add(name, overrides) {
+  /** `pauseMs`: the longest pause of a producer after an acknowledgement. */
+  async add(name, overrides, pauseMs = PAUSE_MS) {
     const cluster = this.#cluster;
     await cluster.ask(cluster.running[0], (storage) => storage.createTopic(name, { overrides }));
     await cluster.pause(100);
@@ -29,6 +30,7 @@ export class Load {
       const writer = {
         name,
         index,
+        pauseMs,
         id: 1e9 + this.#writers.length,
         acknowledged: [],
         outageMs: 0,
@@ -116,7 +118,7 @@ export class Load {
         writer.refusal = error.message;
         if (error.isFromBootstrap) via = cluster.pick(cluster.ids);
       }
-      await cluster.pause(cluster.random.next() * PAUSE_MS);
+      await cluster.pause(cluster.random.next() * (writer.isWaiting ? PAUSE_MS : writer.pauseMs));
     }
   }
 

@@ -41,6 +41,20 @@ export const OPERATOR_MUTANTS = [
   },
 ];
 
+export const HANDOVER_MUTANTS = [
+  {
+    name: 'a batch is handed over without its open segments',
+    changes: [
+      {
+        file: 'cluster/batch-handover.ts',
+        from: 'log.drain(notOwner(log.where, to))',
+        to: 'log.open && log.store.commit({ deletes: [log.open.row.seq] })',
+      },
+      { file: 'cluster/batch-handover.ts', from: ' && mayLeave(log)', to: '' },
+    ],
+  },
+];
+
 export const CLOCK_MUTANTS = [
   mutant('disposable brokers vote on the time', 'cluster-clock.ts', 'isDisposable !== true', 'true'),
   mutant('dead members overrule the running ones', 'clock-votes.ts', '[votes, up]', '[votes]'),

@@ -30,10 +30,12 @@ export class SimCluster {
   /** Further engines that all nodes share, as `{ name, engine, wrap }`. Add them before the first node starts. */
   readonly buckets = [];
   tuning = { deleteGraceMs: 1000 };
+  /** Replaces the journal's `THRESHOLDS`. */
+  journalThresholds;
   /** How far a node's clock is ahead. */
   skewOf = (_node) => 0;
   readonly #meta = new MemoryMeta();
-  readonly #metaFaults;
+  readonly metaFaults;
   readonly #core;
   #lastId = 0;
 
@@ -41,8 +43,8 @@ export class SimCluster {
   constructor(seed, core = coreSource) {
     this.#core = core;
     this.random = new SeededRandom(seed);
-    this.#metaFaults = new MetaFaults(this.random, this.clock);
-    this.#metaFaults.calm = true;
+    this.metaFaults = new MetaFaults(this.random, this.clock);
+    this.metaFaults.calm = true;
     this.network = new SimNetwork(this);
     this.network.losesAtRandom = false;
   }
@@ -139,10 +141,13 @@ export class SimCluster {
       logger: silentLogger,
       traits: machine.traits,
       metrics: readableMetrics(machine),
-      meta: this.#metaFaults.of(this.#meta, process),
+      meta: this.metaFaults.of(this.#meta, process),
     };
     const definitions = [
-      { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process, ctx.health)) },
+      {
+        ...journal,
+        open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process, ctx.health), this.journalThresholds),
+      },
       persistentEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
       ...this.buckets.map(({ name, engine, wrap }) =>
         wrap(name, persistentEngine(name, 'cluster', { engine, clock, random, process })),
@@ -186,9 +191,10 @@ export class SimCluster {
   /** Stops gracefully, as on SIGTERM. */
   async stop(node) {
     const machine = this.machines.get(node);
-    const { storage } = machine;
+    const { storage, process } = machine;
     this.say(`node ${node} is stopped`);
     await Promise.race([storage.drain().catch(() => {}), this.pause(10_000)]);
+    if (process.isDead) return;
     machine.storage = undefined;
     await storage.close();
     machine.process.kill();

@@ -1,12 +1,19 @@
 import { expect, it } from 'vitest';
 import { CLOCK_FAULTS, ClockWorld } from './clock-world.ts';
 import { HalfDeadWorld, SCENARIOS } from './half-dead-world.ts';
+import { HandoverWorld } from './handover-world.ts';
 import { MTU_FAULTS, MtuWorld } from './mtu-world.ts';
 import { OperatorWorld } from './operator-world.ts';
 
 it('an operator who never forces a command loses no record', async () => {
   for (let seed = 1; seed <= 3; seed++)
     expect(await new OperatorWorld(seed).run(), `npm run sim -- --only operators --seed ${seed}`).toEqual([]);
+});
+
+it.each([1, 2, 3])('faults during handovers in batches lose no record, seed %i', async (seed) => {
+  const world = new HandoverWorld(seed);
+  expect(await world.run(), `npm run sim -- --only handovers --seed ${seed}`).toEqual([]);
+  expect(world.trace.join()).toMatch(/has handed over [1-9]/);
 });
 
 it.each(Object.keys(SCENARIOS).map((name, seed) => [name, seed]))(
