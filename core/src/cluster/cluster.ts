@@ -268,6 +268,13 @@ export class Cluster {
     return result.ok;
   }
 
+  /** Writes owner rows by shard name, except those that have changed since this node last saw them. */
+  async changeOwners(owners: ReadonlyMap<string, OwnerRow>): Promise<void> {
+    const rows = new Map<string, FollowedRow<OwnerRow>>();
+    for (const [name, row] of owners) rows.set(name, { row, revision: this.#owners.revisionOf(name) });
+    await this.#owners.putMany(rows);
+  }
+
   /** Cancels requested moves. */
   async cancelMoves(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#moves.change(name, () => undefined);
@@ -374,6 +381,14 @@ export class Cluster {
   /** Updates a node's row. `change` receives the current row and returns the new one. */
   async changeNode(node: number, change: (row: NodeRow | undefined) => NodeRow): Promise<void> {
     await this.#nodes.change(String(node), change);
+  }
+
+  /** This node gets no more shards until it restarts. */
+  async markDraining(): Promise<void> {
+    await this.changeNode(this.node, (row) => {
+      if (row === undefined) throw new Error(`node ${this.node} has no row`);
+      return { ...row, draining: true };
+    });
   }
 
   living(): ClusterNode[] {

@@ -20,6 +20,7 @@ import {
 } from '@robustmq/core';
 import { IdLocks } from '@robustmq/engine-segment-store';
 import { newCopyName } from './copy-name.ts';
+import type { CreationQueue } from './creation-queue.ts';
 import type { Members } from './members.ts';
 import { dropCopies, placeSegment } from './new-segment.ts';
 import { isAmong } from './placement.ts';
@@ -51,6 +52,7 @@ export interface EngineParts {
   readonly replica: Replica;
   readonly store: CopyStore;
   readonly upkeep: Upkeep;
+  readonly creations: CreationQueue;
   readonly replication: EngineReplication;
   readonly counters: JournalCounters;
   readonly clock: Clock;
@@ -158,7 +160,9 @@ export class JournalEngine implements StorageEngine {
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const createCopy = ({ node, storage }: Disk): Promise<void> =>
       members.of(node).create({ copy, storage }, { base, state });
-    const { replicas, quorum, wanted } = await placeSegment(this.#parts, { id, copy, config, make: createCopy });
+    const { replicas, quorum, wanted } = await this.#parts.creations.run((graceMs) =>
+      placeSegment(this.#parts, { id, copy, config, graceMs, make: createCopy }),
+    );
     const row: SegmentRow = {
       copy,
       base,
