@@ -1,7 +1,6 @@
 /**
- * `node bench/soak/churn.ts [--seconds 120 --nodes 3]`: the soak's loads, with clients that come and go a hundred times
+ * `node bench/soak/churn.ts [--seconds 360 --nodes 3]`: the soak's loads, with clients that come and go a hundred times
  * as often, and segments that age twenty times as fast. Compares three heap snapshots of the first node.
- * Retention is 24 s and a snapshot freezes the node, so clients on a busy machine may report lost messages.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, readdir } from 'node:fs/promises';
@@ -21,7 +20,7 @@ import { Tally } from './tally.ts';
 
 const { values: flags } = parseArgs({
   options: {
-    seconds: { type: 'string', default: '120' },
+    seconds: { type: 'string', default: '360' },
     /** 1 or 3. */
     nodes: { type: 'string', default: '1' },
   },

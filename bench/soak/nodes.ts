@@ -8,6 +8,8 @@ export const KAFKA_TOPICS = ['local', 'memory', 's3', 'archived'] as const;
 /** One for each protocol. They also move through both archive tiers. */
 export const TABLE_TOPICS = ['archived', 'mqtt', 'amqp', 'rocketmq'] as const;
 const START_TIMEOUT_MS = 180_000;
+/** Consumers must be able to catch up after a heap snapshot has frozen a node. */
+const MIN_RETENTION_MS = 90_000;
 
 /** The nodes under test, not yet started. Their logs are `folder/ID.log`. Other ages are multiples of `segmentMs`. */
 export function createNodes(count: number, folder: string, s3: S3Server, segmentMs = 60_000): ClusterNodes {
@@ -40,7 +42,7 @@ export function createNodes(count: number, folder: string, s3: S3Server, segment
     ...(count > 1 ? ['engines.journal={use: journal, checkpointBytes: 4MiB}', 'defaults.engine=journal'] : []),
     `topics=${JSON.stringify(topics)}`,
     `defaults.segment.ms=${segmentMs}`,
-    `defaults.retention.ms=${8 * segmentMs}`,
+    `defaults.retention.ms=${Math.max(8 * segmentMs, MIN_RETENTION_MS)}`,
     `brokers.amqp.keepAcknowledgedMs=${4 * segmentMs}`,
     'tables.graceMs=1m',
   ];

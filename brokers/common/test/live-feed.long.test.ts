@@ -419,7 +419,7 @@ describe('a subscriber that resumes', () => {
     }
     await put(shard, 'first', '1', '2');
     const value = Buffer.from('x');
-    const keys = Array.from({ length: 1000 }, (_, at) => Buffer.from(at === 0 ? 'crowd' : 'nobody'));
+    const keys = Array.from({ length: 1000 }, (_, at) => Buffer.from(at % 250 === 0 ? 'crowd' : 'nobody'));
     const records = keys.map((key) => ({ timestamp: Date.now(), key, value }));
     for (let at = 0; at < 20; at++) await shard.append([encodeBatch(records)]);
     await settled();
@@ -438,7 +438,7 @@ describe('a subscriber that resumes', () => {
     inbox.pump();
     await settled();
     await clock.advance(1000);
-    while (crowd.some(({ got }) => got.length < 20)) await settled();
+    while (crowd.some(({ got }) => got.length < 80)) await settled();
     expect(first.payloads).toEqual(['1', '2']);
     expect(shard.reads - before).toBeLessThan(17); // one pass takes ten reads
   });

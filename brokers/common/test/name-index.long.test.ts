@@ -265,16 +265,19 @@ describe('returning subscribers', () => {
   const offsetsRead = (read, end) =>
     read.mock.calls.flatMap(([from, { isolation }]) => (isolation === 'stable' && from < end ? from : []));
 
-  test.each(['dev/#', 'ota/1/update'])('skip the other traffic although they add %s on their return', async (filter) => {
-    const world = await World.with(Array.from({ length: 5000 }, (_, at) => `dev/${at % 2500}`));
-    const read = vi.spyOn(world.shard, 'read');
-    const feed = world.feed();
-    const { got, inbox } = await resume(feed, ['dev/7'], 0);
-    await feed.subscribe(inbox, subscription(filter));
-    await world.append([filter.replace('#', 'new')]);
-    await eventually(() => got).toEqual([7, 2507, 5000]);
-    expect(offsetsRead(read, 5000)).toEqual([7, 2507]);
-  });
+  test.each(['dev/#', 'ota/1/update'])(
+    'skip the other traffic although they add %s on their return',
+    async (filter) => {
+      const world = await World.with(Array.from({ length: 5000 }, (_, at) => `dev/${at % 2500}`));
+      const read = vi.spyOn(world.shard, 'read');
+      const feed = world.feed();
+      const { got, inbox } = await resume(feed, ['dev/7'], 0);
+      await feed.subscribe(inbox, subscription(filter));
+      await world.append([filter.replace('#', 'new')]);
+      await eventually(() => got).toEqual([7, 2507, 5000]);
+      expect(offsetsRead(read, 5000)).toEqual([7, 2507]);
+    },
+  );
 
   test('skip the other traffic in a crowd that gets the same few messages', async () => {
     const world = await World.with(Array.from({ length: 5000 }, (_, at) => (at % 2500 === 7 ? 'all' : 'other')));

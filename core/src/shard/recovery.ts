@@ -283,9 +283,12 @@ async function replayReadable(
 export async function* batchesOf(
   reader: Pick<SegmentReader, 'read'>,
   range: { readonly from: number; readonly end: number },
+  firstReadBytes: number = REPLAY_READ_BYTES,
 ): AsyncGenerator<{ header: BatchHeader; bytes: Uint8Array; at: number }> {
   for (let from = range.from; from < range.end; ) {
-    const { bytes, next } = await reader.read(from, { maxBytes: REPLAY_READ_BYTES });
+    const { bytes, next } = await reader.read(from, {
+      maxBytes: from === range.from ? firstReadBytes : REPLAY_READ_BYTES,
+    });
     const found: { header: BatchHeader; at: number }[] = [];
     forEachBatch(bytes, (header, at) => void found.push({ header, at }));
     for (const { header, at } of found) if (nextOffset(header) > from) yield { header, bytes, at };

@@ -9,7 +9,15 @@ import {
   valueService,
 } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MAX_DECOMPRESSED_BYTES, type Shard, type Topic } from '@robustmq/core';
-import { Loop, loopUtilization, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+import {
+  Loop,
+  loopUtilization,
+  registerPools,
+  rowsOf,
+  Semaphore,
+  type Service,
+  settlesWithin,
+} from '@robustmq/core/internal';
 import { hashesFor, hashRecord } from './key-hashes.ts';
 
 /** Beyond this, a lookup closes the index that was used least recently. */

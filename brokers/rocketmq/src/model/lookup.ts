@@ -142,8 +142,9 @@ class Search {
   }
 
   async #queueOf(shard: Shard): Promise<SearchedQueue> {
-    const { lastStable, gaps = [] } = await shard.offsets();
+    const { logStart, lastStable, gaps = [] } = await shard.offsets();
     const offsetAt = async (time: number): Promise<number> => {
+      if (time <= 0) return logStart;
       const first = await shard.offsetForTimestamp(clamp(time, 0, Number.MAX_SAFE_INTEGER));
       return Math.min(first?.offset ?? lastStable, lastStable);
     };

@@ -1,6 +1,6 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
 import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
-import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { HEAD_PREFIX, headCodec } from '../../../common/src/mqtt/name-index/rows.ts';
 import { countReads } from '../../../common/test/count-reads.ts';
@@ -58,6 +58,17 @@ test.each(['stop', 'crash'])('a lookup does not read the backlog, before or afte
   else first.host.steps.crashed = true;
   await first.host.close();
   await expectCheapLookups(await openTestNode({ world: first.world, ...options }), reads);
+});
+
+test('finding the start of the time range reads one batch of a queue, or none from time 0', async () => {
+  const node = await openTestNode();
+  await fill(node, 2000);
+  await find(node, 'none');
+  const read = vi.spyOn(shardOf(node).log.open.writer, 'read');
+  await find(node, 'none');
+  expect(read).not.toHaveBeenCalled();
+  await find(node, 'none', { from: 1 });
+  expect(read.mock.settledResults.map(({ value }) => value.next)).toEqual([50]);
 });
 
 test('the index follows retention, and is deleted with its topic', async () => {

@@ -320,7 +320,8 @@ export class SharedScan {
       const isBrief = reader.attached.size > 0 || (reader.lane === this.#quick && records.length === 1);
       const left = since + (isBrief ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
       if (left <= 0 || !(await this.#waitForCapacity(left))) break;
-      if ([...reader.detached].some((inbox) => reader.lane.waiting.has(inbox))) this.#deliver(reader, records, from, next);
+      if ([...reader.detached].some((inbox) => reader.lane.waiting.has(inbox)))
+        this.#deliver(reader, records, from, next);
     }
     reader.detached.clear();
   }
