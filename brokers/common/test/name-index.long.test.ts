@@ -168,6 +168,15 @@ describe('the index of a shard leaves out nothing that a plain scan finds', () =
     expect(await world.surplus(index)).toBe(0);
   });
 
+  test('before its start, to which it grows once the scans there have cost as much as a rebuild', async () => {
+    const world = await World.with(Array(20_000).fill('other'));
+    const index = world.index();
+    expect(await world.surplus(index)).toBeGreaterThan(3000);
+    for (let device = 0; device < 5; device++) await world.surplus(index);
+    await eventually(async () => (await world.runs())[0]?.from).toBe(0);
+    await eventually(() => world.surplus(index)).toBe(0);
+  });
+
   test('after retention, which also removes its runs', async () => {
     const { world } = await stored();
     await world.shard.trim(7000);

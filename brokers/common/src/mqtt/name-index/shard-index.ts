@@ -85,6 +85,8 @@ export class ShardIndex {
   /** The next round indexes the log again from here. */
   #redoFrom = Number.POSITIVE_INFINITY;
   #round: { readonly done: Promise<void>; readonly began: number } | undefined;
+  /** The offsets before the index's start that lookups have left to scans, since it was last extended. */
+  #scanned = 0;
   #isFailing = false;
   /** When the first round since the last successful one began. */
   #behindSince: number | undefined;
@@ -139,16 +141,21 @@ export class ShardIndex {
   }
 
   /**
-   * After an upgrade or a restore, sessions are older than the index. It starts over if that at least doubles its
+   * After an upgrade or a restore, sessions are older than the index. It starts over once their scans add up to its
    * range, with a margin for sessions that left a little earlier.
    */
-  #extendBackTo({ from: offset, shapes }: Query): void {
+  #extendBackTo(query: Query): void {
+    const { from: offset, shapes } = query;
     if (!hasShapes(this.#options.shapes(), shapes)) return;
     const lacking = this.#runs.findLast((run) => !hasShapes(run.shapes, shapes));
     const start = lacking?.to ?? (this.#runs[0] ?? this.#recent).from;
     const missing = start - Math.max(offset, this.#logStart);
-    if (missing > this.#recent.to - start && this.#runs.length < MAX_RUNS / 2)
+    if (missing <= 0 || this.#runs.length >= MAX_RUNS / 2) return;
+    if (missing + this.#scanned <= this.#recent.to - start) this.#scanned += unindexed(query, start).to - offset;
+    else {
+      this.#scanned = 0;
       this.#redoFrom = Math.min(this.#redoFrom, Math.max(this.#logStart, offset - Math.floor(missing / 4)));
+    }
   }
 
   async #waitForRound(): Promise<boolean> {
