@@ -6,6 +6,8 @@ import type { Inbox } from './inbox.ts';
 
 /** Approximate number of records per batch, which are read together. */
 const RECORDS_PER_BATCH = 256;
+/** A hint is not extended beyond this many offsets. */
+const MAX_HINT_OFFSETS = 1024;
 
 export interface NextMatch {
   readonly at: number;
@@ -47,11 +49,7 @@ export class ScanHints {
     const hint: Hint = { filters, omitted, behind, candidates: { from, to: this.#tail.position } };
     this.forget(inbox);
     this.#hints.set(inbox, hint);
-    return this.#lookUp(from, filters)?.then((candidates) => {
-      if (this.#hints.get(inbox) !== hint) return;
-      hint.candidates = candidates;
-      this.#count(hint, 1);
-    });
+    return this.#lookUp(from, filters)?.then((first) => this.#complete(inbox, hint, first));
   }
 
   subscribed(inbox: Inbox, filter: string): void {
@@ -87,6 +85,20 @@ export class ScanHints {
     let lowest = this.#tail.position;
     for (const { candidates } of this.#hints.values()) lowest = Math.min(lowest, candidates.from);
     return this.#listed.size * RECORDS_PER_BATCH >= this.#tail.position - lowest;
+  }
+
+  /** One answer covers only a part of the backlog if the subscriber has many filters or messages. */
+  async #complete(inbox: Inbox, hint: Hint, first: Candidates): Promise<void> {
+    let { to, offsets } = first;
+    const isWanted = (): boolean => this.#hints.get(inbox) === hint;
+    while (offsets !== undefined && offsets.length < MAX_HINT_OFFSETS && to < hint.candidates.to && isWanted()) {
+      const more = await this.#lookUp(to, hint.filters);
+      if (more?.offsets === undefined || more.to <= to) break;
+      [to, offsets] = [more.to, offsets.concat(more.offsets)];
+    }
+    if (!isWanted()) return;
+    hint.candidates = offsets === undefined ? first : { from: first.from, to, offsets };
+    this.#count(hint, 1);
   }
 
   #count(hint: Hint | undefined, change: 1 | -1): void {
