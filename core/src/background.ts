@@ -107,7 +107,7 @@ export class Background {
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
       loop('upkeep', maintenanceIntervalMs, (topicIds) =>
-        topicIds ? this.#deletedTopics.sweep(topicIds) : this.#planUpkeep(),
+        topicIds ? this.#deletedTopics.sweep(this.#stopping.signal, topicIds) : this.#planUpkeep(),
       ),
       loop('overdue', 1000, () => this.#timeOutOverdue()),
       loop('scan', SCAN_INTERVAL_MS, (topicIds) => (topicIds ? this.#scan(topicIds) : this.#scanDue())),
@@ -271,7 +271,7 @@ export class Background {
       this.#upkeeps.add(laneOf(log), log, () => this.#upkeep(log));
       if (log.repairs.isDue) this.#repairs.add(laneOf(log), log, (progress) => this.#repair(log, progress));
     });
-    await this.#deletedTopics.sweep();
+    await this.#deletedTopics.sweep(this.#stopping.signal);
     await this.#planDrops();
   }
 
@@ -352,6 +352,7 @@ export class Background {
     const absent = new Map<string, Set<string>>();
     const shardsWithWork = unopenedShardsWithWork(this.#environment, this.#table, {
       topicIds,
+      signal: this.#stopping.signal,
       isOpen: (id, index) => this.#options.isOpen(id, index),
       dueAt: (id, wall) => this.scans.add(id, wall),
       absent: (instance, topic) => absent.set(instance, (absent.get(instance) ?? new Set()).add(topic)),

@@ -54,8 +54,8 @@ export class DeletedTopics {
   }
 
   /** Starts the next step for these topics, or for all. Waits only for Meta. */
-  async sweep(topicIds?: readonly string[]): Promise<void> {
-    const { meta, cluster, engines, signal } = this.#environment;
+  async sweep(signal: AbortSignal, topicIds?: readonly string[]): Promise<void> {
+    const { meta, cluster, engines } = this.#environment;
     if (cluster !== undefined && !cluster.isController) return this.#unlisted.clear();
     for await (const entry of topicIds ? this.#entriesOf(topicIds) : rowsOf(meta, 'deleting/')) {
       if (signal.aborted) return;

@@ -13,6 +13,7 @@ import type { TopicTable } from './table.ts';
 export interface ScanOptions {
   /** All topics if absent. */
   readonly topicIds?: readonly string[] | undefined;
+  readonly signal: AbortSignal;
   isOpen(topicId: string, shard: number): boolean;
   /** Called with the wall time at which a segment of an unopened shard will need work because of its age. */
   dueAt(topicId: string, wall: number): void;
@@ -40,7 +41,7 @@ async function* unopenedWithTrimmedRecords(
   options: ScanOptions,
   logStarts: Map<string, number>,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
-  if (environment.signal.aborted) return;
+  if (options.signal.aborted) return;
   for await (const page of pagesOf(environment.meta, { prefix })) {
     for (const { key, value } of page.entries) {
       const [, topicId = '', shardText = ''] = key.split('/');
@@ -53,7 +54,7 @@ async function* unopenedWithTrimmedRecords(
       if (mayFreeSpace || dueAt <= environment.clock.wall()) yield { topicId, shard };
       else options.dueAt(topicId, dueAt);
     }
-    if (environment.signal.aborted) return;
+    if (options.signal.aborted) return;
   }
 }
 
@@ -67,7 +68,7 @@ async function* unopenedUnderPrefix(
   const wall = environment.clock.wall();
   let lastYielded = '';
   let size: ShardSize | undefined;
-  if (environment.signal.aborted) return;
+  if (options.signal.aborted) return;
   for await (const page of pagesOf(environment.meta, { prefix })) {
     for (const entry of page.entries) {
       const [, topicId = '', shardText = ''] = entry.key.split('/');
@@ -88,7 +89,7 @@ async function* unopenedUnderPrefix(
       lastYielded = name;
       yield { topicId, shard };
     }
-    if (environment.signal.aborted) return;
+    if (options.signal.aborted) return;
   }
 }
 

@@ -59,6 +59,7 @@ export class Members {
   readonly #unresponsiveAt = new Map<number, number>();
   /** Per node, the time since which every call has failed with NODE_DOWN. */
   readonly #downSince = new Map<number, number>();
+  readonly #warnedAt = new Map<number, number>();
   /** Shared by concurrent callers: when a node fails, hundreds of new segments need the member list at once. */
   #refreshing: Promise<readonly Member[]> | undefined;
 
@@ -229,6 +230,14 @@ export class Members {
     return this.#options.clock.monotonic() - (this.#unresponsiveAt.get(node) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS;
   }
 
+  /** True at most once a minute for a node, because thousands of segments can lose it together. */
+  isWarningDue(node: number): boolean {
+    const now = this.#options.clock.monotonic();
+    if (now - (this.#warnedAt.get(node) ?? Number.NEGATIVE_INFINITY) < 60_000) return false;
+    this.#warnedAt.set(node, now);
+    return true;
+  }
+
   /** How long the node has failed every ping. */
   missingMs(node: number): number {
     const now = this.#options.clock.monotonic();
@@ -249,7 +258,7 @@ export class Members {
   /** Drops what is known about removed nodes, and about brokers that this node has fetched a segment from. */
   #forgetNonMembers(): void {
     const kept = new Set([this.self.node, ...this.#roster.map(({ node }) => node)]);
-    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince, this.#spaces])
+    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince, this.#warnedAt, this.#spaces])
       for (const node of byNode.keys()) if (!kept.has(node)) byNode.delete(node);
   }
 

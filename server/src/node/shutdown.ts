@@ -85,7 +85,8 @@ export class Shutdown {
       if (isAbandoned || (leftMs > CLOSE_MS && steps.isMetaAvailable())) return;
       isAbandoned = true;
       const reason = leftMs > CLOSE_MS ? 'Meta is unavailable' : `the stop has taken ${gracefulMs} ms`;
-      this.#options.logger.warn({}, `${reason}: failing the requests in flight and closing without sealing segments`);
+      if (this.#open.some(({ name }) => name === 'storage'))
+        this.#options.logger.warn({}, `${reason}: failing the requests in flight and closing without sealing segments`);
       steps.abandon();
       abandoned.resolve();
     };

@@ -170,7 +170,7 @@ export class Ensemble implements Leader {
   }
 
   async #removeFollower(follower: Follower): Promise<void> {
-    const { id, logger, leftOut } = this.#options;
+    const { id, members, logger, leftOut } = this.#options;
     const others = this.#followers.filter((other) => other !== follower);
     if (others.length < this.#followersNeeded) {
       // the next segment can avoid the dead node if there is a disk that this segment does not use
@@ -201,7 +201,7 @@ export class Ensemble implements Leader {
         follower.stop();
         this.#followers = others;
         leftOut.value++;
-        logger.warn(
+        logger[members.isWarningDue(follower.disk.node) ? 'warn' : 'debug'](
           { segment: id, node: follower.disk.node },
           'a replica is unresponsive: its segment continues without it',
         );
