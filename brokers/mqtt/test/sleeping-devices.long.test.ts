@@ -7,7 +7,7 @@ const SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const eventually = (query) => expect.poll(query, { timeout: 20_000 });
 const shardOf = ({ storage }) => storage.shard(storage.topic('mqtt'), 0);
 const record = (name, value) => ({ timestamp: Date.now(), key: Buffer.from(name), value: Buffer.from(value) });
-/** The log has 17 MB, which is just enough for one stored run. */
+/** The log has 17 MB, which is just enough for four stored runs. */
 const MAX_BYTES = 2_000_000;
 
 async function start(overrides = {}) {
@@ -30,7 +30,8 @@ async function publish(cluster, node) {
   const readings = encodeBatch(Array.from({ length: 100 }, (_, at) => record(`dev/x${at}/reading`, 'x'.repeat(1000))));
   for (let at = 0; at < 170; at++) await shard.append([Buffer.from(readings)]);
   await shard.append([encodeBatch([record('dev/d/cmd', 'last')])]);
-  await eventually(async () => (await cluster.rows()).map(({ value }) => Buffer.from(value)).join()).toContain('root');
+  const rows = async () => (await cluster.rows()).map(({ value }) => Buffer.from(value)).join();
+  await eventually(async () => (await rows()).match(/"root"/g)).toHaveLength(4);
 }
 
 async function expectCheapReturn(node) {
