@@ -143,11 +143,23 @@ describe('a segment in its file', () => {
     expect(Number(reads[0]?.split(' ')[2])).toBeLessThanOrEqual(position + INTERVAL);
   });
 
+  test.each([
+    ['small', 10, 1],
+    ['large', 30, 2],
+  ])('a single %s batch is not read again, or in parts, after the search for it', async (_, at, count) => {
+    const { log, reads } = logInFile(stored(1));
+    await log.loadIndex();
+    reads.length = 0;
+    const { base, bytes } = stored(1)[at];
+    expect(bytes.equals((await log.read(base, 1)).bytes)).toBe(true);
+    expect(reads).toHaveLength(count);
+  });
+
   test('twenty readers at the same position each need one read', async () => {
     const { log, reads } = logInFile(stored(1));
     const { next } = await log.read(BASE, 1);
     reads.length = 0;
-    for (let reader = 0; reader < 20; reader++) await log.read(next, 20_000);
+    for (let reader = 0; reader < 20; reader++) await log.read(next, 1 << 20);
     expect(reads).toHaveLength(20);
   });
 

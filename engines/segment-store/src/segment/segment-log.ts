@@ -23,6 +23,12 @@ export interface LogFacts {
   readonly index: SparseIndex;
 }
 
+interface Location {
+  readonly position: number;
+  /** The bytes from there on that the search has read anyway: at least a header. */
+  readonly scanned?: Uint8Array;
+}
+
 /**
  * The committed batches of one segment, whether in its file, the WAL or memory, with lookup by offset and timestamp.
  */
@@ -107,12 +113,15 @@ export class SegmentLog {
     this.lastReadMaxBytes = maxBytes;
     this.bytesAtLastRead = bytes;
     if (from >= end) return { bytes: EMPTY_BYTES, next: end };
-    const position = await this.#positionOf(from, bytes);
-    if (position === undefined) return { bytes: EMPTY_BYTES, next: end };
+    const found = await this.#locate(from, bytes);
+    if (found === undefined) return { bytes: EMPTY_BYTES, next: end };
+    const { position, scanned = EMPTY_BYTES } = found;
     // avoid reading most of a large batch that does not fit
     const limit = position + maxBytes;
     const until = limit >= bytes ? bytes : Math.min(limit, this.index.boundOfStarts(limit));
-    let read = await this.#readAt(position, Math.min(Math.max(until - position, HEADER_BYTES), bytes - position));
+    const atLeast = scanned.length === 0 ? HEADER_BYTES : batchBytesAt(scanned, 0);
+    const length = Math.min(Math.max(until - position, atLeast), bytes - position);
+    let read = await this.#readAt(position, length, scanned);
     let whole = this.#wholeBatches(read, position, bytes);
     if (whole.length === 0) {
       // the first batch exceeds `maxBytes`, but at least one batch is always returned
@@ -173,19 +182,19 @@ export class SegmentLog {
   }
 
   /** Position of the batch that contains `offset`, or of the first batch after it; `undefined` if there is none. */
-  async #positionOf(offset: number, bytes: number): Promise<number | undefined> {
+  async #locate(offset: number, bytes: number): Promise<Location | undefined> {
     for (let at = 0; at < this.#hintOffsets.length; at++)
       if (this.#hintOffsets[at] === offset) {
         const position = this.#hintPositions[at] ?? 0;
         // a hint at the end of the data means an offset gap that extends to the end of the segment
-        return position < bytes ? position : undefined;
+        return position < bytes ? { position } : undefined;
       }
-    if (offset === this.base) return bytes === 0 ? undefined : 0;
+    if (offset === this.base) return bytes === 0 ? undefined : { position: 0 };
     await this.loadIndex();
-    let found: number | undefined;
+    let found: Location | undefined;
     await this.#scan(this.index.positionOf(offset), bytes, (read, at, position) => {
       if (nextOffsetAt(read, at) <= offset) return true;
-      found = position;
+      found = { position, scanned: read.subarray(at) };
       return false;
     });
     return found;
@@ -243,8 +252,12 @@ export class SegmentLog {
   }
 
   /** Copies [position, position + length). The part in memory is copied synchronously, the rest asynchronously. */
-  async #readAt(position: number, length: number): Promise<Buffer> {
+  async #readAt(position: number, length: number, scanned: Uint8Array = EMPTY_BYTES): Promise<Buffer> {
     const into = Buffer.allocUnsafeSlow(length);
+    if (length <= scanned.length) {
+      into.set(scanned.subarray(0, length));
+      return into;
+    }
     const { tail } = this;
     const bytesOnDisk = Math.max(0, Math.min(length, tail.memoryStart - position));
     if (bytesOnDisk < length) tail.copy(into, bytesOnDisk, position + bytesOnDisk, length - bytesOnDisk);
