@@ -41,7 +41,11 @@ export const CORE_SCHEMA: JsonSchema = {
     },
     node: section('This node', {
       id: { type: 'integer', minimum: 0, maximum: 2_147_483_647, default: 1, description: 'Id of the node' },
-      drainTimeoutMs: duration('How long a shutdown waits for its handover of shards and for requests in flight', 10_000, 0),
+      drainTimeoutMs: duration(
+        'How long a shutdown waits for its handover of shards and for requests in flight',
+        10_000,
+        0,
+      ),
       failureTimeoutMs: duration(
         'In a cluster: how long this node may miss heartbeats before its shards go to other nodes. Up to three times as long while it starts or is overloaded',
         2000,

@@ -258,7 +258,14 @@ export class Members {
   /** Drops what is known about removed nodes, and about brokers that this node has fetched a segment from. */
   #forgetNonMembers(): void {
     const kept = new Set([this.self.node, ...this.#roster.map(({ node }) => node)]);
-    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince, this.#warnedAt, this.#spaces])
+    for (const byNode of [
+      this.#ports,
+      this.#missingSince,
+      this.#unresponsiveAt,
+      this.#downSince,
+      this.#warnedAt,
+      this.#spaces,
+    ])
       for (const node of byNode.keys()) if (!kept.has(node)) byNode.delete(node);
   }
 
