@@ -1,0 +1,16 @@
+/** What a comparison of a source with its mirrors reports. All of it is plain JSON. */
+
+export type Check = 'topics' | 'records' | 'transactions' | 'positions' | 'schemas' | 'settings' | 'clients';
+
+export interface Finding {
+  readonly check: Check;
+  /** `unknown`: the check could not be made. A `note` does not change the answer. */
+  readonly kind: 'different' | 'unknown' | 'note';
+  /** Absent if it concerns all compared topics of the source. */
+  readonly topic?: string | undefined;
+  /** Set if the message names a group or a subject, which not every user may see. */
+  readonly group?: string | undefined;
+  readonly subject?: string | undefined;
+  /** What was found, and what to do. */
+  readonly message: string;
+}
