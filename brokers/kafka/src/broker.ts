@@ -16,7 +16,6 @@ import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
 import { Coordinators } from './coordinator/coordinators.ts';
 import { FetchReadAhead } from './fetch/read-ahead.ts';
-import { SharedReads } from './fetch/shared-reads.ts';
 import { FilteredTopics } from './filtered/filtered-topics.ts';
 import { ProtocolUse } from './groups/consumer/protocol-use.ts';
 import { TopicPatterns } from './groups/consumer/topic-patterns.ts';
@@ -76,7 +75,6 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     validation,
     readAhead,
     fetchSessionMemory,
-    sharedReads: new SharedReads(ctx.clock),
     turnBatch: new TurnBatch(),
     filtered,
     patterns,

@@ -13,7 +13,6 @@ import type {
 } from '@robustmq/core';
 import type { FramePool, ValidationThread } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
-import type { SharedReads } from './fetch/shared-reads.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { GroupCoordinator } from './groups/commands.ts';
 import type { ProtocolUse } from './groups/consumer/protocol-use.ts';
@@ -43,7 +42,6 @@ export interface Services {
   readonly validation: Pick<ValidationThread, 'validate'>;
   readonly readAhead: FetchReadAhead;
   readonly fetchSessionMemory: MemoryShare;
-  readonly sharedReads: SharedReads;
   readonly turnBatch: TurnBatch;
   readonly filtered: FilteredTopics;
   readonly patterns: TopicPatterns;

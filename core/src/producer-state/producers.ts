@@ -17,14 +17,12 @@ export const REMEMBERED_BATCHES = 5;
 export const MAX_PRODUCERS = 5000;
 /** A producer that has been idle for this long is forgotten. */
 export const PRODUCER_IDLE_MS: number = 24 * 60 * 60 * 1000;
-/** Up to this many producers are kept in order of use only to the second, because reordering rebuilds the map. */
-const FEW_PRODUCERS = 256;
 
 export interface RememberedBatch {
-  firstSequence: number;
-  lastSequence: number;
-  base: number;
-  next: number;
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+  readonly base: number;
+  readonly next: number;
 }
 
 interface Producer {
@@ -63,19 +61,16 @@ export class Producers {
   apply(header: BatchHeader, now: number, hasOpenTransaction: (producerId: number) => boolean = () => false): void {
     if (header.producerId < 0) return;
     const { producerId, producerEpoch } = header;
-    const known = this.#producers.get(producerId);
-    const producer: Producer =
-      known?.epoch === producerEpoch
-        ? known
-        : { epoch: producerEpoch, batches: [], lastSeen: now, ended: known?.ended ?? 0 };
-    const isSameSecond = Math.floor(producer.lastSeen / 1000) === Math.floor(now / 1000);
-    if (producer !== known || !isSameSecond || this.#producers.size > FEW_PRODUCERS) {
-      this.#producers.delete(producerId); // move it to the end: the map is in order of last use
-      this.#producers.set(producerId, producer);
+    let producer = this.#producers.get(producerId);
+    if (producer === undefined || producer.epoch !== producerEpoch) {
+      producer = { epoch: producerEpoch, batches: [], lastSeen: now, ended: producer?.ended ?? 0 };
     }
+    this.#producers.delete(producerId); // move it to the end: the map is in order of last use
+    this.#producers.set(producerId, producer);
     producer.lastSeen = now;
     // a transaction marker has no sequence; a higher epoch in it fences later batches of the older epoch
-    if (!isControl(header)) remember(producer.batches, header);
+    if (!isControl(header)) producer.batches.push(toRememberedBatch(header));
+    if (producer.batches.length > REMEMBERED_BATCHES) producer.batches.shift();
     if (this.#producers.size > MAX_PRODUCERS)
       for (const idlest of this.#producers.keys())
         if (!hasOpenTransaction(idlest)) {
@@ -187,20 +182,6 @@ export class Producers {
   }
 }
 
-/** Reuses the oldest entry. New ones would live just long enough to reach the old generation of the heap. */
-function remember(batches: RememberedBatch[], header: BatchHeader): void {
-  const oldest = batches[0];
-  if (oldest === undefined || batches.length < REMEMBERED_BATCHES) {
-    batches.push(toRememberedBatch(header));
-    return;
-  }
-  for (let at = 1; at <= batches.length; at++) batches[at - 1] = batches[at] ?? oldest;
-  oldest.firstSequence = header.baseSequence;
-  oldest.lastSequence = lastSequence(header);
-  oldest.base = header.baseOffset;
-  oldest.next = nextOffset(header);
-}
-
 /**
  * Checks the sequence of a batch of a known epoch against the previous batches, oldest first. If there are none, any
  * sequence is accepted.
@@ -208,11 +189,11 @@ function remember(batches: RememberedBatch[], header: BatchHeader): void {
 export function checkSequence(header: BatchHeader, before: readonly RememberedBatch[]): SequenceVerdict {
   const newest = before.at(-1);
   if (newest === undefined) return NEW_BATCH;
-  const expected = (newest.lastSequence + 1) % 2 ** 31;
-  if (header.baseSequence === expected) return NEW_BATCH;
   const last = lastSequence(header);
   const same = before.find((b) => b.firstSequence === header.baseSequence && b.lastSequence === last);
   if (same !== undefined) return { kind: 'duplicate', base: same.base, next: same.next };
+  const expected = (newest.lastSequence + 1) % 2 ** 31;
+  if (header.baseSequence === expected) return NEW_BATCH;
   // older sequences fail too: a client reads "duplicate" as "stored", so that is reported only for a remembered batch
   throw new StorageError(
     'SEQUENCE_GAP',

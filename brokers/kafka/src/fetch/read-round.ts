@@ -186,7 +186,7 @@ function needsStore({ shard, from }: PartitionFetch): boolean {
  * free capacity.
  */
 async function readWithin(
-  { services: { output, readAhead, sharedReads }, signal }: RequestContext,
+  { services: { output, readAhead }, signal }: RequestContext,
   shard: Shard,
   from: number,
   options: { readonly maxBytes: number; readonly isolation: Isolation },
@@ -195,10 +195,7 @@ async function readWithin(
   output.hold(maxBytes);
   try {
     const ahead = readAhead.take(shard, from, { maxBytes, isolation: options.isolation });
-    return (
-      (ahead && (await ahead)) ??
-      (await sharedReads.read(shard, from, { maxBytes, isolation: options.isolation, signal }))
-    );
+    return (ahead && (await ahead)) ?? (await shard.read(from, { maxBytes, isolation: options.isolation, signal }));
   } finally {
     output.release(maxBytes);
   }

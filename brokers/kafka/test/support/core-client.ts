@@ -17,7 +17,6 @@ import { apis } from '../../src/api/registry.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';
 import { Coordinators } from '../../src/coordinator/coordinators.ts';
 import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
-import { SharedReads } from '../../src/fetch/shared-reads.ts';
 import { FilteredTopics } from '../../src/filtered/filtered-topics.ts';
 import { ProtocolUse } from '../../src/groups/consumer/protocol-use.ts';
 import { TopicPatterns } from '../../src/groups/consumer/topic-patterns.ts';
@@ -94,7 +93,6 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
       fetchSessionMemory: new MemoryShare('fetch sessions', settings.maxResponseBytes / 4),
-      sharedReads: new SharedReads(this.clock),
       turnBatch: new TurnBatch(),
       filtered: new FilteredTopics(this.storage),
       patterns: new TopicPatterns(this.storage, this.clock, logger),
