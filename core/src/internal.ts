@@ -129,7 +129,7 @@ export {
 export { WatchHub } from './meta/watch-hub.ts';
 export { type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
-export type { MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
+export type { MirrorHead, MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';

@@ -14,6 +14,7 @@ import type { CopyOptions, MirrorHead, MirrorPosition } from './state.ts';
 const MAX_APPEND_BYTES = 1024 * 1024;
 /** A segment is sealed by its committed aborts, so those in flight can take it past `MAX_ABORTED`. */
 const MAX_ABORTS_IN_FLIGHT = 100;
+const MAX_LISTED_ABORTS = 1000;
 
 interface Copy {
   readonly batches: readonly CopiedBatch[];
@@ -103,13 +104,22 @@ export class Copier {
       if (this.#head.isPromoted) return;
       if (log.topic.mirror?.state !== 'promoting') throw this.#wrongState('the topic is not being promoted');
       await this.#logEnd.settle();
-      // stored first, because the markers take offsets that the source may use for records
-      if (this.#head.end === undefined) await this.#store({ end: log.committed });
       const { transactions, producers } = dispatcher.state;
+      // stored first, because the markers take offsets that the source may use for records
+      if (this.#head.end === undefined)
+        await this.#store({ end: log.committed, aborted: transactions.list().slice(0, MAX_LISTED_ABORTS) });
       for (const { producerId } of transactions.list())
         await log.endTransaction({ producerId, producerEpoch: producers.epochOf(producerId) ?? 0, outcome: 'abort' });
       await this.#logEnd.reset(() => false);
       await this.#store({ isPromoted: true, epochs: [] });
+    });
+  }
+
+  /** See `Mirrors.copyLate`. */
+  copyLate(append: (head: MirrorHead) => Promise<number>): Promise<void> {
+    return this.#inOrder(async () => {
+      await this.#parts.log.ownAndRecover();
+      await this.#store({ lateEnd: await append(this.#head) });
     });
   }
 

@@ -14,6 +14,7 @@ import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { appliesRetention } from './settings.ts';
 import type {
   CopyOptions,
+  MirrorHead,
   MirrorOrigin,
   MirrorPosition,
   MirrorPromotion,
@@ -124,6 +125,11 @@ export class Mirrors {
     }));
   }
 
+  /** Changes nothing unless the check is in one of the states `from`. */
+  setKeyCheck(topic: Topic, from: readonly MirrorRow['keyCheck'][], to: MirrorRow['keyCheck']): Promise<Topic> {
+    return this.#change(topic, ({ keyCheck }) => (from.includes(keyCheck) ? { keyCheck: to } : {}));
+  }
+
   /** A mirror that is already stopped keeps its first cause. */
   stop(topic: Topic, stop: MirrorStop): Promise<Topic> {
     return this.#change(topic, (mirror) => ({ stop: stop.cause === 'lost' ? stop : (mirror.stop ?? stop) }));
@@ -193,13 +199,21 @@ export class Mirrors {
   }
 
   /** By shard, from Meta: where its copied records end, or undefined until it has finished step 2. */
-  async promotedEnds({ id, shards }: Topic): Promise<(number | undefined)[]> {
-    const ends = new Map<string, number | undefined>();
-    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`)) {
-      const { mirror } = headCodec.decode(value, key);
-      if (mirror?.isPromoted) ends.set(key, mirror.end);
-    }
-    return Array.from({ length: shards }, (_, index) => ends.get(headKey(id, index)));
+  async promotedEnds(topic: Topic): Promise<(number | undefined)[]> {
+    return (await this.headsOf(topic)).map(({ isPromoted, end }) => isPromoted && end);
+  }
+
+  /** By shard, from Meta. */
+  async headsOf({ id, shards }: Topic): Promise<MirrorHead[]> {
+    const heads = new Map<string, MirrorHead | undefined>();
+    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`))
+      heads.set(key, headCodec.decode(value, key).mirror);
+    return Array.from({ length: shards }, (_, index) => heads.get(headKey(id, index)) ?? {});
+  }
+
+  /** For a promoted shard: runs one `append` at a time, and stores its result as the head's `lateEnd`. */
+  async copyLate(shard: Shard, append: (head: MirrorHead) => Promise<number>): Promise<void> {
+    await this.#logOf(shard).copier.copyLate(append);
   }
 
   /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */

@@ -10,7 +10,14 @@ const HALF_PROMOTED: MirrorStop = {
   message: 'the snapshot was taken during a promotion. Promote the topic by force, or delete it to copy it again',
 };
 
-/** A mirror from a snapshot is stopped. */
+/** A mirror from a snapshot is stopped. Its records may be newer than its row, so its keys are checked again. */
 export function restoredMirror({ source, clusterId, topicId, settings, stop, promotion }: MirrorRow): MirrorRow {
-  return { source, clusterId, topicId, settings, stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED };
+  return {
+    source,
+    clusterId,
+    topicId,
+    settings,
+    keyCheck: 'due',
+    stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED,
+  };
 }

@@ -42,6 +42,8 @@ export interface MirrorRow extends MirrorOrigin {
   /** While this is set, nothing is copied, even during a promotion. */
   readonly stop?: MirrorStop | undefined;
   readonly promotion?: MirrorPromotion;
+  /** Set if the source may have removed tombstones before they were copied, until a comparison shows that it has not. */
+  readonly keyCheck?: 'due' | 'running' | 'failed' | undefined;
   /** By shard: the offset up to which an operator has accepted that the source deleted unread records. */
   readonly acceptedGaps?: Readonly<Record<number, number>> | undefined;
 }
@@ -72,7 +74,11 @@ export interface MirrorHead {
   readonly isLost?: true;
   /** Where the copied records end. Set when the shard's promotion begins. */
   readonly end?: number;
+  /** The oldest of the transactions that were open at `end`, and that the promotion aborts. */
+  readonly aborted?: readonly BegunTransaction[];
   readonly isPromoted?: true;
+  /** The source's offset up to which its late records have been appended. */
+  readonly lateEnd?: number;
 }
 
 export interface CopyOptions {

@@ -7,8 +7,9 @@ import {
   StorageError,
   type Topic,
 } from '@robustmq/core';
-import type { Mirrors } from '@robustmq/core/internal';
+import { type Mirrors, settlesWithin } from '@robustmq/core/internal';
 import type { EngineBudgets } from './engine-budgets.ts';
+import type { Finding } from './findings.ts';
 
 /** What the parts of a node's mirror share. */
 export interface MirrorContext {
@@ -23,6 +24,12 @@ export interface MirrorContext {
   readonly signal: AbortSignal;
   /** Throws to keep a topic of the source from being mirrored for now. */
   beforeCreate?(source: string): void;
+  /** Returns undefined if the source has no registry. */
+  compareSchemas?(
+    source: string,
+    topics: readonly string[],
+    options: { readonly isWholeSource: boolean; readonly signal: AbortSignal },
+  ): Promise<Finding[]> | undefined;
 }
 
 /** Whether this node does the work that one node does for all of these topics. During a failover, two may. */
@@ -40,15 +47,32 @@ export function otherNodes({ storage, node }: MirrorContext): number[] {
 }
 
 /** @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if the topic never was a mirror */
-export function mirroredTopic({ storage }: MirrorContext, name: string): Topic {
-  const topic = storage.topic(name);
+export function mirroredTopic(context: MirrorContext, name: string): Topic {
+  const topic = context.storage.topic(name);
+  if (topic !== undefined && (topic.mirror ?? topic.promoted)) return topic;
+  throw notMirrored(context, name);
+}
+
+export function notMirrored({ storage }: MirrorContext, name: string): StorageError {
   const hint = 'To list the mirrors, run: robust-server mirror status';
-  if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `there is no topic ${name}`, { hint });
-  if (topic.mirror ?? topic.promoted) return topic;
-  throw new StorageError('INVALID_ARGUMENT', `the topic ${name} is not a mirror`, { hint });
+  if (storage.topic(name) === undefined)
+    return new StorageError('TOPIC_UNKNOWN', `there is no topic ${name}`, { hint });
+  return new StorageError('INVALID_ARGUMENT', `the topic ${name} is not a mirror`, { hint });
+}
+
+export function alreadyPromoted(name: string): StorageError {
+  return new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`, {
+    hint: 'It is no longer a mirror. To see whether its source has records that were not copied, run: robust-server mirror status',
+  });
 }
 
 /** The topics that are still mirrors, as they are now. */
 export function stillMirrored({ storage }: MirrorContext, topics: readonly Topic[]): Topic[] {
   return topics.flatMap(({ id }) => storage.topicById(id) ?? []).filter(({ mirror }) => mirror !== undefined);
+}
+
+/** @throws if `who` takes longer, which does not stop its work */
+export async function inTime<T>(clock: Clock, ms: number, who: string, answer: Promise<T>): Promise<T> {
+  if (ms === Number.POSITIVE_INFINITY || (await settlesWithin(clock, ms, answer))) return answer;
+  throw new Error(`${who} did not answer within ${ms} ms`);
 }

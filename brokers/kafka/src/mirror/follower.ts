@@ -6,6 +6,7 @@ import { compareLastBatch, maySkipTo, outOfRange, truncated } from './divergence
 import { reasonOf, stopFor } from './errors.ts';
 import { lastBatchOf } from './fetched-batches.ts';
 import type { Fetched, PartitionReader } from './fetcher.ts';
+import { HoleWatch } from './hole-watch.ts';
 import { Lag } from './lag.ts';
 import type { Source } from './source.ts';
 import type { MirroredShardStatus } from './status.ts';
@@ -37,7 +38,14 @@ export class Follower {
   }
 
   status(): MirroredShardStatus {
-    return { shard: this.#shard.index, node: this.#context.node.id, ...this.#lag.report(), error: this.#error };
+    const { writeAgesMs } = this.#lag;
+    return {
+      shard: this.#shard.index,
+      node: this.#context.node.id,
+      ...this.#lag.report(),
+      writeAgesMs,
+      error: this.#error,
+    };
   }
 
   topicChanged(): void {
@@ -104,6 +112,7 @@ export class Follower {
     const shard = this.#shard;
     let { end, sourceEpoch: lastFetchedEpoch, hasStarted } = position;
     let trimAt = 0;
+    const holes = new HoleWatch(this.#context, shard, position);
     while (isCurrent()) {
       const answer = await reader.fetch({ fetchOffset: end, minEnd: end, lastFetchedEpoch });
       if (!this.#isActive) return;
@@ -120,6 +129,7 @@ export class Follower {
       if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
       hasStarted = true;
       this.#lag.sawSourceEnd(answer.highWatermark);
+      await holes.beforeStoring(end, answer);
       const toStore = ends.complete(end, answer);
       window.add(answer.bytes, this.#store(end, answer, toStore));
       // no later copy may overtake an abort

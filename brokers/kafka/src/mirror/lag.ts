@@ -4,6 +4,8 @@ import type { MirroredShardStatus } from './status.ts';
 const MAX_SAMPLES = 64;
 /** A source answers a fetch well within this time, even if it has no records. */
 const SILENT_AFTER_MS = 2000;
+/** Enough to see a producer's pauses. Writes that are closer together count as one. */
+const RECENT_WRITES = { count: 4, minPauseMs: 1000 };
 
 /** How far one shard is behind. It goes by this node's clock, because producers may give records any timestamp. */
 export class Lag {
@@ -16,6 +18,8 @@ export class Lag {
   /** The records below this offset arrived while the source was not watched, so only their timestamps date them. */
   #backlogEnd = 0;
   #timestamp = -1;
+  /** When the source's end has moved, the latest first. */
+  #writtenAt: readonly number[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -26,10 +30,19 @@ export class Lag {
     return this.#samples.length === 0;
   }
 
+  get writeAgesMs(): number[] {
+    return this.#writtenAt.map((at) => Math.round(this.#clock.monotonic() - at));
+  }
+
   sawSourceEnd(end: number): void {
     const now = this.#clock.monotonic();
     const at = now - this.#answeredAt > SILENT_AFTER_MS ? this.#answeredAt : now;
     if (this.#sourceEnd === undefined) this.#backlogEnd = end;
+    else if (
+      end > this.#sourceEnd &&
+      now - (this.#writtenAt[0] ?? Number.NEGATIVE_INFINITY) >= RECENT_WRITES.minPauseMs
+    )
+      this.#writtenAt = [now, ...this.#writtenAt].slice(0, RECENT_WRITES.count);
     this.#answeredAt = now;
     this.#sourceEnd = end;
     if (end > (this.#samples.at(-1)?.end ?? this.#end ?? 0)) this.#samples.push({ end, at });

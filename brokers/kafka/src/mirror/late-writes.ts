@@ -1,15 +1,18 @@
-import { globMatches } from '@robustmq/core';
-import { isControl, readHeader } from '@robustmq/core/batch';
-import type { SourceConfig } from '@robustmq/core/internal';
+import { readHeader, type Topic } from '@robustmq/core';
+import { type MirrorHead, type SourceConfig, selects } from '@robustmq/core/internal';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
-import { readSource } from './read-source.ts';
+import { reasonOf } from './errors.ts';
+import type { Finding } from './findings.ts';
+import { lateFrom, readLate, routesOfPromoted } from './late-records.ts';
+import { offsetAtSource } from './read-source.ts';
 import { listOffsets, type Route, type SourceView } from './source-view.ts';
 
 interface Watched {
-  /** By partition: below this offset, the source has only markers and what was copied. */
+  /** By partition: the source's end when it last had nothing late. */
   readonly checked: number[];
-  error?: string;
+  /** Late records stay late until they are copied, which moves `from`. */
+  late?: { readonly partition: number; readonly from: number; readonly error: string } | undefined;
 }
 
 /** Watches the source of promoted topics, because no wait before a promotion can rule out a slow producer. */
@@ -27,42 +30,77 @@ export class LateWrites {
 
   /** By topic id. Only the node that watches the source has any. */
   errors(): (readonly [id: string, error: string])[] {
-    return [...this.#byTopicId].flatMap(([id, { error }]) => (error === undefined ? [] : [[id, error] as const]));
+    return [...this.#byTopicId].flatMap(([id, { late }]) => (late === undefined ? [] : [[id, late.error] as const]));
   }
 
   async round(view: SourceView): Promise<void> {
-    const { storage, logger } = this.#context;
-    const before = this.#byTopicId;
-    this.#byTopicId = new Map();
-    const routes: (Route & { readonly watched: Watched })[] = [];
-    const topics = [...storage.topics()].filter(({ promoted }) => promoted?.source === this.#config.name);
-    if (!isResponsible(this.#context, topics)) return;
-    for (const { id, name: topic, promoted } of topics) {
-      const listed = view.topics.get(topic);
-      if (promoted?.clusterId !== view.clusterId || !listed) continue;
-      if (promoted.topicId !== '' && promoted.topicId !== listed.topicId) continue;
-      if (!this.#config.topics.some((pattern) => globMatches(pattern, topic))) continue;
-      const watched = before.get(id) ?? { checked: [...promoted.ends] };
-      this.#byTopicId.set(id, watched);
-      for (const { partitionIndex: partition, leaderId: leader, leaderEpoch } of listed.partitions)
-        if (leader >= 0) routes.push({ topic, topicId: listed.topicId, partition, leader, leaderEpoch, watched });
-    }
-    const failed = (err: unknown): undefined =>
-      void logger.debug({ err }, 'a source cannot be checked for late writes');
-    const endOf = await listOffsets(this.#client, routes, 'end').catch(failed);
-    if (endOf !== undefined) for (const route of routes) await this.#check(route, route.watched, endOf).catch(failed);
+    const all = [...this.#context.storage.topics()].filter(({ promoted }) => promoted?.source === this.#config.name);
+    const topics = isResponsible(this.#context, all)
+      ? all.filter((topic) => this.#routesOf(view, topic).length > 0)
+      : [];
+    this.#byTopicId = new Map(topics.map((topic) => [topic.id, this.#watched(topic)]));
+    await this.compare(view, topics);
   }
 
-  async #check(route: Route, watched: Watched, endOf: (route: Route) => number): Promise<void> {
-    const from = watched.checked[route.partition] ?? 0;
-    if (watched.error !== undefined || endOf(route) <= from) return;
-    const { batches, next } = await readSource({ client: this.#client, signal: this.#context.signal }, route, from);
-    watched.checked[route.partition] = next;
-    // the source still writes the markers of transactions that time out
-    const late = batches.map((batch) => readHeader(batch)).find((header) => !isControl(header));
-    if (late !== undefined)
-      watched.error =
-        `the source has records that were not copied before the promotion, in partition ${route.partition} from offset ${late.baseOffset}. ` +
-        "Move their producer here, send them again, and then leave the topic out of the source's topics";
+  /** Checks these promoted topics now. Works on any node. */
+  async compare(view: SourceView, topics: readonly Topic[]): Promise<Finding[]> {
+    const endOf = await listOffsets(
+      this.#client,
+      topics.flatMap((topic) => this.#routesOf(view, topic)),
+      'end',
+    );
+    const findings: Finding[] = [];
+    for (const topic of topics) {
+      const watched = this.#watched(topic);
+      const found = (kind: Finding['kind'], message: string): number =>
+        findings.push({ check: 'records', kind, topic: topic.name, message });
+      let heads: MirrorHead[] | undefined;
+      for (const route of this.#routesOf(view, topic))
+        try {
+          const { partition } = route;
+          const end = endOf(route);
+          if (end <= (watched.checked[partition] ?? 0) || partition !== (watched.late?.partition ?? partition))
+            continue;
+          heads ??= await this.#context.mirrors.headsOf(topic);
+          const head = { end: topic.promoted?.ends[partition] ?? 0, ...heads[partition] };
+          if (watched.late?.from !== lateFrom(head)) watched.late = await this.#findLate(route, head, end);
+          if (watched.late === undefined) watched.checked[partition] = end;
+        } catch (error) {
+          found('unknown', `its source cannot be checked for late records: ${reasonOf(error)}`);
+        }
+      if (watched.late !== undefined) found('different', watched.late.error);
+    }
+    return findings;
+  }
+
+  #watched({ id, promoted }: Topic): Watched {
+    return this.#byTopicId.get(id) ?? { checked: [...(promoted?.ends ?? [])] };
+  }
+
+  #routesOf(view: SourceView, topic: Topic): Route[] {
+    return selects(this.#config.topics, topic.name) ? (routesOfPromoted(view, topic) ?? []) : [];
+  }
+
+  async #findLate(route: Route, head: MirrorHead & { readonly end: number }, end: number): Promise<Watched['late']> {
+    const { topic, partition } = route;
+    const stable = await offsetAtSource(this.#client, route, 'stable');
+    for (let at = lateFrom(head); at < end; ) {
+      const isCommitted = at < stable;
+      // behind an open transaction, only new records are known to be late
+      if (!isCommitted) at = Math.max(at, head.end);
+      const options = { client: this.#client, signal: this.#context.signal, isCommitted };
+      const { batches, next, deleted } = await readLate(options, route, head, at);
+      const offset = deleted > 0 ? Math.max(at, head.end) : batches[0] && readHeader(batches[0]).baseOffset;
+      if (offset !== undefined) {
+        const what =
+          offset < head.end
+            ? 'committed a transaction that the promotion aborted'
+            : 'records that were not copied before the promotion';
+        const error = `the source has ${what}, in partition ${partition} from offset ${offset}. Move the producer here, then run: robust-server mirror copy-late ${topic}`;
+        return { partition, from: lateFrom(head), error };
+      }
+      at = next > at ? next : end;
+    }
+    return undefined;
   }
 }

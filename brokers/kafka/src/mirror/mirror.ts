@@ -1,16 +1,19 @@
 import { setMaxListeners } from 'node:events';
-import { type Metrics, StorageError, type Topic } from '@robustmq/core';
+import type { Metrics, Topic } from '@robustmq/core';
 import { mirrorsOf, registerPools, type SourceConfig } from '@robustmq/core/internal';
-import { type MirrorContext, mirroredTopic } from './context.ts';
+import { Comparer } from './compare/comparer.ts';
+import { summarize } from './compare/summary.ts';
+import { alreadyPromoted, type MirrorContext, mirroredTopic } from './context.ts';
 import { EngineBudgets } from './engine-budgets.ts';
-import { CannotFollow, notReady, reasonOf } from './errors.ts';
+import { notReady, reasonOf } from './errors.ts';
 import { Followers } from './followers.ts';
+import { KeyChecks } from './key-checks.ts';
+import { LateCopier } from './late-copier.ts';
 import { Promotion } from './promotion.ts';
 import { Reports } from './reports.ts';
 import { Source } from './source.ts';
 import { listOffsets } from './source-view.ts';
 import type { MirrorControl } from './status.ts';
-import { verifyTopic } from './verify.ts';
 
 export interface MirrorOptions extends Omit<MirrorContext, 'mirrors' | 'budgets' | 'signal'> {
   readonly sources: readonly SourceConfig[];
@@ -31,14 +34,14 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   const followers = new Followers(context, sources);
   const following = followers.run();
   const reports = new Reports(context, sources, followers);
-  const promotion = new Promotion(context, sources, reports);
+  const comparer = new Comparer(context, sources, reports);
+  const promotion = new Promotion(context, sources, reports, comparer);
+  const keyChecks = [...sources.values()].map(({ config }) => new KeyChecks(context, config, comparer));
+  const lateCopier = new LateCopier(context, sources);
 
   function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
     const topic = mirroredTopic(context, name);
-    if (topic.mirror === undefined)
-      throw new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`, {
-        hint: 'It is no longer a mirror. To see whether its source has records that were not copied, run: robust-server mirror status',
-      });
+    if (topic.mirror === undefined) throw alreadyPromoted(name);
     const source = sources.get(topic.mirror.source);
     if (source !== undefined) return { topic, source };
     throw notReady(`the configuration lacks the source ${topic.mirror.source}`, 'Add it to sources on every node');
@@ -47,22 +50,19 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   return {
     status: () => reports.ofCluster(),
     localStatus: () => reports.ofNode(),
-    promote: (topics, { force = false } = {}) => promotion.promote(topics, force),
-    async verify(name, signal = closing.signal) {
-      const { topic, source } = mirrorNamed(name);
-      return await verifyTopic({ ...context, client: source.client, signal }, topic).catch((error: unknown) => {
-        if (!(error instanceof CannotFollow)) throw error;
-        throw notReady(`${name} cannot be compared: ${error.message}`, 'See robust-server mirror status');
-      });
-    },
+    verify: async (selection) => summarize(await comparer.compare(selection, 'verify')),
+    checkPromotion: async (selection) => summarize(await comparer.compare(selection, 'dry run')),
+    promote: (options) => promotion.promote(options),
+    copyLate: async (name, check = () => {}) => await lateCopier.copy(mirroredTopic(context, name), check),
     async resume(name, { acceptGap = false } = {}) {
       if (context.storage.topic(name) === undefined && (await context.mirrors.forgetPromotion(name))) return;
       const { topic, source } = mirrorNamed(name);
+      await context.mirrors.setKeyCheck(topic, ['failed'], 'due');
       await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
     },
     async close() {
       closing.abort();
-      for (const part of [promotion, reports, ...sources.values()]) part.close();
+      for (const part of [promotion, lateCopier, ...keyChecks, reports, ...sources.values()]) part.close();
       await following;
     },
   };

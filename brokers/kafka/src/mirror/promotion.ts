@@ -1,16 +1,17 @@
-import type { Topic } from '@robustmq/core';
-import { Loop, settlesWithin } from '@robustmq/core/internal';
-import { waitUntilCaughtUp } from './caught-up.ts';
-import { isResponsible, type MirrorContext, mirroredTopic, stillMirrored } from './context.ts';
+import { isStorageError, type Topic } from '@robustmq/core';
+import { Loop } from '@robustmq/core/internal';
+import { abortedTransactions } from './compare/aborted-transactions.ts';
+import type { Comparer } from './compare/comparer.ts';
+import { byName, isResponsible, type MirrorContext, mirroredTopic, stillMirrored } from './context.ts';
 import { notReady, reasonOf } from './errors.ts';
+import { type Finding, isProblem } from './findings.ts';
 import type { Reports } from './reports.ts';
 import { ShardPromotion } from './shard-promotion.ts';
 import type { Source } from './source.ts';
-import type { PromotedTopic } from './status.ts';
+import type { PromoteOptions, PromotionResult } from './status.ts';
 
 const RESUME_INTERVAL_MS = 5000;
-/** How long a forced promotion waits for the source's positions. */
-const FORCED_WAIT_MS = 3000;
+const MAX_REASONS = 10;
 
 /**
  * Makes mirrors writable. Any node can run the steps, also at the same time as another, and one node repeats them after
@@ -18,7 +19,7 @@ const FORCED_WAIT_MS = 3000;
  */
 export class Promotion {
   readonly #context: MirrorContext;
-  readonly #sources: ReadonlyMap<string, Source>;
+  readonly #comparer: Comparer;
   readonly #reports: Reports;
   readonly #shards: ShardPromotion;
   readonly #loop: Loop;
@@ -26,9 +27,9 @@ export class Promotion {
   #unfinished = new Set<string>();
   #commands = 0;
 
-  constructor(context: MirrorContext, sources: ReadonlyMap<string, Source>, reports: Reports) {
+  constructor(context: MirrorContext, sources: ReadonlyMap<string, Source>, reports: Reports, comparer: Comparer) {
     this.#context = context;
-    this.#sources = sources;
+    this.#comparer = comparer;
     this.#reports = reports;
     this.#shards = new ShardPromotion(context);
     const intervalMs = Math.min(
@@ -39,28 +40,44 @@ export class Promotion {
     this.#loop.start(0);
   }
 
-  async promote(names: readonly string[], force: boolean): Promise<PromotedTopic[]> {
-    const named = [...new Set(names)].map((name) => mirroredTopic(this.#context, name));
+  async promote(options: PromoteOptions): Promise<PromotionResult> {
+    const { storage } = this.#context;
+    const named = (): Topic[] =>
+      options.topics === undefined
+        ? [...storage.topics()]
+            .filter(
+              ({ name, mirror, promoted }) =>
+                (mirror ?? promoted)?.source === options.source && options.isAllowed?.(name) !== false,
+            )
+            .sort(byName)
+        : [...new Set(options.topics)].map((name) => mirroredTopic(this.#context, name));
     const begun = this.#begun();
-    const related = [...new Set(named.map(promotionOf))].flatMap((id) => begun.get(id) ?? []);
-    const topics = stillMirrored(this.#context, [...new Set([...named, ...related])]);
-    let groupsError: string | undefined;
+    const related = [...new Set(named().map(promotionOf))].flatMap((id) => begun.get(id) ?? []);
+    const wanted = stillMirrored(this.#context, [...new Set([...named(), ...related])]);
+    const force = options.force === true || (wanted.length > 0 && wanted.every(isForced));
+    let givenUp: Finding[] = [];
     this.#commands++;
     try {
-      // topics are marked one by one, so the id says how many belong together
-      groupsError = await this.#run(topics, `${topics.length}/${this.#context.random.uuid()}`, force);
+      if (options.topics === undefined || wanted.length > 0)
+        givenUp = await this.#run({ ...options, force, topics: options.topics && wanted.map(({ name }) => name) });
     } catch (error) {
-      const hint = force ? 'Repeat the command' : 'Repeat the command, or add --force to promote what has been copied';
+      if (isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
+      const hint = force
+        ? 'Repeat the command'
+        : 'Correct this and repeat the command, or add --force to give it up. --dry-run shows all checks';
       // another node may have finished meanwhile
-      if (stillMirrored(this.#context, topics).length > 0) throw notReady(reasonOf(error), hint);
+      if (wanted.length === 0 || stillMirrored(this.#context, wanted).length > 0) throw notReady(reasonOf(error), hint);
     } finally {
       this.#commands--;
     }
-    return named.map(({ name }) => {
-      const { promoted } = mirroredTopic(this.#context, name);
-      if (promoted === undefined) throw notReady(`${name} was deleted and mirrored again`, 'Repeat the command');
+    const groupsError = givenUp.find(({ check }) => check === 'positions')?.message;
+    const topics = named().map(({ name, promoted }) => {
+      if (promoted === undefined) throw notReady(`${name} became a mirror during the promotion`, 'Repeat the command');
       return { topic: name, ends: promoted.ends, groupsError };
     });
+    if (topics.length === 0)
+      throw notReady(`there is no mirror to promote. ${reasonsOf(givenUp)}`, 'See robust-server mirror status');
+    return { topics, givenUp };
   }
 
   close(): void {
@@ -68,42 +85,37 @@ export class Promotion {
     void this.#loop.stop();
   }
 
-  /** @returns why a forced promotion lacks some positions */
-  async #run(wanted: readonly Topic[], id: string, force: boolean): Promise<string | undefined> {
-    const { mirrors, clock, logger, signal } = this.#context;
+  /** @returns what a forced promotion has given up */
+  async #run(options: PromoteOptions, resumedId?: string): Promise<Finding[]> {
+    const { mirrors, random, logger, signal } = this.#context;
+    const { force = false } = options;
+    const problemsIn = (compared: readonly { readonly findings: readonly Finding[] }[]): Finding[] => {
+      const problems = compared.flatMap(({ findings }) => findings.filter(isProblem));
+      if (!force && problems.length > 0) throw new Error(reasonsOf(problems));
+      return problems;
+    };
+    const compared = await this.#comparer.compare(options, force ? 'force' : 'promote');
+    const before = problemsIn(compared);
+    const wanted = compared.flatMap(({ mirrors }) => mirrors);
     const topics = (): Topic[] => {
       signal.throwIfAborted();
       return stillMirrored(this.#context, wanted);
     };
-    const isForced = force || wanted.every(({ mirror }) => mirror?.promotion?.isForced);
-    if (!isForced)
-      await this.#bySource(topics(), (source, own) => waitUntilCaughtUp(this.#context, source, this.#reports, own));
-    for (const topic of topics()) await mirrors.beginPromotion(topic, { id, isForced });
+    options.signal?.throwIfAborted();
+    if (wanted.some(({ name }) => options.isAllowed?.(name) === false))
+      throw new Error('you may no longer alter all topics');
+    // topics are marked one by one, so the id says how many belong together
+    const id = resumedId ?? `${wanted.length}/${random.uuid()}`;
+    for (const topic of topics()) await mirrors.beginPromotion(topic, { id, isForced: force });
     await this.#shards.promoteAll(topics());
-    const positions = this.#bySource(topics(), (source, own) =>
-      source.copyPositions(own, { requireStable: !isForced }),
-    );
-    if (!isForced) await positions;
-    const why = await settlesWithin(clock, FORCED_WAIT_MS, positions).then(
-      (isDone) => (isDone ? undefined : `they were not copied within ${FORCED_WAIT_MS} ms`),
-      reasonOf,
-    );
-    if (why !== undefined)
-      logger.warn({ why }, 'a forced promotion keeps the group positions that were copied earlier');
+    const after = problemsIn(await Promise.all(compared.map((one) => one.compareClosed())));
     for (const topic of topics()) {
       if (!(await mirrors.finishPromotion(topic))) throw new Error(`${topic.name} has new partitions`);
-      logger.info({ topic: topic.name, isForced }, 'promoted a mirror');
+      logger.info({ topic: topic.name, isForced: force }, 'promoted a mirror');
     }
-    return why;
-  }
-
-  async #bySource(topics: readonly Topic[], step: (source: Source, own: Topic[]) => Promise<void>): Promise<void> {
-    const steps = [...Map.groupBy(topics, ({ mirror }) => mirror?.source ?? '')].map(async ([name, own]) => {
-      const source = this.#sources.get(name);
-      if (source === undefined) throw new Error(`the configuration lacks the source ${name}`);
-      await step(source, own);
-    });
-    await Promise.all(steps);
+    const givenUp = [...before, ...after, ...(force ? await abortedTransactions(this.#context, wanted) : [])];
+    if (givenUp.length > 0) logger.warn({ givenUp: reasonsOf(givenUp) }, 'a promotion was forced');
+    return givenUp;
   }
 
   /** Leaves a promotion to its command for one round. */
@@ -125,7 +137,10 @@ export class Promotion {
       for (const topic of topics)
         if ((await this.#context.mirrors.promotedEnds(topic)).includes(undefined))
           throw new Error('it was interrupted before it had reached all of its topics');
-    await this.#run(topics, id, false);
+    await this.#run(
+      { topics: topics.map(({ name }) => name), force: topics.every(isForced), censor: withoutNames },
+      id,
+    );
   }
 
   #begun(): Map<string, Topic[]> {
@@ -135,4 +150,22 @@ export class Promotion {
 
 function promotionOf({ mirror }: Topic): string {
   return mirror?.promotion?.id ?? '';
+}
+
+function isForced({ mirror }: Topic): boolean {
+  return mirror?.promotion?.isForced === true;
+}
+
+function reasonsOf(problems: readonly Finding[]): string {
+  const reasons = problems
+    .slice(0, MAX_REASONS)
+    .map(({ topic, message }) => (topic ? `${topic}: ${message}` : message));
+  return [...reasons, ...(problems.length > MAX_REASONS ? [`and ${problems.length - MAX_REASONS} more`] : [])].join(
+    '; ',
+  );
+}
+
+/** For the status, which users read who may not see every group and subject. */
+function withoutNames(finding: Finding): Finding {
+  return (finding.group ?? finding.subject) ? { ...finding, message: `the check of ${finding.check} fails` } : finding;
 }

@@ -48,6 +48,10 @@ export async function readSource(options: ReadOptions, route: Route, from: numbe
   throw sourceUnavailable(`the source could not ${action}: it keeps answering without records`);
 }
 
-export async function offsetAtSource(client: SourceClient, route: Route, which: 'start' | 'end'): Promise<number> {
+export async function offsetAtSource(
+  client: SourceClient,
+  route: Route,
+  which: 'start' | 'stable' | 'end',
+): Promise<number> {
   return (await listOffsets(client, [{ ...route, leaderEpoch: -1 }], which))(route);
 }

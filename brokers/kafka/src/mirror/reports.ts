@@ -2,6 +2,7 @@ import type { Topic } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
 import { byName, type MirrorContext, otherNodes } from './context.ts';
 import type { Followers } from './followers.ts';
+import { keyError } from './hole-watch.ts';
 import type { Source } from './source.ts';
 import type { MirroredShardStatus, MirroredTopicStatus, MirrorStatus } from './status.ts';
 import { settingsNotTaken } from './topic-settings.ts';
@@ -96,7 +97,7 @@ export class Reports {
       source,
       state,
       stop,
-      error: stop ? undefined : (shards.find(({ error }) => error)?.error ?? discovered?.error),
+      error: stop ? undefined : (shards.find(({ error }) => error)?.error ?? discovered?.error ?? keyError(topic)),
       lagRecords: records.length < shards.length ? undefined : records.reduce((sum, one) => sum + one, 0),
       lagSeconds: seconds.length < shards.length ? undefined : Math.max(0, ...seconds),
       settingsNotTaken: settingsNotTaken(discovered?.configs ?? [], topic),

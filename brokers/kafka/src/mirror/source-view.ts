@@ -71,27 +71,32 @@ export class SourceView {
 }
 
 /**
- * Asks the leaders for their log starts or high watermarks.
- * @returns a lookup, which throws if the source had an error for that partition
+ * Asks the leaders for their log starts, last stable offsets or high watermarks.
+ * @returns a lookup, which throws if the source had an error for that partition, or its leader did not answer
  */
 export async function listOffsets(
   client: SourceClient,
   routes: readonly Route[],
-  which: 'start' | 'end',
+  which: 'start' | 'stable' | 'end',
 ): Promise<(route: Route) => number> {
   const timestamp = which === 'start' ? -2 : -1;
   const found = new Map<string, { readonly errorCode: number; readonly offset: number }>();
+  const failures = new Map<number, unknown>();
   const calls = [...Map.groupBy(routes, ({ leader }) => leader)].map(async ([leader, led]) => {
     const topics = [...Map.groupBy(led, ({ topic }) => topic)].map(([name, own]) => ({
       name,
       partitions: own.map((one) => ({ partitionIndex: one.partition, currentLeaderEpoch: one.leaderEpoch, timestamp })),
     }));
-    const request = { replicaId: -1, isolationLevel: 0, timeoutMs: 0, topics };
-    for (const { name, partitions } of (await client.request(leader, 'ListOffsets', request)).topics)
+    const request = { replicaId: -1, isolationLevel: Number(which === 'stable'), timeoutMs: 0, topics };
+    const response = await client
+      .request(leader, 'ListOffsets', request)
+      .catch((error: unknown) => void failures.set(leader, error));
+    for (const { name, partitions } of response?.topics ?? [])
       for (const one of partitions) found.set(`${name}/${one.partitionIndex}`, one);
   });
   await Promise.all(calls);
-  return ({ topic, partition }) => {
+  return ({ topic, partition, leader }) => {
+    if (failures.has(leader)) throw failures.get(leader);
     const { errorCode = ERRORS.NONE, offset = -1 } = found.get(`${topic}/${partition}`) ?? {};
     checkErrorCode(errorCode, `find the ${which} of ${topic}/${partition}`);
     if (offset < 0) throw sourceUnavailable(`the source did not report the ${which} of ${topic}/${partition}`);

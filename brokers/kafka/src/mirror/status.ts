@@ -1,5 +1,6 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
-import type { Comparison } from './compare-logs.ts';
+import type { LogComparison } from './compare/compare-logs.ts';
+import type { Answer, Finding } from './findings.ts';
 
 export interface MirrorStatus {
   readonly sources: readonly SourceStatus[];
@@ -48,6 +49,8 @@ export interface MirroredShardStatus extends MirrorLag {
   readonly node: number;
   readonly end?: number | undefined;
   readonly sourceEnd?: number | undefined;
+  /** How long ago the source was last written, for a few writes that were at least a second apart. */
+  readonly writeAgesMs?: readonly number[];
   readonly error?: string | undefined;
 }
 
@@ -60,16 +63,55 @@ export interface SettingNotTaken {
 
 export type StopCause = 'other-cluster' | 'recreated' | 'truncated' | 'overtaken' | 'invalid-batch';
 
-export interface VerifiedShard extends Comparison {
+export interface VerifiedShard extends LogComparison {
   readonly shard: number;
   /** The compared range: from the later log start to the earlier end. */
   readonly from: number;
   readonly to: number;
-  /** Offsets at the source's end that have not been copied. They are not a difference. */
+  /** Offsets at the source's end that have not been copied. Those written during the comparison are no difference. */
   readonly lagRecords: number;
 }
 
-export interface PromoteOptions {
+/** What a command is about, and who gives it. */
+export interface Selection {
+  /** Without them: all that the patterns of `source`, or of every source, select. */
+  readonly topics?: readonly string[] | undefined;
+  readonly source?: string | undefined;
+  /** A topic that is not allowed is left out, and makes the answer `unknown`. */
+  isAllowed?(topic: string): boolean;
+  /** Removes what the caller may not see. */
+  censor?(finding: Finding): Finding;
+  readonly signal?: AbortSignal;
+}
+
+export interface Comparison {
+  readonly answer: Answer;
+  /** Those that concern no single topic. They count for the answer of each topic of their source. */
+  readonly findings: readonly Finding[];
+  readonly topics: readonly ComparedTopic[];
+}
+
+export interface ComparedTopic {
+  readonly topic: string;
+  readonly answer: Answer;
+  readonly findings: readonly Finding[];
+  /** The shards whose records were read. */
+  readonly shards: readonly VerifiedShard[];
+}
+
+export interface PromotionResult {
+  readonly topics: readonly PromotedTopic[];
+  /** What would have refused the promotion without `force`. */
+  readonly givenUp: readonly Finding[];
+}
+
+export interface LateCopy {
+  readonly records: number;
+  /** Offsets that the source deleted before they were copied. */
+  readonly deleted: number;
+}
+
+export interface PromoteOptions extends Selection {
   /** Promotes what has been copied, even if the source is still written or unreachable, or the mirror has stopped. */
   readonly force?: boolean | undefined;
 }
@@ -94,15 +136,19 @@ export interface MirrorControl {
   /** From memory, with only the shards that this node owns. For metrics and warnings. */
   localStatus(): MirrorStatus;
   /**
-   * Reads the whole topic on both sides, and compares every record.
-   * @throws TOPIC_UNKNOWN; INVALID_ARGUMENT unless it is a mirror; why either side cannot be read
+   * Compares everything that the source had when the call began, and reads every record on both sides.
+   * @throws TOPIC_UNKNOWN for an unknown source
    */
-  verify(topic: string, signal?: AbortSignal): Promise<VerifiedShard[]>;
+  verify(selection: Selection): Promise<Comparison>;
+  /** Runs the checks of {@link promote}, and lists the source's producers. */
+  checkPromotion(selection: Selection): Promise<Comparison>;
   /**
    * Makes the topics writable, together. Topics that are already promoted are only reported.
    * @throws TOPIC_UNKNOWN; INVALID_ARGUMENT if one never was a mirror; MIRROR_NOT_READY with the reason
    */
-  promote(topics: readonly string[], options?: PromoteOptions): Promise<PromotedTopic[]>;
+  promote(options: PromoteOptions): Promise<PromotionResult>;
+  /** Appends the committed records that the source of a promoted topic has and the topic lacks. */
+  copyLate(topic: string, checkMayContinue?: () => void): Promise<LateCopy>;
   /**
    * Lets a stopped mirror, or a promoted and deleted one, follow again. It stops again if the cause remains.
    * @throws TOPIC_UNKNOWN, INVALID_ARGUMENT, SEGMENT_LOST, MIRROR_NOT_READY

@@ -6,6 +6,7 @@ import type { Topic } from '@robustmq/core';
 import { notReady } from '../../admin/errors.ts';
 import type { OpenNode } from '../../node/feature-steps.ts';
 import type { NodeFeature } from '../../node/node-parts.ts';
+import { comparisonRoutes } from './comparison-routes.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
 import type { NodeMirror } from './node-mirror.ts';
@@ -46,6 +47,7 @@ export const feature: NodeFeature = (app, context, parts) => {
     open,
     isUsed: () => sources.length > 0 || [...context.storage().topics()].some(describe),
   });
+  comparisonRoutes(app, context, open);
   context.topicExtensions.push({ describe });
   parts.featureSteps.push({
     // before any client or table can take a name or read a schema

@@ -1,8 +1,9 @@
 /** The mirror's routes, as the command line and the dashboard see them. */
 import type {
-  MirrorControl,
+  ComparedTopic,
+  Comparison,
   MirroredTopicStatus,
-  PromotedTopic,
+  PromotionResult,
   SourceStatus,
 } from '@robustmq/broker-kafka/internal/mirror';
 
@@ -30,8 +31,7 @@ export interface MirrorJson {
   readonly topics: readonly MirroredTopicStatus[];
 }
 
-export interface PromotedJson {
-  readonly topics: readonly PromotedTopic[];
+export interface PromotedJson extends PromotionResult {
   /** The registry still follows a source, and so refuses new schemas. */
   readonly isImportingSchemas: boolean;
 }
@@ -41,7 +41,7 @@ export interface TopicMirrorJson {
   readonly mirror?: Pick<MirroredTopicStatus, 'source' | 'state' | 'stop'> & { readonly hasOwnRetention?: boolean };
 }
 
-export interface VerifiedJson {
-  readonly topic: string;
-  readonly shards: Awaited<ReturnType<MirrorControl['verify']>>;
+/** The result for each topic, with the findings that concern all of them. */
+export function byTopic({ topics, findings }: Comparison): ComparedTopic[] {
+  return topics.map((one) => ({ ...one, findings: [...findings, ...one.findings] }));
 }

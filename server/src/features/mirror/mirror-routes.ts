@@ -1,13 +1,13 @@
-import { type JsonSchema, StorageError } from '@robustmq/core';
+import type { LateCopy } from '@robustmq/broker-kafka/internal/mirror';
+import type { JsonSchema } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { allow, mayDo } from '../../admin/allow.ts';
-import { reportChange } from '../../admin/audit-changes.ts';
+import { allow, mayDo, revocationError } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { withoutHiddenTopics } from '../../admin/hidden-topics.ts';
 import { documented } from '../../admin/openapi.ts';
 import { clientGoneSignal } from '../../admin/response-stream.ts';
 import { maySee } from '../schemas/schema-access.ts';
-import { MAX_PROMOTED_TOPICS, MIRROR, type MirrorJson, type PromotedJson, type VerifiedJson } from './mirror-json.ts';
+import { MIRROR, type MirrorJson } from './mirror-json.ts';
 import type { NodeMirror } from './node-mirror.ts';
 
 interface LazyMirror {
@@ -18,18 +18,6 @@ interface LazyMirror {
 
 type Named = { Params: { name: string } };
 
-const MAX_VERIFICATIONS = 4;
-
-const PROMOTE_BODY: JsonSchema = {
-  type: 'object',
-  additionalProperties: false,
-  required: ['topics'],
-  properties: {
-    topics: { type: 'array', minItems: 1, maxItems: MAX_PROMOTED_TOPICS, items: { type: 'string' } },
-    force: { type: 'boolean', description: 'Promote what has been copied, whatever the state of the source' },
-  },
-};
-
 const RESUME_BODY: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -37,36 +25,12 @@ const RESUME_BODY: JsonSchema = {
 };
 
 export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open, isUsed }: LazyMirror): void {
-  let verifications = 0;
-
   app.get(
     MIRROR,
     documented({ summary: 'Sources and mirrored topics, with their state and lag', responses: { 200: 'the status' } }),
     async (request): Promise<MirrorJson> => {
       allow(request, 'describe');
       return isUsed() ? visibleStatus(request, context, await (await open()).status()) : { sources: [], topics: [] };
-    },
-  );
-
-  app.post<{ Body: { topics: string[]; force?: boolean } }>(
-    `${MIRROR}/promote`,
-    documented({
-      summary: 'Makes mirrored topics writable, together. They never follow their source again',
-      authorize: (request) => allow(request, 'alter'),
-      body: PROMOTE_BODY,
-      responses: { 200: 'where the copied records end', 409: 'the source is still written, or unreachable' },
-    }),
-    async (request, reply): Promise<PromotedJson> => {
-      const { topics, force = false } = request.body;
-      for (const topic of topics) allow(request, 'alter', topic);
-      try {
-        return await (await open()).promote(topics, force, clientGoneSignal(reply, context.clock));
-      } catch (error) {
-        // refusals are not audited, but this promotion continues in the background
-        if (topics.some((name) => context.storage().topic(name)?.mirror?.state === 'promoting'))
-          reportChange(request, 'unfinished: ');
-        throw error;
-      }
     },
   );
 
@@ -90,26 +54,22 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
   );
 
   app.post<Named>(
-    `${MIRROR}/topics/:name/verify`,
+    `${MIRROR}/topics/:name/copy-late`,
     documented({
-      summary: 'Compares every record of a mirrored topic with its source',
-      // it puts load on the source, under the node's own login
-      authorize: (request) => allow(request, 'alter'),
-      responses: { 200: 'the result for each shard' },
-      config: { isReadOnly: true },
+      summary: 'Appends the committed records that reached the source of a promoted topic too late',
+      authorize(request) {
+        allow(request, 'alter');
+        allow(request, 'write', request.params.name);
+      },
+      responses: { 200: 'the number of records' },
     }),
-    async (request, reply): Promise<VerifiedJson> => {
-      const topic = request.params.name;
-      allow(request, 'read', topic);
-      if (verifications >= MAX_VERIFICATIONS)
-        throw new StorageError('BACKPRESSURE', `this node is already verifying ${MAX_VERIFICATIONS} topics`);
-      const signal = AbortSignal.any([clientGoneSignal(reply, context.clock), context.signal]);
-      verifications++;
-      try {
-        return { topic, shards: await (await open()).topics.verify(topic, signal) };
-      } finally {
-        verifications--;
-      }
+    async (request, reply): Promise<LateCopy> => {
+      const gone = clientGoneSignal(reply, context.clock);
+      return (await open()).topics.copyLate(request.params.name, () => {
+        gone.throwIfAborted();
+        const revoked = revocationError(request);
+        if (revoked) throw revoked;
+      });
     },
   );
 }

@@ -1,5 +1,9 @@
-import { type MirrorControl, type MirrorStatus, openMirror } from '@robustmq/broker-kafka/internal/mirror';
-import { RobustError } from '@robustmq/core';
+import {
+  type MirrorControl,
+  type MirrorStatus,
+  openMirror,
+  type PromoteOptions,
+} from '@robustmq/broker-kafka/internal/mirror';
 import type { MirrorJson, PromotedJson } from './mirror-json.ts';
 import type { SchemaMirrors } from './schema-mirrors.ts';
 
@@ -8,13 +12,15 @@ type Options = Parameters<typeof openMirror>[0];
 /** A node's mirrors of topics and of schemas. */
 export class NodeMirror {
   readonly topics: MirrorControl;
-  readonly #options: Options;
   readonly #schemas: SchemaMirrors;
 
   constructor(options: Options, schemas: SchemaMirrors) {
-    this.#options = options;
     this.#schemas = schemas;
-    this.topics = openMirror({ ...options, beforeCreate: (source) => schemas.get(source)?.checkFirstMirror() });
+    this.topics = openMirror({
+      ...options,
+      beforeCreate: (source) => schemas.get(source)?.checkFirstMirror(),
+      compareSchemas: (source, topics, how) => schemas.get(source)?.compareFor(topics, how),
+    });
   }
 
   /** Waits for Meta, but not for a source. */
@@ -30,27 +36,10 @@ export class NodeMirror {
     return this.#withSchemas(this.topics.localStatus());
   }
 
-  /**
-   * Copies the schemas a last time, since the source may be shut down next.
-   * @param signal stops a promotion that has not begun
-   * @throws as `MirrorControl.promote`
-   */
-  async promote(names: readonly string[], force: boolean, signal: AbortSignal): Promise<PromotedJson> {
-    const sources = new Set(names.map((name) => this.#options.storage.topic(name)?.mirror?.source));
-    for (const [source, schemas] of this.#schemas) {
-      if (force || !sources.has(source)) continue;
-      await schemas.copyAll();
-      const { error, refused } = schemas.status();
-      const lacking = refused.find(({ subject }) => names.includes(subject.replace(/-(key|value)$/, '')));
-      const reason = error ?? (lacking && `subject ${lacking.subject} is not completely copied`);
-      if (reason !== undefined)
-        throw new RobustError('MIRROR_NOT_READY', reason, {
-          hint: 'See robust-server mirror status. With --force, records may lack their schemas',
-        });
-    }
-    signal.throwIfAborted();
-    const topics = await this.topics.promote(names, { force });
-    return { topics, isImportingSchemas: [...this.#schemas.values()].some((one) => one.status().state !== 'off') };
+  /** @throws as `MirrorControl.promote` */
+  async promote(options: PromoteOptions): Promise<PromotedJson> {
+    const promoted = await this.topics.promote(options);
+    return { ...promoted, isImportingSchemas: [...this.#schemas.values()].some((one) => one.status().state !== 'off') };
   }
 
   async close(): Promise<void> {

@@ -4,6 +4,7 @@ import { skipHeaderTags } from '../../messages.ts';
 import { apiVersionsSchema } from '../../schema/api-versions.ts';
 import { codecOf } from '../../schema/compile.ts';
 import { describeConfigsSchema } from '../../schema/describe-configs.ts';
+import { describeProducersSchema } from '../../schema/describe-producers.ts';
 import { fetchSchema } from '../../schema/fetch.ts';
 import { listGroupsSchema } from '../../schema/list-groups.ts';
 import { listOffsetsSchema } from '../../schema/list-offsets.ts';
@@ -22,6 +23,7 @@ interface Schemas {
   Metadata: typeof metadataSchema;
   Fetch: typeof fetchSchema;
   ListOffsets: typeof listOffsetsSchema;
+  DescribeProducers: typeof describeProducersSchema;
   DescribeConfigs: typeof describeConfigsSchema;
   ListGroups: typeof listGroupsSchema;
   OffsetFetch: typeof offsetFetchSchema;
@@ -51,6 +53,8 @@ export const SOURCE_APIS: { readonly [A in ApiName]: SourceApi<Schemas[A]> } = {
   Metadata: sourceApi(metadataSchema, 4, 12),
   Fetch: sourceApi(fetchSchema, 5, 15),
   ListOffsets: sourceApi(listOffsetsSchema, 2, 7),
+  // since Kafka 2.8
+  DescribeProducers: sourceApi(describeProducersSchema, 0, 0),
   DescribeConfigs: sourceApi(describeConfigsSchema, 0, 4),
   ListGroups: sourceApi(listGroupsSchema, 0, 5),
   OffsetFetch: sourceApi(offsetFetchSchema, 2, 7),

@@ -5,7 +5,7 @@ import type { SourceRequest, SourceResponse } from './apis.ts';
 import { sourceUnavailable } from './errors.ts';
 import { type ClientOptions, ConnectionPool, type SourceAccess } from './pool.ts';
 
-type QueryName = 'ListOffsets' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
+type QueryName = 'ListOffsets' | 'DescribeProducers' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
 
 const LAST_FETCH_BY_NAME = 12;
 const LAST_METADATA_WITH_CLUSTER_OPERATIONS = 10;

@@ -1,6 +1,6 @@
 import type { MirroredTopicStatus } from '@robustmq/broker-kafka/internal/mirror';
 import { printable, table } from '../../../cli/table.ts';
-import type { MirrorJson, PromotedJson, SourceJson, VerifiedJson } from '../mirror-json.ts';
+import type { MirrorJson, SourceJson } from '../mirror-json.ts';
 
 const LAG = ['LAG (RECORDS)', 'LAG (SECONDS)'];
 
@@ -21,27 +21,6 @@ export function statusText({ sources, topics }: MirrorJson, withShards: boolean)
   ]
     .filter(Boolean)
     .join('\n');
-}
-
-export function verifiedText({ topic, shards }: VerifiedJson): string {
-  const differences = shards.flatMap(({ shard, difference }) =>
-    difference ? `shard ${shard} differs at offset ${difference.offset}: ${difference.message}` : [],
-  );
-  const sum = (field: 'records' | 'compacted' | 'lagRecords'): number =>
-    shards.reduce((all, one) => all + one[field], 0);
-  const equal = `equal. Records: ${sum('records')} compared, ${sum('compacted')} compacted on one side, ${sum('lagRecords')} not copied yet`;
-  return notes(topic, differences.length > 0 ? differences : [equal]);
-}
-
-export function promotedText({ topics, isImportingSchemas }: PromotedJson): string {
-  const lines = topics.map(({ topic }) => `Promoted ${topic}. It accepts writes.\n`);
-  const groupsError = topics[0]?.groupsError;
-  if (groupsError) lines.push(`Group positions may be missing or outdated: ${printable(groupsError)}\n`);
-  if (isImportingSchemas)
-    lines.push(
-      'Schemas still follow the source. To register new ones here: robust-server schema mode --set readwrite\n',
-    );
-  return lines.join('');
 }
 
 function lagOf({ lagRecords, lagSeconds }: Pick<MirroredTopicStatus, 'lagRecords' | 'lagSeconds'>): unknown[] {

@@ -1,12 +1,14 @@
+import type { Comparison, LateCopy } from '@robustmq/broker-kafka/internal/mirror';
 import { RobustError } from '@robustmq/core/internal/cli';
 import { AdminClient } from '../../../cli/admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../../../cli/command.ts';
 import { usage } from '../../../cli/parse.ts';
-import { MAX_PROMOTED_TOPICS, MIRROR, type MirrorJson, type PromotedJson, type VerifiedJson } from '../mirror-json.ts';
-import { promotedText, statusText, verifiedText } from './mirror-text.ts';
+import { byTopic, MAX_PROMOTED_TOPICS, MIRROR, type MirrorJson, type PromotedJson } from '../mirror-json.ts';
+import { dryRunText, promotedText, verifiedText } from './comparison-text.ts';
+import { statusText } from './mirror-text.ts';
 
 const FLAGS = { ...ADMIN_FLAG, json: JSON_FLAG };
-const SOURCE_FLAG = { value: 'NAME', help: 'All mirrored topics of this source' };
+const SOURCE_FLAG = { value: 'NAME', help: 'All topics that this source selects' };
 
 const mirrorStatus: Command = {
   name: 'mirror status',
@@ -18,7 +20,10 @@ const mirrorStatus: Command = {
     const all = await new AdminClient(call).get<MirrorJson>(MIRROR);
     if (name === undefined) return printResult(call, all, () => statusText(all, false));
     const found = all.topics.find(({ topic }) => topic === name);
-    if (found === undefined) throw noMirror(`named ${name}`);
+    if (found === undefined)
+      throw new RobustError('TOPIC_UNKNOWN', `there is no mirrored topic named ${name}`, {
+        hint: 'To list the mirrors, run: robust-server mirror status',
+      });
     const status = { sources: all.sources.filter((source) => source.name === found.source), topics: [found] };
     return printResult(call, status, () => statusText(status, true));
   },
@@ -26,20 +31,23 @@ const mirrorStatus: Command = {
 
 const mirrorVerify: Command = {
   name: 'mirror verify',
-  summary: 'Compare every record of mirrored topics with their source',
+  summary: 'Compare the topics, records, positions, schemas and settings of a source with its mirrors',
   operands: '[TOPIC...]',
   maxOperands: MAX_PROMOTED_TOPICS,
   flags: { ...FLAGS, source: SOURCE_FLAG },
-  notes: ['Without a topic, all mirrors are compared. Exits with 1 if a record differs; lag is not a difference.'],
+  notes: [
+    'Without a topic, everything that the sources select is compared, as it was when the command began.',
+    'The answer is equal, different or could not check. Exits with 0 only for equal.',
+  ],
   async run(call) {
-    const results: VerifiedJson[] = [];
-    for (const topic of await topicsOf(call, ({ state }) => state !== 'promoted')) {
-      const result = await new AdminClient(call).json<VerifiedJson>('POST', topicPath(topic, 'verify'));
-      if (!call.flags.has('json')) call.io.out(verifiedText(result));
-      results.push(result);
-    }
-    printResult(call, results, () => '');
-    return results.some(({ shards }) => shards.some(({ difference }) => difference)) ? EXIT.failed : EXIT.ok;
+    const result = await new AdminClient(call).json<Comparison>('POST', `${MIRROR}/verify`, selectionOf(call));
+    if (result.topics.length === 0)
+      throw new RobustError(
+        'MIRROR_NOT_READY',
+        `could not check: ${result.findings.map(({ message }) => message).join('; ')}`,
+      );
+    printResult(call, byTopic(result), () => verifiedText(result));
+    return exitCodeOf(result);
   },
 };
 
@@ -51,13 +59,23 @@ const mirrorPromote: Command = {
   flags: {
     ...FLAGS,
     source: SOURCE_FLAG,
-    force: { help: 'Promote what has been copied, even if the source is still written or unreachable' },
+    force: { help: 'Promote what has been copied, even if a check fails, and list what was given up' },
+    'dry-run': { help: "Only run the checks, and show the source's active producers and consumers" },
   },
   notes: ['Promote topics that share transactions in one command. If the command is interrupted, repeat it.'],
   async run(call) {
     if (call.operands.length === 0 && !call.flags.has('source'))
       throw usage(mirrorPromote, 'mirror promote needs topics, or --source NAME');
-    const body = { topics: await topicsOf(call, () => true), force: call.flags.has('force') };
+    const body = { ...selectionOf(call), force: call.flags.has('force') };
+    if (call.flags.has('dry-run')) {
+      const checked = await new AdminClient(call).json<Comparison>(
+        'POST',
+        `${MIRROR}/promote/check`,
+        selectionOf(call),
+      );
+      printResult(call, checked, () => dryRunText(checked));
+      return exitCodeOf(checked);
+    }
     const result = await new AdminClient(call).json<PromotedJson>('POST', `${MIRROR}/promote`, body);
     return printResult(call, result, () => promotedText(result));
   },
@@ -75,31 +93,40 @@ const mirrorResume: Command = {
   },
 };
 
-export const mirrorCommands: readonly Command[] = [mirrorStatus, mirrorVerify, mirrorPromote, mirrorResume];
+const mirrorCopyLate: Command = {
+  name: 'mirror copy-late',
+  summary: 'Append the committed records that reached the source of a promoted topic too late',
+  operands: 'TOPIC',
+  flags: FLAGS,
+  notes: ['They get new offsets at the end of their partitions, so in a compacted topic they replace newer values.'],
+  async run(call) {
+    const [topic = ''] = call.operands;
+    const result = await new AdminClient(call).json<LateCopy>('POST', topicPath(topic, 'copy-late'));
+    const lost = result.deleted > 0 ? `The source had already deleted ${result.deleted} late offsets.\n` : '';
+    printResult(call, result, () => `Late records appended to ${topic}: ${result.records}.\n${lost}`);
+    return lost ? EXIT.failed : EXIT.ok;
+  },
+};
 
-async function topicsOf(
-  call: Call,
-  isWanted: (topic: MirrorJson['topics'][number]) => boolean,
-): Promise<readonly string[]> {
-  const source = call.flags.get('source');
-  if (call.operands.length > 0) {
-    if (source !== undefined) throw new RobustError('USAGE', 'give either topics or --source, not both');
-    return call.operands;
-  }
-  const { sources, topics } = await new AdminClient(call).get<MirrorJson>(MIRROR);
-  const found = topics.filter((one) => one.source === (source ?? one.source) && isWanted(one));
-  if (found.length > 0) return found.map(({ topic }) => topic);
-  if (source === undefined) throw noMirror('here');
-  const configured = sources.find(({ name }) => name === source);
-  const names = sources.map(({ name }) => name).join(', ') || 'none';
-  const why = configured === undefined ? `There is no such source. Configured sources: ${names}` : configured.error;
-  throw noMirror(`of the source ${source}`, why);
+export const mirrorCommands: readonly Command[] = [
+  mirrorStatus,
+  mirrorVerify,
+  mirrorPromote,
+  mirrorCopyLate,
+  mirrorResume,
+];
+
+function selectionOf({ flags, operands }: Call): object {
+  const source = flags.get('source');
+  if (operands.length === 0) return { source };
+  if (source !== undefined) throw new RobustError('USAGE', 'give either topics or --source, not both');
+  return { topics: operands };
+}
+
+function exitCodeOf({ answer }: Comparison): number {
+  return answer === 'equal' ? EXIT.ok : EXIT.failed;
 }
 
 function topicPath(topic: string, action: string): string {
   return `${MIRROR}/topics/${encodeURIComponent(topic)}/${action}`;
-}
-
-function noMirror(which: string, hint = 'To list the mirrors, run: robust-server mirror status'): RobustError {
-  return new RobustError('TOPIC_UNKNOWN', `there is no mirrored topic ${which}`, { hint });
 }

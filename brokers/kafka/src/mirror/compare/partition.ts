@@ -1,0 +1,121 @@
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
+import {
+  type Clock,
+  isVisibleToReaders,
+  Pace,
+  readHeader,
+  type Shard,
+  type ShardOffsets,
+  type Topic,
+} from '@robustmq/core';
+import { inTime, type MirrorContext } from '../context.ts';
+import { reasonOf } from '../errors.ts';
+import { splitBatches } from '../fetched-batches.ts';
+import type { Check, Finding } from '../findings.ts';
+import { hiddenBatches } from '../hidden-batches.ts';
+import { offsetAtSource, READ_BYTES, readSource } from '../read-source.ts';
+import type { Source } from '../source.ts';
+import type { Route } from '../source-view.ts';
+import type { VerifiedShard } from '../status.ts';
+import { compareLogs } from './compare-logs.ts';
+import { type ComparedLog, type ComparedLogs, entriesIn } from './log-cursor.ts';
+
+/** One partition on both sides. Works on any node, and while the source is written. */
+export class Partition {
+  readonly topic: Topic;
+  readonly index: number;
+  readonly #context: MirrorContext;
+  readonly #source: Source;
+
+  constructor(context: MirrorContext, source: Source, topic: Topic, index: number) {
+    this.#context = context;
+    this.#source = source;
+    this.topic = topic;
+    this.index = index;
+  }
+
+  /** From the latest metadata, since a long comparison outlasts leaders. @throws as `SourceView.routeOf` */
+  get route(): Route {
+    const { view } = this.#source;
+    if (view === undefined) throw new Error('the source has not answered yet');
+    return view.routeOf(this.topic, this.index);
+  }
+
+  offsets(): Promise<ShardOffsets> {
+    return inTime(this.#context.clock, this.#source.config.timeoutMs, 'the shard', this.#shard.offsets());
+  }
+
+  /** Compares the records in the range that both sides have. */
+  async compareRecords(): Promise<VerifiedShard> {
+    const { logStart, lastStable, committed } = await this.offsets();
+    const [start, stable, end] = await Promise.all([
+      this.#atSource('start'),
+      this.#atSource('stable'),
+      this.#atSource('end'),
+    ]);
+    const to = Math.min(committed, end);
+    const from = Math.min(Math.max(logStart, start), to);
+    const range = { from, stable: Math.min(lastStable, stable, to), to };
+    const compared = await compareLogs(this.#logs, range, new Pace(this.#context.clock));
+    return { shard: this.index, from, to, lagRecords: end - to, ...compared };
+  }
+
+  /** Offsets alone do not tell whether a range has records, because of markers and compaction. */
+  async firstRecord(side: keyof ComparedLogs, from: number, to: number): Promise<number | undefined> {
+    for await (const [first] of entriesIn(this.#logs[side], { from, stable: 0, to })) if (first) return first.offset;
+    return undefined;
+  }
+
+  finding(kind: Finding['kind'], offset: number, what: string, check: Check = 'records'): Finding {
+    const { topic, index: shard } = this;
+    return { check, kind, topic: topic.name, at: { shard, offset }, message: `partition ${shard} ${what}` };
+  }
+
+  failure(error: unknown): Finding {
+    const message = `partition ${this.index} cannot be compared: ${reasonOf(error)}`;
+    return { check: 'records', kind: 'unknown', topic: this.topic.name, message };
+  }
+
+  get #shard(): Shard {
+    return this.#context.storage.shard(this.topic, this.index);
+  }
+
+  get #logs(): ComparedLogs {
+    const { clock, signal } = this.#context;
+    const { client, config } = this.#source;
+    const source: ComparedLog = {
+      isCompacted: isCompactedAtSource(this.topic),
+      lastStable: () => this.#atSource('stable'),
+      read: async (from, isCommitted) => {
+        const read = await readSource({ client, signal, isCommitted }, this.route, from);
+        return { ...read, hidden: hiddenBatches(read) };
+      },
+    };
+    return { source, copy: logOf(this.#shard, { clock, signal, timeoutMs: config.timeoutMs }) };
+  }
+
+  async #atSource(which: 'start' | 'stable' | 'end'): Promise<number> {
+    return await offsetAtSource(this.#source.client, this.route, which);
+  }
+}
+
+export function isCompactedAtSource({ mirror, settings }: Topic): boolean {
+  return (mirror?.settings.cleanup ?? settings.cleanup) !== 'delete';
+}
+
+export function logOf(
+  shard: Shard,
+  { clock, signal, timeoutMs }: { readonly clock: Clock; readonly signal: AbortSignal; readonly timeoutMs: number },
+): ComparedLog {
+  return {
+    isCompacted: shard.topic.settings.cleanup !== 'delete',
+    lastStable: async () => (await inTime(clock, timeoutMs, 'the shard', shard.offsets())).lastStable,
+    async read(from, isCommitted) {
+      const options = { maxBytes: READ_BYTES, signal, ...(isCommitted && { isolation: 'stable' as const }) };
+      const read = await inTime(clock, timeoutMs, 'the shard', readSkippingTrimmed(shard, from, options));
+      const batches = read.chunks.flatMap((chunk) => splitBatches(chunk, from).batches);
+      const hidden = new Set(batches.filter((batch) => !isVisibleToReaders(readHeader(batch), read)));
+      return { batches, hidden, next: read.next, ...(read.offsets === undefined && { logStart: read.next }) };
+    },
+  };
+}

@@ -1,0 +1,89 @@
+/** Compares which topics the two sides have, and their settings. */
+import { globMatches, type Topic } from '@robustmq/core';
+import { selects } from '@robustmq/core/internal';
+import { ERRORS } from '../../error-codes.ts';
+import type { MirrorContext } from '../context.ts';
+import { CannotFollow, reasonOf } from '../errors.ts';
+import type { Finding } from '../findings.ts';
+import type { Source } from '../source.ts';
+import type { SourceView } from '../source-view.ts';
+import { settingsNotTaken } from '../topic-settings.ts';
+
+/** These say nothing about the records. */
+const UNDECIDED_STOPS = ['other-cluster', 'restored'];
+
+/** What the patterns select at the source, and what was copied from it. */
+export function topicsOfSource({ storage }: MirrorContext, name: string, source: Source | undefined): string[] {
+  const selected = [...(source?.view?.topics ?? [])].flatMap(([topic, { isInternal }]) =>
+    !isInternal && selects(source?.config.topics ?? [], topic) ? topic : [],
+  );
+  const copied = [...storage.topics()].filter(({ mirror, promoted }) => (mirror ?? promoted)?.source === name);
+  return [...new Set([...selected, ...copied.map((topic) => topic.name)])].sort();
+}
+
+/** Kafka lists only the topics that a user may describe, but refuses a request by name even if there is no such topic. */
+export async function checkPatterns({ client, config }: Source, view: SourceView): Promise<Finding[]> {
+  const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
+  const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');
+  const { topics } = await client.metadata([...new Set(patterns.map(exampleOf))]);
+  const denied = new Set(
+    topics.flatMap(({ name, errorCode }) => (errorCode === ERRORS.TOPIC_AUTHORIZATION_FAILED ? name : [])),
+  );
+  const names = [...view.topics.keys()];
+  return patterns.flatMap((pattern): Finding[] => {
+    if (denied.has(exampleOf(pattern))) {
+      const message = `the source may hide topics that match "${pattern}" from the mirror's user. Give that user Describe on all of them, or name the topics in the command`;
+      return [{ check: 'topics', kind: 'unknown', message }];
+    }
+    return names.some((name) => globMatches(pattern, name))
+      ? []
+      : [{ check: 'topics', kind: 'note', message: `no topic matches "${pattern}"` }];
+  });
+}
+
+/** Why the topic's partitions cannot be compared, if so. Call it after `Discovery.check`. */
+export async function compareTopic(
+  source: Source,
+  view: SourceView,
+  name: string,
+  topic: Topic | undefined,
+): Promise<Finding | undefined> {
+  const found = (kind: Finding['kind'], message: string): Finding => ({ check: 'topics', kind, topic: name, message });
+  const stopped = ({ cause, message }: { readonly cause: string; readonly message: string }): Finding =>
+    found(UNDECIDED_STOPS.includes(cause) ? 'unknown' : 'different', `the mirror has stopped: ${message}`);
+  const why = source.discovery.topics.get(name)?.error ?? 'repeat the command';
+  if (topic?.mirror?.source !== source.config.name)
+    return view.topics.has(name)
+      ? found('different', `it is not mirrored: ${why}`)
+      : found('unknown', 'the source shows no such topic, and it is not a mirror');
+  if (topic.mirror.stop !== undefined) return stopped(topic.mirror.stop);
+  try {
+    const { length } = view.originOf(topic).partitions;
+    return length === topic.shards
+      ? undefined
+      : found('different', `it has ${length} partitions at the source, but ${topic.shards} here: ${why}`);
+  } catch (error) {
+    if (error instanceof CannotFollow) return stopped(error);
+    const asked = await source.client.metadata([name]).catch(() => undefined);
+    if (asked?.topics[0]?.errorCode !== ERRORS.UNKNOWN_TOPIC_OR_PARTITION) return found('unknown', reasonOf(error));
+    return found('different', 'the source has deleted it. Delete it here too, or promote it by force');
+  }
+}
+
+export function compareSettings({ discovery }: Source, topic: Topic): Finding[] {
+  const about = { check: 'settings', topic: topic.name } as const;
+  const discovered = discovery.topics.get(topic.name);
+  if (discovered === undefined || discovered.error !== undefined)
+    return [
+      {
+        ...about,
+        kind: 'unknown',
+        message: `its settings are not up to date: ${discovered?.error ?? 'repeat the command'}`,
+      },
+    ];
+  return settingsNotTaken(discovered.configs, topic).map(({ name, value, reason, isDifference }) => ({
+    ...about,
+    kind: isDifference ? 'different' : 'note',
+    message: `${name}=${value} is not taken over: ${reason}`,
+  }));
+}
