@@ -7,8 +7,7 @@ import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-kafka.ts';
 import { until } from '../support/wait.ts';
 
-export function startSource(): Promise<ApacheKafka> {
-  const settings = {
+export const SOURCE_SETTINGS = {
     'auto.create.topics.enable': false,
     'log.cleaner.backoff.ms': 500,
     'log.cleaner.dedupe.buffer.size': 2 ** 21,
@@ -19,7 +18,9 @@ export function startSource(): Promise<ApacheKafka> {
     // a starved broker would otherwise be fenced by its own controller
     'broker.session.timeout.ms': 9000,
   };
-  return startApacheKafka({ settings });
+
+export function startSource(): Promise<ApacheKafka> {
+  return startApacheKafka({ settings: SOURCE_SETTINGS });
 }
 
 /** The setting for a source named `old`, with default intervals. */

@@ -6,6 +6,7 @@ interface SendOptions extends EncodeOptions {
   readonly partition?: number;
   readonly timestamp?: number;
   readonly transactionalId?: string;
+  readonly isTombstone?: boolean;
 }
 
 export interface Transaction {
@@ -47,7 +48,7 @@ export class Writer implements Disposable {
     const { partition: index = 0, timestamp = Date.now(), transactionalId } = options;
     const value = Buffer.from(`batch-${this.#batches++}`);
     const headers = [{ key: 'origin', value }];
-    const batch = keys.map((key) => ({ timestamp, key: Buffer.from(key), value, headers }));
+    const batch = keys.map((key) => ({ timestamp, key: Buffer.from(key), value: options.isTombstone ? null : value, headers }));
     const topicData = [{ name, partitionData: [{ index, records: [encodeBatch(batch, options)] }] }];
     const request = { transactionalId, acks: -1, timeoutMs: 60_000, topicData };
     return (await this.call('Produce', request, { version: 9 })).responses[0].partitionResponses[0].baseOffset;
@@ -56,7 +57,7 @@ export class Writer implements Disposable {
   /** Also aborts a transaction that an earlier producer with this name left open. */
   async begin(name: string, producerName: string): Promise<Transaction> {
     const transactionalId = `${name}-${producerName}`;
-    await this.call('FindCoordinator', { keyType: 1, coordinatorKeys: [transactionalId] });
+    await this.call('FindCoordinator', { keyType: 1, key: transactionalId }, { version: 3 });
     const init = { transactionalId, transactionTimeoutMs: 900_000 };
     const { producerId: id, producerEpoch: epoch } = await this.call('InitProducerId', init, { version: 2 });
     const ids = { transactionalId, producerId: id, producerEpoch: epoch };
@@ -88,7 +89,7 @@ export class Writer implements Disposable {
   }
 
   async commit(groupId: string, name: string, committedOffset: number): Promise<void> {
-    await this.call('FindCoordinator', { coordinatorKeys: [groupId] });
+    await this.call('FindCoordinator', { key: groupId }, { version: 3 });
     const partitions = [{ partitionIndex: 0, committedOffset, committedMetadata: `at ${committedOffset}` }];
     const request = { groupId, generationIdOrMemberEpoch: -1, topics: [{ name, partitions }] };
     await this.call('OffsetCommit', request, { version: 8 });

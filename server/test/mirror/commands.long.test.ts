@@ -66,7 +66,7 @@ test('a stopped mirror and a lost source raise warnings, and force promotes even
   await source.run('topic create orders --shards 1');
   await poll(() => copy.run('status')).toContain('MIRROR_STOPPED orders');
   expect(await copy.http('GET', '/metrics')).toContain('robust_mirror_stopped{source="old",topic="orders"} 1');
-  await expect(copy.run('mirror verify orders')).rejects.toThrow('orders cannot be compared');
+  await expect(copy.run('mirror verify orders')).rejects.toThrow(/orders: different.*created it again/s);
   await copy.run('mirror resume orders');
   await poll(() => copy.run('mirror status')).toContain('orders: stopped (recreated)');
 

@@ -36,6 +36,14 @@ test('three nodes share the shards, take over those of a failed node, and promot
   await source.write('t', ['late']);
   for (const mirror of mirrors.slice(0, 2)) await mirror.reaches('t', { error: expect.stringContaining('offset 3') });
   expect(mirrors.slice(0, 2).filter((mirror) => mirror.localStatus().topics[0].error)).toHaveLength(1);
+
+  await write('later');
+  const copies = await Promise.all(mirrors.slice(0, 2).map((mirror) => mirror.copyLate('t')));
+  expect(copies[0].records + copies[1].records).toBe(7);
+  for (let index = 0; index < 6; index++) {
+    const { storage } = nodes[nodes[0].storage.ownerOf(topic, index).node - 1];
+    expect(await readAll(storage.shard(topic, index))).toEqual((await source.records('t'))[index]);
+  }
 });
 
 test('1,000 partitions in 125 topics are copied, compared after a restart and promoted', async () => {

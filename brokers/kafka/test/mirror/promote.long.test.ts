@@ -4,13 +4,15 @@ import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
 import { Source } from '../../src/mirror/source.ts';
 import { following, sourceAt, startMirror, transactional } from './sides.ts';
 
-test('a promotion takes the last records, partitions and positions, aborts open transactions, and can be repeated', async () => {
+test('a promotion takes the last records, partitions and positions, waits for open transactions, and can be repeated', async () => {
   const { source, target, mirror } = await following();
   await source.shard('t').append([transactional(1, 'open')]);
   await source.storage.alterTopic('t', { shards: 2 });
   await source.write('t', ['last'], 1);
   await commitOffsets(source.port, 't', { g: 2 });
-  for (const _ of [1, 2]) expect(await mirror.promote(['t'])).toEqual([{ topic: 't', ends: [4, 1] }]);
+  await expect(mirror.promote(['t'])).rejects.toThrow('open transaction from offset 3 at the source');
+  await source.shard('t').endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'commit' });
+  for (const _ of [1, 2]) expect(await mirror.promote(['t'])).toEqual([{ topic: 't', ends: [5, 1] }]);
   expect((await target.broker.groups.describe('g')).positions).toMatchObject([{ topic: 't', offset: 2 }]);
   expect(await target.write('t', ['ours'])).toMatchObject({ base: 5 });
   expect(await target.shard('t').offsets()).toMatchObject({ lastStable: 6 });
@@ -28,14 +30,14 @@ test('no topic is promoted while one of them is still written', async () => {
     return refresh.call(this);
   });
   onTestFinished(() => spy.mockRestore());
-  await expect(mirror.promote(['t', 'u'])).rejects.toThrow('u is still written');
+  await expect(mirror.promote(['t', 'u'])).rejects.toThrow('u: partition 0 is still written');
   expect(target.storage.topic('t').mirror.state).toBe('following');
 });
 
-test('a record that reaches the source after the promotion is reported, but a marker is not', async () => {
+test('a record that reaches the source after the promotion is reported, but an abort is not', async () => {
   const { source, target, mirror } = await following();
   await source.shard('t').append([transactional(1, 'open')]);
-  await mirror.promote(['t']);
+  await mirror.promote(['t'], { force: true });
   await source.shard('t').endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'abort' });
   await source.write('t', ['late']);
   const reported = { state: 'promoted', error: expect.stringContaining('partition 0 from offset 5') };
@@ -127,7 +129,7 @@ test('an interrupted promotion needs force if the source was written meanwhile',
   const { source, target } = await interruptedAt('promoteShard');
   await source.write('t', ['late']);
   const mirror = startMirror(source, target, { sources: [sourceAt(source.port, { timeoutMs: 1000 })] });
-  await mirror.reaches('u', { state: 'promoting', error: expect.stringContaining('t/0 ends at offset 3 here') });
+  await mirror.reaches('u', { state: 'promoting', error: expect.stringContaining('t: partition 0 ends at offset 3 here') });
   await mirror.promote(['t'], { force: true });
   expect(await mirror.statusOf('u')).toMatchObject({ state: 'promoted' });
 });

@@ -95,7 +95,9 @@ export function startMirror(source: Side, { storage }: { storage: Storage }, opt
       shards: offsets.map(({ committed }) => ({ end: committed, sourceEnd: committed })),
     });
   };
-  return { ...mirror, statusOf, reaches, caughtUp };
+  const verify = async (name: string) => (await mirror.verify({ topics: [name] })).topics[0].shards;
+  const promote = async (topics: string[], how = {}) => (await mirror.promote({ topics, ...how })).topics;
+  return { ...mirror, control: mirror, verify, promote, statusOf, reaches, caughtUp };
 }
 
 /** A source whose topic `t` has `a` and `b` in one batch and `c` in another, and a mirror that has copied them. */

@@ -1,0 +1,66 @@
+import { expect, test } from 'vitest';
+import { committedOf } from '../../../../core/test/mirror/source-log.ts';
+import { following, startMirror, transactional } from './sides.ts';
+
+const end = (side, name, producerId, outcome) => side.shard(name).endTransaction({ producerId, producerEpoch: 0, outcome });
+const valuesOf = async (side) => (await committedOf(side.shard('t'))).replaceAll(/\d+:/g, '');
+
+test('a commit after a forced promotion is reported, and its records are copied once, also over restarts', async () => {
+  const { source, target, mirror } = await following();
+  await source.shard('t').append([transactional(1, 'committed')]);
+  await source.shard('t').append([transactional(2, 'aborted')]);
+  await source.write('t', ['d']);
+  await mirror.promote(['t'], { force: true });
+  await target.write('t', ['ours']);
+  await expect(mirror.copyLate('t')).rejects.toThrow('open transaction');
+  await end(source, 't', 1, 'commit');
+  await end(source, 't', 2, 'abort');
+  await mirror.reaches('t', { error: expect.stringContaining('committed a transaction that the promotion aborted') });
+  await source.write('t', ['late']);
+  expect((await mirror.control.verify({})).answer).toBe('different');
+  await mirror.close();
+  for (const records of [2, 0]) {
+    await target.stop();
+    await target.start();
+    const next = startMirror(source, target);
+    if (records > 0) await next.reaches('t', { error: expect.stringContaining('copy-late t') });
+    expect(await next.copyLate('t')).toEqual({ records, deleted: 0 });
+    expect(await valuesOf(target)).toBe('a b c d ours committed late');
+    await next.reaches('t', { error: undefined });
+    await next.close();
+  }
+});
+
+test('late records are reported if the source has deleted them, or has them in a new partition', async () => {
+  const { source, target, mirror } = await following();
+  await mirror.promote(['t']);
+  await mirror.close();
+  await source.write('t', ['gone', 'kept']);
+  await source.shard('t').trim(4);
+  const next = startMirror(source, target);
+  await next.reaches('t', { error: expect.stringContaining('partition 0 from offset 3') });
+  expect(await next.copyLate('t')).toEqual({ records: 1, deleted: 1 });
+  await source.storage.alterTopic('t', { shards: 2 });
+  await source.write('t', ['new'], 1);
+  await next.reaches('t', { error: expect.stringContaining('partition 1 from offset 0') });
+  await expect(next.copyLate('t')).rejects.toThrow('added partitions');
+  await target.storage.alterTopic('t', { shards: 2 });
+  await next.copyLate('t');
+  expect(await target.records('t')).toEqual([['0:a', '1:b', '2:c', '3:kept'], ['0:new']]);
+});
+
+test('force lists the transactions that it aborts and splits, without the source', async () => {
+  const { source, target, mirror } = await following();
+  await source.write('u', ['a']);
+  for (const name of ['t', 'u']) await source.shard(name).append([transactional(1, 'half')]);
+  await source.shard('t').append([transactional(2, 'whole')]);
+  await end(source, 'u', 1, 'commit');
+  for (const name of ['t', 'u']) await mirror.caughtUp(name);
+  await source.stop();
+  const { givenUp } = await mirror.control.promote({ source: 'old', force: true });
+  expect([await valuesOf(target), await committedOf(target.shard('u'))]).toEqual(['a b c', '0:a 1:half']);
+  expect(givenUp.filter(({ check }) => check === 'transactions').map(({ message }) => message)).toEqual([
+    expect.stringMatching(/producer 1 from offset 3.*split.* u\/0$/),
+    expect.stringMatching(/producer 2 from offset 4$/),
+  ]);
+});

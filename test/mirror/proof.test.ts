@@ -1,0 +1,31 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, test } from 'vitest';
+import { seed } from '../support/seeds.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { startApacheKafka } from '../support/servers/apache-kafka.ts';
+import { move, SEEDS_FOR_ALL_MISHAPS } from './proof/move.ts';
+import { SOURCE_SETTINGS } from './sides.ts';
+
+/** The sessions outlast the pauses of a hanging source. */
+const settings = { ...SOURCE_SETTINGS, 'broker.session.timeout.ms': 120_000, 'zookeeper.session.timeout.ms': 60_000 };
+const SOURCES = {
+  async RobustMQ() {
+    const data = await mkdtemp(join(tmpdir(), 'robust-mirror-'));
+    const node = await ServerProcess.start({ data, sets: ['storage.maintenanceIntervalMs=200'] });
+    return { port: node.ports.kafka, pid: node.pid, stop: () => node.kill().then(() => rm(data, { recursive: true })) };
+  },
+  'Kafka 4': () => startApacheKafka({ settings }),
+  'Kafka 2.8': () => startApacheKafka({ settings, release: '2.8' }),
+};
+
+describe.each(Object.keys(SOURCES))('%s: verify and promote succeed exactly if clients find no difference', (name) => {
+  let source;
+  beforeAll(async () => {
+    source = await SOURCES[name]();
+  });
+  afterAll(() => source?.stop());
+  const first = seed + Object.keys(SOURCES).indexOf(name) * SEEDS_FOR_ALL_MISHAPS;
+  test.each(Array.from({ length: SEEDS_FOR_ALL_MISHAPS }, (_, at) => first + at))('seed %i', (one) => move(source, one));
+});
