@@ -1,6 +1,7 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
 
 export { manifestToRestore } from './archive/appended-segments.ts';
+export { claimAnnotations } from './archive/archived-annotations.ts';
 export { dryRunRestore } from './archive/dry-run.ts';
 export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { type MissingRange, missingRanges } from './archive/missing-ranges.ts';
@@ -127,9 +128,12 @@ export {
   settleMeta,
 } from './meta/state-machine.ts';
 export { WatchHub } from './meta/watch-hub.ts';
+export { arrivalsOf } from './mirror/arrivals.ts';
 export { type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
-export type { MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
+export { followsLogStart } from './mirror/settings.ts';
+export type { Arrival, MirrorPosition, MirrorStop, SourceDetails, SourceSettings } from './mirror/state.ts';
+export { ALL_UNCOPIED_STATE } from './mirror/uncopied-state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
@@ -197,7 +201,7 @@ export {
   PRESENCE_TOPIC,
 } from './topics/internal-names.ts';
 export { restoredEndsOf, startAfterRestore } from './topics/restored-start.ts';
-export { resolveSettings, settingsOfPolicy } from './topics/settings.ts';
+export { resolveSettings, settingsOfPolicy, valueAt } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';
 export { endingOf } from './transactions/control-batch.ts';

@@ -148,7 +148,11 @@ class NodeStorage implements InternalStorage {
     this.services.set(SnapshotPause, this.#environment.pause);
     this.services.set(AppendFences, this.#environment.fences);
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
-    this.#producerIds = new ProducerIds(options.meta, options.random);
+    this.#producerIds = new ProducerIds(
+      options.meta,
+      options.random,
+      () => this.services.get(Mirrors)?.hasSources === true,
+    );
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
     this.#stored = new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index));
     const { manifestIntervalMs } = this.#environment.tuning;

@@ -40,6 +40,7 @@ function sourceTable(sources: readonly SourceJson[]): View {
       Source: ({ name }) => name,
       State: ({ state }) => badge(state, TONES[state]),
       Schemas: ({ schemas }) => schemas && badge(schemas.state, TONES[schemas.state]),
+      'Not copied': ({ notCopied }) => notes('muted', notCopied),
       Problems: ({ error, groupsError, skipped, unmatched, schemas }) =>
         notes('bad', [
           error,

@@ -4,7 +4,7 @@ import type { Topic } from '../adapter.ts';
 import type { ArchiveShelf } from '../engine.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { retentionAnnotations } from '../mirror/settings.ts';
+import { retentionAnnotations } from '../mirror/ages.ts';
 import { type HeadRow, NEW_HEAD } from '../shard/chain.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import { topicKey } from '../topics/table.ts';

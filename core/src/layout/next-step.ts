@@ -1,6 +1,7 @@
 /** Predicts what happens next to a shard's segments, with the functions that tiering and retention use. */
 import { deletionTime } from '../deletion-clock.ts';
-import { appliesRetention, retainedSince } from '../mirror/settings.ts';
+import { retentionDates } from '../mirror/ages.ts';
+import { appliedRetention } from '../mirror/settings.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import type { LogView } from '../shard/log-view.ts';
 import { mayMove } from '../shard/moves.ts';
@@ -16,11 +17,12 @@ export function nextStepsOf(log: LogView, now: number): (row: SegmentRow) => Ste
   const { engines, clock } = log.environment;
   const expiredEnd = expiredRows(log, deletionTime(clock)).at(-1)?.end ?? -1;
   const held = heldFrom(log);
-  const expires = appliesRetention(log.topic) && settings.retention.ms >= 0;
-  let newestAt = retainedSince(log.topic);
+  const expires = appliedRetention(log.topic).ms >= 0;
+  const dateOf = retentionDates(log);
+  let newestAt = 0;
   return (row) => {
     // retention never deletes a segment before its predecessors
-    newestAt = Math.max(newestAt, row.appendMaxTs);
+    newestAt = Math.max(newestAt, dateOf(row));
     const expiresAt = expires ? newestAt + settings.retention.ms : Number.POSITIVE_INFINITY;
     const isHeld = row.end > held;
     if (row.end <= expiredEnd) return { kind: 'waiting-delete' };

@@ -5,18 +5,23 @@ import { StorageError } from '../errors.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import type { EpochStart } from '../shard/chain.ts';
 import { endingOf, transactionOf } from '../transactions/control-batch.ts';
+import type { CopyDate } from './ages.ts';
 
 /** More than the copies in flight can span. If they do, the source's epoch is unknown after a crash. */
 const MAX_EPOCHS = 32;
 
-export interface CopiedBatch {
+export interface CopiedBatch extends CopyDate {
   readonly header: BatchHeader;
   readonly bytes: Uint8Array;
   readonly isAbort: boolean;
 }
 
 /** @throws BATCH_INVALID, BATCH_TOO_LARGE, INVALID_ARGUMENT */
-export function checkCopies(batches: readonly Uint8Array[], maxBytes: number): CopiedBatch[] {
+export function checkCopies(
+  batches: readonly Uint8Array[],
+  maxBytes: number,
+  dateOf: (header: BatchHeader) => CopyDate,
+): CopiedBatch[] {
   let next = 0;
   return batches.map((bytes) => {
     const header = checkBatch(bytes);
@@ -30,7 +35,7 @@ export function checkCopies(batches: readonly Uint8Array[], maxBytes: number): C
     checkOffset(next, 'The end of a batch');
     // a marker that cannot be decoded must fail before it is stored
     if (isControl(header)) transactionOf(bytes, 0);
-    return { header, bytes, isAbort: isControl(header) && endingOf(bytes, 0) === 'abort' };
+    return { header, bytes, isAbort: isControl(header) && endingOf(bytes, 0) === 'abort', ...dateOf(header) };
   });
 }
 
@@ -46,7 +51,7 @@ export function piecesOf(batches: readonly CopiedBatch[], maxBytes: number, maxA
   let bytes = 0;
   let aborts = 0;
   for (const batch of batches) {
-    if (bytes > 0 && (bytes + batch.bytes.length > maxBytes || aborts >= maxAborts)) {
+    if (bytes > 0 && (bytes + batch.bytes.length > maxBytes || aborts >= maxAborts || batch.startsSegment)) {
       pieces.push([]);
       bytes = 0;
       aborts = 0;

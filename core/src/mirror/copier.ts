@@ -1,11 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { nextOffset } from '../batch/header.ts';
+import { timeToStore } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { checkOffset } from '../guard/arguments.ts';
 import { AppendEntry } from '../shard/append-entry.ts';
 import type { LogParts } from '../shard/log-parts.ts';
 import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { type BegunTransaction, MAX_ABORTED } from '../transactions/aborted.ts';
+import { CopyDates } from './ages.ts';
 import { type CopiedBatch, checkCopies, epochsWith, isDense, piecesOf } from './copied-batches.ts';
 import { LogEnd } from './log-end.ts';
 import { checkMirrorEngines } from './refusal.ts';
@@ -28,6 +30,7 @@ interface Copy {
 export class Copier {
   readonly #parts: LogParts;
   readonly #logEnd: LogEnd;
+  readonly #dates = new CopyDates();
   /** In call order. */
   readonly #waiting = new Set<Copy>();
   #heldBytes = 0;
@@ -42,13 +45,16 @@ export class Copier {
   }
 
   /** See `Shard.copy`. */
-  async copy(raw: readonly Uint8Array[], { from, end = from }: CopyOptions): Promise<void> {
+  async copy(raw: readonly Uint8Array[], { from, end = from, arrivals = [] }: CopyOptions): Promise<void> {
     const { topic, environment, where } = this.#parts.log;
     checkOffset(from, 'from');
     checkOffset(end, 'end');
     if (this.#heldBytes > 2 * environment.tuning.shardWindowBytes)
       throw new StorageError('BACKPRESSURE', 'too many copies are waiting for the shard', { where });
-    const batches = checkCopies(raw, maxBatchBytesOf(topic.settings, environment.engines));
+    const now = Math.floor(timeToStore(environment.clock));
+    const batches = checkCopies(raw, maxBatchBytesOf(topic.settings, environment.engines), (header) =>
+      this.#dates.next(topic, header, arrivals, now),
+    );
     const copy = { batches, from, end: Math.max(from, end, endOf(batches)) };
     const bytes = raw.reduce((sum, { length }) => sum + length, 0);
     this.#waiting.add(copy);
@@ -96,6 +102,14 @@ export class Copier {
     });
   }
 
+  storeSourceStart(sourceStart: number): Promise<void> {
+    return this.#inOrder(async () => {
+      if (sourceStart <= (this.#head.sourceStart ?? 0)) return;
+      await this.#admit();
+      await this.#store({ sourceStart });
+    });
+  }
+
   promote(): Promise<void> {
     const { log, dispatcher } = this.#parts;
     return this.#inOrder(async () => {
@@ -125,6 +139,7 @@ export class Copier {
     if (!isDense(batches, base, copy.end)) return this.#ingest(copy);
     await this.#storeEpochs(epochsWith(this.#head.epochs ?? [], base, batches));
     for (const piece of piecesOf(batches, MAX_APPEND_BYTES, MAX_ABORTS_IN_FLIGHT)) {
+      if (piece[0]?.startsSegment) await this.#logEnd.seal();
       if (this.#abortsInFlight >= MAX_ABORTS_IN_FLIGHT) await this.#logEnd.settle();
       await dispatcher.queue.waitForCapacity();
       appends.push(this.#append(piece));

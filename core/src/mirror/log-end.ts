@@ -11,7 +11,6 @@ import { storeCopy } from '../shard/rewrite.ts';
 import type { BegunTransaction } from '../transactions/aborted.ts';
 import { type CopiedBatch, piecesOf } from './copied-batches.ts';
 import { resetRow, resetState } from './reset.ts';
-import { dateOfCopy } from './settings.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -66,7 +65,8 @@ export class LogEnd {
       for (const one of batches) stats.addAborted(state.apply(one.header, one.bytes, 0, now));
       const row: SegmentRow = {
         ...sealedRow({ ...prepared, base }, end, stats, state, deletionTime(environment.clock)),
-        appendMaxTs: dateOfCopy(stats.maxTs, now),
+        appendMaxTs:
+          batches.reduce((newest, { date }) => Math.max(newest, date), 0) || (log.rows.at(-1)?.appendMaxTs ?? now),
         ...(log.topic.settings.archive.within !== undefined && { firstAppendTs: now }),
       };
       await this.#commit(end, state, () => {

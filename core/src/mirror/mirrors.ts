@@ -1,28 +1,33 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
+import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { headCodec, headKey } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
-import { heldFrom, trimTo } from '../shard/retention.ts';
+import { heldFrom, rowsPastRetention, trimTo } from '../shard/retention.ts';
 import type { Shards } from '../shard/shards.ts';
 import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
-import { mergeOverrides } from '../topics/settings.ts';
+import { getTopicHold } from '../topics/hold.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
-import { appliesRetention } from './settings.ts';
+import { promotedRow } from './promoted-row.ts';
+import { followsLogStart } from './settings.ts';
 import type {
   CopyOptions,
+  MirrorHead,
   MirrorOrigin,
   MirrorPosition,
   MirrorPromotion,
   MirrorRow,
   MirrorStop,
   Promoted,
+  SourceDetails,
   SourceSettings,
   TopicMirror,
 } from './state.ts';
+import { uncopiedState } from './uncopied-state.ts';
 
 // Not public API. Members that are marked as internal would be hidden from our other packages too.
 declare module '../adapter.ts' {
@@ -47,6 +52,7 @@ declare module '../adapter.ts' {
 export interface SourceTopic {
   readonly shards: number;
   readonly settings: SourceSettings;
+  readonly details?: SourceDetails;
 }
 
 /** @throws NOT_SUPPORTED for a program's own adapter */
@@ -81,6 +87,12 @@ export class Mirrors {
     this.#changes.reservedFor = sourceOf;
   }
 
+  /** Whether producers of another cluster may move to this one. */
+  get hasSources(): boolean {
+    const { mirrorsBySource, promotedBySource } = this.#table;
+    return this.#changes.reservedFor !== undefined || mirrorsBySource.size + promotedBySource.size > 0;
+  }
+
   /** Whether a topic of the source is still a mirror. */
   hasMirrors(source: string): boolean {
     return this.#table.mirrorsBySource.has(source);
@@ -95,7 +107,7 @@ export class Mirrors {
    * @throws as `createTopic`; NOT_SUPPORTED if the engine is not durable, or a node's release lacks mirrors;
    * TOPIC_INVALID if this topic of the source was promoted here and then deleted
    */
-  async create(name: string, origin: MirrorOrigin, { shards, settings }: SourceTopic): Promise<Topic> {
+  async create(name: string, origin: MirrorOrigin, { shards, settings, details }: SourceTopic): Promise<Topic> {
     const { source, clusterId, topicId } = origin;
     const retired = await this.#environment.meta.get(retiredKey(name));
     const promoted = retired && topicCodec.decode(retired.value, retired.key).promoted;
@@ -103,7 +115,8 @@ export class Mirrors {
       throw new StorageError('TOPIC_INVALID', `${name} was promoted here and then deleted`, {
         hint: `Leave it out of the source's topics, or copy it again: robust-server mirror resume ${name}`,
       });
-    return this.#changes.create(name, { overrides: { shards } }, { source, clusterId, topicId, settings });
+    const mirror = { source, clusterId, topicId, settings, details: details && { ...details, datedSince: 0 } };
+    return this.#changes.create(name, { overrides: { shards } }, mirror);
   }
 
   /** Lets a topic that was promoted and then deleted be mirrored again. @returns false if there is no such topic */
@@ -115,12 +128,23 @@ export class Mirrors {
   }
 
   /** Adds shards, and replaces the source's settings. Costs nothing if neither has changed. @throws as `alterTopic` */
-  async update(topic: Topic, { shards = 0, settings }: Partial<SourceTopic>): Promise<Topic> {
-    if (shards <= topic.shards && (!settings || isDeepStrictEqual(settings, topic.mirror?.settings))) return topic;
+  async update(topic: Topic, { shards = 0, settings, details }: Partial<SourceTopic>): Promise<Topic> {
+    // older releases dated all copies by their timestamps
+    const datedSince = details?.kind === 'robustmq' ? Math.floor(this.#environment.clock.wall()) : 0;
+    const updated = (mirror: MirrorRow): MirrorRow => ({
+      ...mirror,
+      settings: settings ?? mirror.settings,
+      // during a rolling upgrade, only some nodes of the source tell everything
+      ...(details &&
+        (details.isComplete || !mirror.details?.isComplete) && {
+          details: { datedSince, ...mirror.details, ...details },
+        }),
+    });
+    if (shards <= topic.shards && isDeepStrictEqual(topic.mirror && updated(topic.mirror), topic.mirror)) return topic;
     return await this.#changes.changeMirror(topic, (row, mirror) => ({
       ...row,
       ...(shards > row.shards && { shards, overrides: { ...row.overrides, shards } }),
-      mirror: { ...mirror, settings: settings ?? mirror.settings },
+      mirror: updated(mirror),
     }));
   }
 
@@ -164,15 +188,22 @@ export class Mirrors {
   }
 
   /**
-   * Deletes what the source has deleted, unless the topic has its own retention. It stops at what a table still needs,
+   * Deletes what the source has deleted, unless its own retention keeps that. It stops at what a table still needs,
    * so call it periodically. Costs nothing if there is nothing to delete.
    */
   async followLogStart(shard: Shard, sourceStart: number): Promise<void> {
     const log = this.#logOf(shard);
     await log.opened();
-    if (log.topic.mirror?.state !== 'following' || appliesRetention(log.topic)) return;
-    if (this.#environment.pause.isRetentionPaused || sourceStart <= log.logStart) return;
-    await trimTo(log, Math.min(sourceStart, heldFrom(log), log.lastStable));
+    const { topic } = log;
+    const { pause, clock } = this.#environment;
+    if (topic.mirror?.state !== 'following' || pause.isRetentionPaused || sourceStart <= log.logStart) return;
+    const expiredEnd = followsLogStart(topic)
+      ? sourceStart
+      : (rowsPastRetention(log, topic.settings.retention, deletionTime(clock)).at(-1)?.end ?? 0);
+    // the source's queue has finished what the source has deleted
+    const queue = getTopicHold(topic);
+    await trimTo(log, Math.min(sourceStart, expiredEnd, heldFrom(log, queue), log.lastStable));
+    if (queue !== undefined && log.logStart < sourceStart) await log.copier.storeSourceStart(sourceStart);
   }
 
   /** Aborts the open transactions of these producers at the log's end, without using an offset. */
@@ -193,26 +224,33 @@ export class Mirrors {
   }
 
   /** By shard, from Meta: where its copied records end, or undefined until it has finished step 2. */
-  async promotedEnds({ id, shards }: Topic): Promise<(number | undefined)[]> {
-    const ends = new Map<string, number | undefined>();
-    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`)) {
-      const { mirror } = headCodec.decode(value, key);
-      if (mirror?.isPromoted) ends.set(key, mirror.end);
-    }
-    return Array.from({ length: shards }, (_, index) => ends.get(headKey(id, index)));
+  async promotedEnds(topic: Topic): Promise<(number | undefined)[]> {
+    return (await this.#promotedHeads(topic)).map((head) => head?.end);
   }
 
   /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */
   async finishPromotion(topic: Topic): Promise<boolean> {
-    const ends = (await this.promotedEnds(topic)).filter((end) => end !== undefined);
+    const heads = (await this.#promotedHeads(topic)).filter((head) => head !== undefined);
     const at = Math.floor(this.#environment.clock.wall());
-    const changed = await this.#changes.changeMirror(topic, (row, { source, clusterId, topicId }, resolved) => {
-      if (ends.length < row.shards) return row;
-      const promoted = { source, clusterId, topicId, at, ends, hadOwnRetention: resolved.hasOwnRetention };
-      return { ...row, overrides: mergeOverrides(resolved.taken, row.overrides), mirror: undefined, promoted };
-    });
+    const changed = await this.#changes.changeMirror(topic, (row, _, mirror) =>
+      heads.length < row.shards ? row : promotedRow(row, mirror, heads, at),
+    );
     await this.#environment.waitUntilListed(changed);
     return changed.mirror === undefined;
+  }
+
+  /** What a mirror of this cluster would lack. @throws META_UNAVAILABLE */
+  uncopiedState(): Promise<string[]> {
+    return uncopiedState(this.#environment.meta, (name) => this.#table.get(name) !== undefined);
+  }
+
+  async #promotedHeads({ id, shards }: Topic): Promise<(MirrorHead | undefined)[]> {
+    const heads = new Map<string, MirrorHead>();
+    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`)) {
+      const { mirror } = headCodec.decode(value, key);
+      if (mirror?.isPromoted) heads.set(key, mirror);
+    }
+    return Array.from({ length: shards }, (_, index) => heads.get(headKey(id, index)));
   }
 
   #change(topic: Topic, change: (mirror: MirrorRow) => Partial<MirrorRow>): Promise<Topic> {

@@ -11,6 +11,6 @@ const HALF_PROMOTED: MirrorStop = {
 };
 
 /** A mirror from a snapshot is stopped. */
-export function restoredMirror({ source, clusterId, topicId, settings, stop, promotion }: MirrorRow): MirrorRow {
-  return { source, clusterId, topicId, settings, stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED };
+export function restoredMirror({ stop, promotion, acceptedGaps: _, ...kept }: MirrorRow): MirrorRow {
+  return { ...kept, stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED };
 }

@@ -1,52 +1,97 @@
-import type { Topic } from '../adapter.ts';
+/** Combines a source's settings with a mirror's own. No default of this cluster removes a mirrored record. */
+import type { Topic, TopicSettings } from '../adapter.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
-import type { ResolvedSettings } from '../topics/settings.ts';
+import { mergeOverrides, overridesOf, type ResolvedSettings } from '../topics/settings.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { MirrorRow, SourceSettings, TopicMirror } from './state.ts';
 
-/** On a former mirror that was restored from an archive: wall time in ms. */
-const RETAINED_SINCE = 'robust.retained-since';
+type Retention = TopicSettings['retention'];
+
+const UNLIMITED: Retention = { ms: -1, bytes: -1 };
+/** Belongs to `deadLetterTopic`: dead letters are written with this user's rights. */
+const DEAD_LETTER_AUTHOR = 'queue.dead-letter-author';
 
 /** @param own the topic's settings without the source's */
 export function resolveMirror(row: MirrorRow, own: ResolvedSettings, policy: TopicPolicy): TopicMirror {
-  const isOwn = (path: string): boolean => (own.origins[path] ?? 'default') !== 'default';
-  const notOwn = (settings: object, prefix = ''): object =>
-    Object.fromEntries(Object.entries(settings).filter(([key]) => !isOwn(prefix + key)));
-  const hasOwnRetention = isOwn('retention.ms') || isOwn('retention.bytes');
-  const { retention, segment, annotations, ...others } = row.settings;
-  const limits = instancesOf(own.settings).flatMap((instance) => policy.batchBytesOf?.(instance) ?? []);
-  if (others.maxMessageBytes !== undefined) others.maxMessageBytes = Math.min(others.maxMessageBytes, ...limits);
-  const taken: SourceSettings = {
-    ...notOwn(others),
-    // the source's size limit must not cut a longer retention time short
-    ...(retention && !hasOwnRetention && { retention }),
-    ...(segment && { segment: notOwn(segment, 'segment.') }),
-    ...(annotations && { annotations }),
-  };
+  const theirs = merged(merged(againstDefaults(row, own.settings), row.settings), row.details?.settings ?? {});
+  const ownPaths = Object.keys(own.origins).filter((path) => isOwn(own, path));
+  const taken = merged(adjusted(theirs, own, policy), {
+    ...overridesOf(new Map(ownPaths.map((path) => [path, null]))),
+    archive: {},
+    ...(isOwn(own, 'deadLetterTopic') && { annotations: { [DEAD_LETTER_AUTHOR]: null } }),
+  });
   const state = row.promotion !== undefined ? 'promoting' : row.stop !== undefined ? 'stopped' : 'following';
-  return { ...row, state, taken, hasOwnRetention };
+  return { ...row, state, taken, hasOwnRetention: isOwn(own, 'retention.ms') || isOwn(own, 'retention.bytes') };
 }
 
-/** Whether the topic's retention deletes records. A mirror without its own follows the source's log start instead. */
-export function appliesRetention({ settings, mirror }: Topic): boolean {
-  return settings.cleanup !== 'compact' && mirror?.hasOwnRetention !== false;
+/** The limits by which the topic deletes records. Those of a mirror's source apply only to what the source deleted. */
+export function appliedRetention({ settings: { cleanup, retention }, mirror }: Topic): Retention {
+  if (cleanup === 'compact') return UNLIMITED;
+  if (mirror === undefined) return retention;
+  const { ms, bytes } = mirror.taken.retention ?? {};
+  return { ms: ms === undefined ? retention.ms : -1, bytes: bytes === undefined ? retention.bytes : -1 };
 }
 
 /**
- * The earliest time from which retention counts. Copies are dated by their records, but the source may have counted
- * from their arrival, and a promotion must not delete what it still had.
+ * Whether a mirror deletes all that its source has deleted. It does not with a retention time of its own, or with a
+ * higher size limit. A size limit of its own may delete more in either case.
  */
-export function retainedSince({ promoted, annotations }: Topic): number {
-  return promoted?.hadOwnRetention === false ? promoted.at : Number(annotations?.[RETAINED_SINCE]) || 0;
+export function followsLogStart({ settings, mirror }: Topic): boolean {
+  if (mirror === undefined) return false;
+  if (settings.cleanup === 'compact') return true;
+  return !hasOwnRetentionTime(mirror) && !exceeds(settings.retention.bytes, retentionAtSource(mirror.settings).bytes);
 }
 
-/** Carries {@link retainedSince} through an archive, whose restore makes a mirror an ordinary topic. */
-export function retentionAnnotations(topic: Topic, now: number): Topic['annotations'] {
-  const since = topic.mirror?.hasOwnRetention === false ? Math.floor(now) : retainedSince(topic);
-  return since > 0 ? { [RETAINED_SINCE]: String(since) } : undefined;
+export function hasOwnRetentionTime({ taken }: TopicMirror): boolean {
+  return taken.retention?.ms === undefined;
 }
 
-/** The time that stands for a copied batch's append. */
-export function dateOfCopy(maxTimestamp: number, now: number): number {
-  return maxTimestamp > 0 ? Math.min(maxTimestamp, now) : now;
+function merged(...[before, changes]: Parameters<typeof mergeOverrides>): SourceSettings {
+  return mergeOverrides(before, changes) as SourceSettings; // a merge leaves no null
+}
+
+/** Turns off the defaults for which the source has no value. */
+function againstDefaults({ details }: MirrorRow, own: TopicSettings): SourceSettings {
+  return {
+    cleanup: 'delete',
+    ...(own.messageTtlMs !== undefined && { messageTtlMs: -1 }),
+    ...(details?.isComplete && own.valueSchema !== undefined && { valueSchema: 'none' }),
+    ...(details?.isComplete && own.keySchema !== undefined && { keySchema: 'none' }),
+  };
+}
+
+function isOwn({ origins }: ResolvedSettings, path: string): boolean {
+  return (origins[path] ?? 'default') !== 'default';
+}
+
+/** Changes the source's settings that would be invalid next to the topic's own, or would mean something else. */
+function adjusted(theirs: SourceSettings, own: ResolvedSettings, policy: TopicPolicy): SourceSettings {
+  const { maxMessageBytes, minCompactionLagMs: minLag, maxCompactionLagMs: maxLag } = theirs;
+  const { minCompactionLagMs: ownMinLag, maxCompactionLagMs: ownMaxLag = Number.POSITIVE_INFINITY } = own.settings;
+  const limits = instancesOf(own.settings).flatMap((instance) => policy.batchBytesOf?.(instance) ?? []);
+  return {
+    ...theirs,
+    retention: retentionFrom(theirs, own),
+    ...(maxMessageBytes !== undefined && { maxMessageBytes: Math.min(maxMessageBytes, ...limits) }),
+    ...(minLag && isOwn(own, 'maxCompactionLagMs') && { minCompactionLagMs: Math.min(minLag, ownMaxLag) }),
+    ...(maxLag && isOwn(own, 'minCompactionLagMs') && { maxCompactionLagMs: Math.max(maxLag, ownMinLag) }),
+  };
+}
+
+function retentionFrom(theirs: SourceSettings, own: ResolvedSettings): Retention {
+  const cleanup = isOwn(own, 'cleanup') ? own.settings.cleanup : theirs.cleanup;
+  if (cleanup === 'compact') return { ...UNLIMITED, ...theirs.retention };
+  const { ms, bytes } = retentionAtSource(theirs);
+  // the source's size limit must not cut a longer history short
+  const isLonger = isOwn(own, 'retention.ms') && (ms < 0 || exceeds(own.settings.retention.ms, ms));
+  return { ms, bytes: isLonger ? -1 : bytes };
+}
+
+/** A source that only compacts ignores its limits. */
+function retentionAtSource({ cleanup, retention }: SourceSettings): Retention {
+  return cleanup === 'compact' ? UNLIMITED : { ...UNLIMITED, ...retention };
+}
+
+function exceeds(limit: number, other: number): boolean {
+  return other >= 0 && (limit < 0 || limit > other);
 }

@@ -20,7 +20,27 @@ export interface SourceSettings {
   readonly maxCompactionLagMs?: number;
   readonly minDirtyRatio?: number;
   readonly maxMessageBytes?: number;
+  readonly valueSchema?: string;
+  readonly keySchema?: string;
+  readonly schemaFraming?: 'any' | 'confluent' | 'plain';
+  readonly messageTtlMs?: number;
+  readonly deadLetterTopic?: string;
+  readonly maxDeliveries?: number;
   readonly annotations?: Readonly<Record<string, string>>;
+}
+
+/** What Kafka's topic configs do not say. It is apart from them, because nodes of older releases overwrite those. */
+export interface SourceDetails {
+  readonly kind: 'kafka' | 'robustmq';
+  /** The source has told all of its settings, which only a recent release of ours does. */
+  readonly isComplete: boolean;
+  readonly settings: SourceSettings;
+}
+
+/** A source of ours counts retention from `at`, in wall ms, for the offsets from the previous `end` to this one. */
+export interface Arrival {
+  readonly end: number;
+  readonly at: number;
 }
 
 export interface MirrorStop {
@@ -39,6 +59,8 @@ export interface MirrorPromotion {
 /** In the topic's row, until the promotion is finished. */
 export interface MirrorRow extends MirrorOrigin {
   readonly settings: SourceSettings;
+  /** Since `datedSince`, in wall ms, copies are dated as the source dates them. */
+  readonly details?: (SourceDetails & { readonly datedSince: number }) | undefined;
   /** While this is set, nothing is copied, even during a promotion. */
   readonly stop?: MirrorStop | undefined;
   readonly promotion?: MirrorPromotion;
@@ -49,7 +71,7 @@ export interface MirrorRow extends MirrorOrigin {
 /** `Topic.mirror`. */
 export interface TopicMirror extends MirrorRow {
   readonly state: 'following' | 'stopped' | 'promoting';
-  /** The part of `settings` that is in effect. */
+  /** The source's settings that are in effect. */
   readonly taken: SourceSettings;
   /** The topic or a rule sets a retention. Otherwise only what the source has deleted is deleted. */
   readonly hasOwnRetention: boolean;
@@ -61,7 +83,11 @@ export interface Promoted extends MirrorOrigin {
   readonly at: number;
   /** By shard: where the copied records end. */
   readonly ends: readonly number[];
+  /** The retention time was not the source's. */
   readonly hadOwnRetention: boolean;
+  /** See {@link MirrorRow.details}. */
+  readonly datedSince?: number;
+  readonly kind?: SourceDetails['kind'];
 }
 
 /** In the head row of a mirrored shard. */
@@ -73,6 +99,8 @@ export interface MirrorHead {
   /** Where the copied records end. Set when the shard's promotion begins. */
   readonly end?: number;
   readonly isPromoted?: true;
+  /** The source's log start, if a queue's mirror keeps more. The queue has finished the records below it. */
+  readonly sourceStart?: number;
 }
 
 export interface CopyOptions {
@@ -80,6 +108,7 @@ export interface CopyOptions {
   readonly from: number;
   /** Set this if the source has nothing between the last batch and this offset. */
   readonly end?: number;
+  readonly arrivals?: readonly Arrival[];
 }
 
 /** Where a shard continues to copy. */

@@ -3,7 +3,7 @@
  * segments, and on a full disk no append will ever complete the open one or push the oldest one out.
  */
 
-import { appliesRetention } from '../mirror/settings.ts';
+import { appliedRetention } from '../mirror/settings.ts';
 import type { SegmentRow } from './chain.ts';
 import { replace } from './erasure.ts';
 import type { LogView } from './log-view.ts';
@@ -51,8 +51,8 @@ function untrimmedBytes({ logStart }: LogView, { base, end, bytes, erasedTo = ba
 
 /** How many of the segment's bytes `retention.bytes` covers. */
 function retainedBytes(log: LogView, { end, bytes }: Extent): number {
-  const { retention } = log.topic.settings;
-  const isKept = !appliesRetention(log.topic) || log.environment.pause.isRetentionPaused || heldFrom(log) < end;
+  const retention = appliedRetention(log.topic);
+  const isKept = log.environment.pause.isRetentionPaused || heldFrom(log) < end;
   if (isKept || retention.bytes < 0) return bytes;
   const openBytes = log.open !== undefined && log.open.row.base >= end ? log.open.stats.bytes : 0;
   return retention.bytes - log.rows.reduce((sum, row) => sum + (row.base >= end ? row.bytes : 0), openBytes);

@@ -4,7 +4,8 @@ import { Pace } from '../async/pace.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
-import { appliesRetention, retainedSince } from '../mirror/settings.ts';
+import { retentionDates } from '../mirror/ages.ts';
+import { appliedRetention } from '../mirror/settings.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { TopicHold } from '../topics/hold.ts';
 import { type HeadRow, headKey, type SegmentRow } from './chain.ts';
@@ -42,28 +43,30 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
 
 /** Rows at the front of the chain that its topic's retention no longer covers. */
 export function expiredRows(log: LogView, wall: number): SegmentRow[] {
-  const { retention } = log.topic.settings;
-  if (!appliesRetention(log.topic)) return rowsBelowLogStart(log, log.logStart);
+  const { settings, mirror } = log.topic;
+  if (settings.cleanup === 'compact' || mirror?.hasOwnRetention === false) return rowsBelowLogStart(log, log.logStart);
   const held = heldFrom(log);
-  return rowsPastRetention(log, retention, wall).filter((row) => row.end <= held);
+  return rowsPastRetention(log, appliedRetention(log.topic), wall).filter((row) => row.end <= held);
 }
 
 /** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
-export function heldFrom(log: LogView): number {
+export function heldFrom(log: LogView, ignored?: TopicHold): number {
   const { holds, clock } = log.environment;
   const startOf = (hold: TopicHold): number =>
     hold.retention === undefined
       ? holds.from(hold, log.topic, log.index)
       : (rowsPastRetention(log, hold.retention, deletionTime(clock)).at(-1)?.end ?? 0);
-  return Math.max(Math.min(...holds.on(log.topic).map(startOf)), log.logStart);
+  const counted = holds.on(log.topic).filter(({ id }) => id !== ignored?.id);
+  return Math.max(Math.min(...counted.map(startOf)), log.logStart);
 }
 
-function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
+export function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
   const open = log.open?.stats.bytes ?? 0;
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
+  const dateOf = retentionDates(log);
   const expired: SegmentRow[] = [];
   for (const row of log.rows) {
-    const isExpired = retention.ms >= 0 && Math.max(row.appendMaxTs, retainedSince(log.topic)) + retention.ms < wall;
+    const isExpired = retention.ms >= 0 && dateOf(row) + retention.ms < wall;
     // the remaining data must still be at least `retention.bytes`
     const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
     if ((!isExpired && !isOverSize && row.end > log.logStart) || !log.isDecided(row)) break;
@@ -75,17 +78,11 @@ function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], 
 
 export async function applyRetention(log: LogView): Promise<void> {
   const { environment } = log;
-  const { retention } = log.topic.settings;
+  const retention = appliedRetention(log.topic);
   const wall = deletionTime(environment.clock);
   const { open } = log;
   // seal an open segment whose newest record has expired, so that it can be deleted
-  if (
-    open !== undefined &&
-    open.stats.batches > 0 &&
-    appliesRetention(log.topic) &&
-    retention.ms >= 0 &&
-    open.stats.appendMaxTs + retention.ms < wall
-  )
+  if (open !== undefined && open.stats.batches > 0 && retention.ms >= 0 && open.stats.appendMaxTs + retention.ms < wall)
     await log.rollNow();
   const expired = expiredRows(log, wall).slice(0, MAX_ROWS);
   const last = expired.at(-1);

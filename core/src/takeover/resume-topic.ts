@@ -64,7 +64,9 @@ function withMirrorState(row: TopicRow, archived: ArchivedTopic): TopicRow {
   const { state: _, taken, hasOwnRetention, ...mirror } = following;
   // these settings keep following the source
   const isOwn = ([name]: [string, unknown]): boolean => (name === 'retention' ? hasOwnRetention : !(name in taken));
-  return { ...row, mirror, overrides: Object.fromEntries(Object.entries(row.overrides).filter(isOwn)) };
+  const own = Object.fromEntries(Object.entries(row.overrides).filter(isOwn));
+  const retention = Object.fromEntries(Object.keys(taken.retention ?? {}).map((limit) => [limit, null]));
+  return { ...row, mirror, overrides: mergeOverrides(own, { retention }) };
 }
 
 /** Removes only the records that both settings would. */

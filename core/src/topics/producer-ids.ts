@@ -7,6 +7,11 @@ import type { Random } from '../world.ts';
 const BLOCK_SIZE = 1000;
 const KEY = 'producer-ids';
 const MAX_TRIES = 20;
+/** Exists once the cluster has moved to a range of its own. Older releases would drop a field in the counter's row. */
+const OWN_RANGE_KEY = 'producer-id-range';
+/** Far above the ids of clusters that count from 0, also after many restores, and far below 2^53. */
+const MIN_JUMP = 2 ** 44;
+const RANDOM_JUMP = 2 ** 46;
 
 const nextCodec: RowCodec<{ next: number }> = rowCodec('P', 1, ({ next }) => {
   if (typeof next !== 'number' || !Number.isSafeInteger(next)) throw new Error('next is not a whole number');
@@ -23,21 +28,27 @@ export async function skipProducerIds(meta: Meta, random: Random, count: number)
 /**
  * Allocates producer ids that are unique in the cluster. Each node reserves them in blocks, and the unused rest of a
  * block is never issued.
+ *
+ * A producer keeps its id when it moves here from a mirror's source, so a cluster with sources jumps ahead once. The
+ * distance is random, because the source may have jumped too.
  */
 export class ProducerIds {
   readonly #meta: Meta;
   readonly #random: Random;
+  readonly #hasSources: () => boolean;
+  #isInOwnRange = false;
   #next = 0;
   #end = 0;
   #reserving: Promise<void> | undefined;
 
-  constructor(meta: Meta, random: Random) {
+  constructor(meta: Meta, random: Random, hasSources: () => boolean = () => false) {
     this.#meta = meta;
     this.#random = random;
+    this.#hasSources = hasSources;
   }
 
   async next(): Promise<number> {
-    while (this.#next >= this.#end) {
+    while (this.#next >= this.#end || this.#needsOwnRange()) {
       this.#reserving ??= this.#reserveBlock().finally(() => {
         this.#reserving = undefined;
       });
@@ -46,16 +57,27 @@ export class ProducerIds {
     return this.#next++;
   }
 
+  #needsOwnRange(): boolean {
+    return !this.#isInOwnRange && this.#hasSources();
+  }
+
   async #reserveBlock(): Promise<void> {
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const entry = await this.#meta.get(KEY);
-      const first = entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next;
+      const needsOwnRange = this.#needsOwnRange();
+      const jumps = needsOwnRange && (await this.#meta.get(OWN_RANGE_KEY)) === undefined;
+      const jump = jumps ? MIN_JUMP + Math.floor(this.#random.next() * RANDOM_JUMP) : 0;
+      const first = (entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next) + jump;
       const result = await this.#meta.commit({
         id: this.#random.uuid(),
         guards: [{ key: KEY, revision: entry?.revision ?? 0 }],
-        puts: [{ key: KEY, value: nextCodec.encode({ next: first + BLOCK_SIZE }) }],
+        puts: [
+          { key: KEY, value: nextCodec.encode({ next: first + BLOCK_SIZE }) },
+          ...(jumps ? [{ key: OWN_RANGE_KEY, value: nextCodec.encode({ next: first }) }] : []),
+        ],
       });
       if (!result.ok) continue;
+      this.#isInOwnRange ||= needsOwnRange;
       this.#next = first;
       this.#end = first + BLOCK_SIZE;
       return;

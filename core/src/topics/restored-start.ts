@@ -1,4 +1,7 @@
-/** An archive has no consumer positions, so after a restore every consumer looks new, even one with a backlog. */
+/**
+ * An archive has no consumer positions, so after a restore every consumer looks new, even one with a backlog. The same
+ * holds for the queues of a standby cluster.
+ */
 import type { Shard, ShardOffsets, Topic } from '../adapter.ts';
 
 const ANNOTATION = 'robust.restored';
@@ -20,6 +23,9 @@ export function restoreAnnotations(
  * default applies: the shard was not restored, or has since dropped a record that was written after the restore.
  */
 export function startAfterRestore({ topic, index }: Shard, { logStart }: ShardOffsets): number | undefined {
+  const { mirror, promoted } = topic;
+  if (mirror?.details?.kind === 'robustmq') return logStart;
+  if (promoted?.kind === 'robustmq' && logStart <= (promoted.ends[index] ?? -1)) return logStart;
   return restoredStartOf(topic, index, logStart);
 }
 

@@ -7,6 +7,7 @@ import { groupConfigs } from '../share/group-configs.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { brokerConfigs } from './broker-configs.ts';
 import { RESOURCE_TYPES, resourceFor } from './config-resource.ts';
+import { standbyConfigs, UNCOPIED_STATE, uncopiedStateConfigs } from './standby-configs.ts';
 import { type ShownConfig, SOURCES, shownConfigs } from './topic-configs.ts';
 
 type Request = RequestOf<typeof describeConfigsSchema>;
@@ -56,10 +57,18 @@ async function configsOf(
     const configs = await groupConfigs(resource.resourceName, context);
     return isFailure(configs) ? configs : () => configs;
   }
+  if (resource.resourceType === RESOURCE_TYPES.broker && resource.resourceName === UNCOPIED_STATE) {
+    const configs = await uncopiedStateConfigs(context);
+    return isFailure(configs) ? configs : () => configs;
+  }
   const found = resourceFor(context, 'describe-configs', resource);
   if (isFailure(found)) return found;
   const { topic } = found;
-  if (topic !== undefined) return () => shownConfigs(topic, context.services.storage.topicDefaults.settings);
+  if (topic !== undefined)
+    return () => [
+      ...shownConfigs(topic, context.services.storage.topicDefaults.settings),
+      ...standbyConfigs(topic, context),
+    ];
   // an empty name requests the dynamic cluster-wide broker configs, and there are none
   return () => (resource.resourceName === '' ? [] : brokerConfigs(context));
 }

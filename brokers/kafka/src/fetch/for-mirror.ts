@@ -1,5 +1,5 @@
 import { forEachBatch, nextOffset } from '@robustmq/core/batch';
-import { unmarkedAborts } from '@robustmq/core/internal';
+import { type Arrival, arrivalsOf, unmarkedAborts } from '@robustmq/core/internal';
 import { failure } from '../storage-errors.ts';
 import type { PartitionFetch } from './partition-fetch.ts';
 import { skipMarker } from './skip-marker.ts';
@@ -9,6 +9,7 @@ export const MIRROR_CLIENT_ID = 'robustmq-mirror';
 /**
  * Tells a mirror of the aborts that no marker shows. Its list of aborted transactions, which Kafka leaves out of an
  * uncommitted fetch, has the offsets before which they end. The commit markers of hidden transactions become holes.
+ * The list also tells when the records arrived, in entries with negative numbers, which older mirrors ignore.
  */
 export function adaptForMirror(one: PartitionFetch): void {
   if (one.shard === undefined || one.filtered !== undefined || one.chunks.length === 0) return;
@@ -19,6 +20,8 @@ export function adaptForMirror(one: PartitionFetch): void {
   }
   const { ends, isVoidCommit } = found;
   for (const { producerId, offset } of ends) one.aborted.push({ producerId, first: offset, last: offset });
+  for (const { end, at } of arrivalsOf(one.shard, one.asked.fetchOffset, one.from))
+    one.aborted.push({ producerId: -1 - Math.ceil(at), first: -end, last: -end });
   if (isVoidCommit === undefined) return;
   for (const chunk of one.chunks.splice(0)) {
     let start = 0;
@@ -29,4 +32,11 @@ export function adaptForMirror(one: PartitionFetch): void {
     });
     one.chunks.push(chunk.subarray(start));
   }
+}
+
+/** Reads the arrival times from the list that {@link adaptForMirror} fills. */
+export function arrivalsIn(aborts: readonly { readonly producerId: number; readonly offset: number }[]): Arrival[] {
+  return aborts
+    .flatMap(({ producerId, offset }) => (offset < 0 ? { end: -offset, at: -1 - producerId } : []))
+    .sort((a, b) => a.end - b.end);
 }

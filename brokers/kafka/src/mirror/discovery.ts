@@ -6,8 +6,9 @@ import { checkErrorCode } from './client/errors.ts';
 import type { SourceClient } from './client/source-client.ts';
 import type { MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
+import { detailsOf, type TopicConfigs } from './source-details.ts';
 import type { ListedTopic, SourceView } from './source-view.ts';
-import { relevantConfigs, settingsOf, type TopicConfigs } from './topic-settings.ts';
+import { relevantConfigs, settingsOf } from './topic-settings.ts';
 
 const TOPIC_RESOURCE = 2;
 /** Also the number of known topics whose settings one round checks. They take turns. */
@@ -94,7 +95,10 @@ export class Discovery {
         );
       if (topic.mirror === undefined || topic.mirror.stop !== undefined) return;
       const shards = view.originOf(topic).partitions.length;
-      await mirrors.update(topic, { shards, ...(configs && { settings: settingsOf(configs) }) });
+      await mirrors.update(topic, {
+        shards,
+        ...(configs && { settings: settingsOf(configs), details: detailsOf(configs) }),
+      });
       return;
     }
     const listed = view.topics.get(name);
@@ -103,6 +107,7 @@ export class Discovery {
     checkErrorCode(listed.errorCode, `describe ${name}`);
     this.#context.beforeCreate?.(source);
     const origin = { source, clusterId: view.clusterId, topicId: listed.topicId === ZERO_UUID ? '' : listed.topicId };
-    await mirrors.create(name, origin, { shards: listed.partitions.length, settings: settingsOf(configs) });
+    const shards = listed.partitions.length;
+    await mirrors.create(name, origin, { shards, settings: settingsOf(configs), details: detailsOf(configs) });
   }
 }

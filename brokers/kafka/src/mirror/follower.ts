@@ -1,5 +1,6 @@
 import { readHeader, type Shard, sleep } from '@robustmq/core';
 import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
+import { arrivalsIn } from '../fetch/for-mirror.ts';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
 import { compareLastBatch, maySkipTo, outOfRange, truncated } from './divergence.ts';
@@ -133,16 +134,17 @@ export class Follower {
     }
   }
 
-  async #store(start: number, { end, timestamp }: Fetched, toStore: Promise<ToStore>): Promise<void> {
+  async #store(start: number, { end, timestamp, aborts: told }: Fetched, toStore: Promise<ToStore>): Promise<void> {
+    const arrivals = arrivalsIn(told);
     const { batches: all, aborts } = await toStore;
     let [from, batches] = [start, all];
     for (const [offset, aborted] of aborts) {
       const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);
-      await this.#shard.copy?.(before, { from, end: offset });
+      await this.#shard.copy?.(before, { from, end: offset, arrivals });
       await this.#context.mirrors.abort(this.#shard, new Set(aborted.map(({ producerId }) => producerId)));
       [from, batches] = [offset, batches.slice(before.length)];
     }
-    if (end > from) await this.#shard.copy?.(batches, { from, end });
+    if (end > from) await this.#shard.copy?.(batches, { from, end, arrivals });
     if (end > start) this.#lag.copied(end, timestamp);
     // an empty answer says nothing about a copy that keeps failing
     if (end === start && !this.#lag.isCaughtUp) return;

@@ -7,6 +7,7 @@ import { reasonOf } from './errors.ts';
 import { Fetcher, type PartitionReader } from './fetcher.ts';
 import { copyPositions } from './groups.ts';
 import { LateWrites } from './late-writes.ts';
+import { NotCopied } from './not-copied.ts';
 import { readSource, type SourceRead } from './read-source.ts';
 import { type Route, SourceView } from './source-view.ts';
 import type { SourceStatus } from './status.ts';
@@ -21,6 +22,7 @@ export class Source {
   readonly discovery: Discovery;
   readonly lateWrites: LateWrites;
   readonly #context: MirrorContext;
+  readonly #notCopied: NotCopied;
   readonly #loops: readonly Loop[];
   /** By the source's broker and our engine instance. */
   readonly #fetchers = new Map<string, Fetcher>();
@@ -37,7 +39,9 @@ export class Source {
     this.client = new SourceClient(config, context);
     this.discovery = new Discovery(context, config, this.client);
     this.lateWrites = new LateWrites(context, config, this.client);
+    this.#notCopied = new NotCopied(context, config, this.client);
     const rounds = {
+      'uncopied state': async () => this.#view && this.#notCopied.round(this.#view),
       topics: () => this.#discover(),
       groups: () => this.#followGroups(),
       'late writes': async () => this.#view && this.lateWrites.round(this.#view),
@@ -95,6 +99,7 @@ export class Source {
       groupsError: this.#groupsError,
       skipped: skipped.sort((a, b) => (a.topic < b.topic ? -1 : 1)),
       unmatched: this.discovery.unmatchedPatterns,
+      notCopied: this.#notCopied.list(),
     };
   }
 

@@ -20,6 +20,8 @@ export interface SourceStatus {
   readonly skipped: readonly { readonly topic: string; readonly reason: string }[];
   /** The patterns in `topics` that match none of the topics that the source shows. */
   readonly unmatched: readonly string[];
+  /** The source's state that no mirror copies. An entry starts with "any" if it is unknown whether there is some. */
+  readonly notCopied: readonly string[];
 }
 
 export interface MirroredTopicStatus extends MirrorLag {
@@ -52,10 +54,12 @@ export interface MirroredShardStatus extends MirrorLag {
 }
 
 export interface SettingNotTaken {
-  /** Kafka's name, and the source's value. */
+  /** Kafka's name if it has one, and the source's value. */
   readonly name: string;
   readonly value: string;
   readonly reason: string;
+  /** The topic accepts or keeps other records than at the source, and no setting or rule here asks for that. */
+  readonly isDifference?: true;
 }
 
 export type StopCause = 'other-cluster' | 'recreated' | 'truncated' | 'overtaken' | 'invalid-batch';

@@ -60,13 +60,14 @@ function shardsText({ shards }: MirroredTopicStatus): string {
   return rows.length === 0 ? '' : table(['SHARD', 'NODE', 'END', 'SOURCE END', ...LAG, 'ERROR'], rows);
 }
 
-function sourceNotes({ name, error, groupsError, skipped, unmatched, schemas }: SourceJson): string {
+function sourceNotes({ name, error, groupsError, skipped, unmatched, notCopied = [], schemas }: SourceJson): string {
   const ids = schemas?.ambiguousIds.join(', ');
   return notes(name, [
     error,
     groupsError && `some positions are not copied: ${groupsError}`,
     ...skipped.map(({ topic, reason }) => `topic ${topic} is not mirrored: ${reason}`),
     ...unmatched.map((pattern) => `no topic matches "${pattern}". The only wildcards are * and ?`),
+    notCopied.length > 0 && `not copied: ${notCopied.join('; ')}`,
     schemas?.error,
     ids && `these ids belong to other schemas here: ${ids}`,
     schemas?.state === 'off' &&

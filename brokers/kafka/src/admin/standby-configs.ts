@@ -1,0 +1,91 @@
+/** The configs that only a mirror is told: what a standby cluster needs, and Kafka has no name for. */
+import type { Topic } from '@robustmq/core';
+import { claimAnnotations, holdAnnotations, holdOn, mirrorsOf, valueAt } from '@robustmq/core/internal';
+import type { RequestContext } from '../api/api.ts';
+import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
+import { failure, type KafkaFailure } from '../storage-errors.ts';
+import { CONFIG_TYPES } from './config-value.ts';
+import { type ShownConfig, SOURCES } from './topic-configs.ts';
+
+/** Followed by the path of a setting. The value is JSON. */
+export const SETTING_PREFIX = 'robustmq.setting.';
+export const ANNOTATION_PREFIX = 'robustmq.annotation.';
+/** The name of a broker resource. Each of its configs names state that no mirror copies. */
+export const UNCOPIED_STATE = 'robustmq.uncopied-state';
+
+/** The settings that a standby takes over. `maxMessageBytes` is always told, so it shows that a source tells them. */
+export const STANDBY_SETTINGS: ReadonlyMap<string, 'string' | 'number'> = new Map([
+  ['maxMessageBytes', 'number'],
+  ['valueSchema', 'string'],
+  ['keySchema', 'string'],
+  ['schemaFraming', 'string'],
+  ['messageTtlMs', 'number'],
+  ['deadLetterTopic', 'string'],
+  ['maxDeliveries', 'number'],
+  ['minDirtyRatio', 'number'],
+  ['segment.bytes', 'number'],
+  ['segment.ms', 'number'],
+]);
+
+/** A default of these only tunes its own cluster. */
+const TUNING = /^(minDirtyRatio|engineSettings|segment\.|(archive|table)\.(?!to$))/;
+const STORAGE = /^(engineSettings|archive\.|table\.)/;
+/** Kafka's are told as configs. The others describe this cluster's state, or need a broker that serves the topic. */
+const LOCAL_ANNOTATION = /^(kafka|amqp|mqtt|later|robust(?!\.(large-messages|usedSchemas)$))\./;
+/** A config's value has at most 32 KiB. A shard without an offset is held from its start. */
+const MAX_HELD_SHARDS = 1000;
+
+export function standbyConfigs(topic: Topic, context: RequestContext): ShownConfig[] {
+  const { services, principal } = context;
+  // an annotation names the user who set the dead-letter topic
+  if (
+    !isTrustedMirror(context) ||
+    !services.authorizer.authorize(principal, 'read', { type: 'topic', name: topic.name })
+  )
+    return [];
+  const settings = Object.entries(topic.origins).flatMap(([path, origin]) => {
+    const value = valueAt(topic.settings, path);
+    const isTold = STANDBY_SETTINGS.has(path) || (STORAGE.test(path) && value !== 'none');
+    if (!isTold || value === undefined || (origin === 'default' && TUNING.test(path))) return [];
+    return config(SETTING_PREFIX + path, JSON.stringify(value));
+  });
+  const annotations = Object.entries(annotationsOf(topic));
+  return [...settings, ...annotations.map(([name, value]) => config(ANNOTATION_PREFIX + name, String(value)))];
+}
+
+export async function uncopiedStateConfigs(context: RequestContext): Promise<ShownConfig[] | KafkaFailure> {
+  if (!isTrustedMirror(context))
+    return failure('CLUSTER_AUTHORIZATION_FAILED', 'only a mirror that may describe the cluster is told this');
+  try {
+    return (await mirrorsOf(context.services.storage).uncopiedState()).map((what) => config(what, 'true'));
+  } catch {
+    return failure('REQUEST_TIMED_OUT', 'the metadata service is unavailable');
+  }
+}
+
+function isTrustedMirror({ clientId, services, principal }: RequestContext): boolean {
+  return clientId === MIRROR_CLIENT_ID && services.authorizer.authorize(principal, 'describe', { type: 'cluster' });
+}
+
+function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {
+  const hold = holdOn(topic);
+  return {
+    ...Object.fromEntries(Object.entries(topic.annotations ?? {}).filter(([name]) => !LOCAL_ANNOTATION.test(name))),
+    ...claimAnnotations(topic),
+    ...(hold?.from && holdAnnotations({ ...hold, isRestored: true, from: hold.from.slice(0, MAX_HELD_SHARDS) })),
+  };
+}
+
+/** Shown as a default, so mirrors of older releases ignore it. */
+function config(name: string, value: string): ShownConfig {
+  return {
+    name,
+    value,
+    readOnly: true,
+    configSource: SOURCES.default,
+    isSensitive: false,
+    configType: CONFIG_TYPES.string,
+    documentation: '',
+    synonyms: [],
+  };
+}

@@ -1,0 +1,55 @@
+/** Reads what a source of ours tells beyond Kafka's configs. See admin/standby-configs.ts. */
+import { holdOn, type SourceDetails, type SourceSettings } from '@robustmq/core/internal';
+import { ANNOTATION_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
+
+/** `isDefault`: the topic inherits the value at the source. */
+export type TopicConfigs = readonly { readonly name: string; readonly value: string; readonly isDefault?: true }[];
+
+export const TTL_CONFIG = 'robustmq.message.ttl.ms';
+/** An older release does not tell which topics are queues, but it creates each with its own -1 for these. */
+const QUEUE_CONFIGS = ['retention.ms', 'retention.bytes', TTL_CONFIG];
+const ASSUMED_QUEUE = { 'robust.hold': JSON.stringify({ id: 'source', name: "the source's queue", isRestored: true }) };
+
+export function kindOf(configs: TopicConfigs): Omit<SourceDetails, 'settings'> {
+  const has = (wanted: string): boolean => configs.some(({ name }) => name === wanted);
+  return { kind: has('robustmq.engine') ? 'robustmq' : 'kafka', isComplete: has(`${SETTING_PREFIX}maxMessageBytes`) };
+}
+
+/** @throws if a value is malformed */
+export function detailsOf(configs: TopicConfigs): SourceDetails {
+  const { kind, isComplete } = kindOf(configs);
+  return { kind, isComplete, settings: isComplete ? toldSettings(configs) : inferredSettings(configs) };
+}
+
+function toldSettings(configs: TopicConfigs): SourceSettings {
+  const settings: Record<string, unknown> = {};
+  const segment: Record<string, unknown> = {};
+  for (const [path, text] of withPrefix(configs, SETTING_PREFIX)) {
+    if (!STANDBY_SETTINGS.has(path)) continue;
+    const value: unknown = JSON.parse(text);
+    if (typeof value !== STANDBY_SETTINGS.get(path)) throw new Error(`the source's ${path} is invalid`);
+    if (path.startsWith('segment.')) segment[path.slice('segment.'.length)] = value;
+    else settings[path] = value;
+  }
+  const annotations = Object.fromEntries(withPrefix(configs, ANNOTATION_PREFIX));
+  const hold = holdOn({ annotations });
+  if (hold !== undefined && !(hold?.isRestored && (hold.from ?? []).every(Number.isSafeInteger)))
+    throw new Error("the source's description of its queue is invalid");
+  return { ...settings, segment, annotations };
+}
+
+function withPrefix(configs: TopicConfigs, prefix: string): [name: string, value: string][] {
+  return configs
+    .filter(({ name }) => name.startsWith(prefix))
+    .map(({ name, value }) => [name.slice(prefix.length), value]);
+}
+
+function inferredSettings(configs: TopicConfigs): SourceSettings {
+  const messageTtlMs = Math.min(
+    Number(configs.find(({ name }) => name === TTL_CONFIG)?.value),
+    Number.MAX_SAFE_INTEGER,
+  );
+  if (messageTtlMs >= 0) return { messageTtlMs };
+  const unlimited = configs.filter(({ value, isDefault }) => value === '-1' && !isDefault).map(({ name }) => name);
+  return QUEUE_CONFIGS.every((name) => unlimited.includes(name)) ? { annotations: ASSUMED_QUEUE } : {};
+}

@@ -1,0 +1,77 @@
+/** The age of copied records. Kafka counts it from their timestamps, and a source of ours from their arrival. */
+import type { Topic } from '../adapter.ts';
+import type { BatchHeader } from '../batch/header.ts';
+import type { SegmentRow } from '../shard/chain.ts';
+import { hasOwnRetentionTime } from './settings.ts';
+import type { Arrival, TopicMirror } from './state.ts';
+
+/** On a former mirror that was restored from an archive: wall time in ms. */
+const RETAINED_SINCE = 'robust.retained-since';
+/** A copy starts at most this many segments in one retention period because of their age. */
+const MAX_SEGMENTS = 8;
+
+export interface CopyDate {
+  /** The time that stands for the batch's append. */
+  readonly date: number;
+  /** The batch is so much newer that it would keep those before it from expiring. */
+  readonly startsSegment: boolean;
+}
+
+interface DatedLog {
+  readonly topic: Topic;
+  readonly index: number;
+  readonly rows: readonly SegmentRow[];
+}
+
+/** Dates the batches of one shard, in order. */
+export class CopyDates {
+  #segmentDate: number | undefined;
+
+  next({ settings, mirror }: Topic, header: BatchHeader, arrivals: readonly Arrival[], now: number): CopyDate {
+    const told =
+      mirror?.details?.kind === 'robustmq'
+        ? (arrivals.find(({ end }) => end > header.baseOffset)?.at ?? now)
+        : header.maxTimestamp;
+    const date = told > 0 ? Math.min(told, now) : now;
+    const { retention, segment, cleanup } = settings;
+    if (cleanup === 'compact' || retention.ms < 0) return { date, startsSegment: false };
+    const spanMs = Math.max(Math.min(segment.ms, retention.ms), retention.ms / MAX_SEGMENTS);
+    // records that expired long ago need no segments of their own
+    const counted = Math.max(date, now - retention.ms - spanMs);
+    this.#segmentDate ??= counted;
+    const startsSegment = counted > this.#segmentDate + spanMs;
+    if (startsSegment) this.#segmentDate = counted;
+    return { date, startsSegment };
+  }
+}
+
+/** Returns the time from which retention counts for a segment of this log. */
+export function retentionDates({ topic, index, rows }: DatedLog): (row: SegmentRow) => number {
+  const { promoted, settings } = topic;
+  const since = retainedSince(topic);
+  if (promoted?.hadOwnRetention !== false) return (row) => Math.max(row.appendMaxTs, since);
+  const isCopied = (row: SegmentRow): boolean => row.base < (promoted.ends[index] ?? 0);
+  // Kafka keeps a record whose timestamp is in the future
+  const dateOf = (row: SegmentRow): number =>
+    Math.max(row.appendMaxTs, since, promoted.kind === 'kafka' ? Math.min(row.maxTs, promoted.at) : 0);
+  // If the source still had expired records, they shared a segment with newer ones there, and expire with those.
+  const live = rows.find((row) => !isCopied(row) || dateOf(row) + settings.retention.ms >= promoted.at);
+  const earliest = live !== undefined && isCopied(live) ? dateOf(live) : 0;
+  return (row) => (isCopied(row) ? Math.max(dateOf(row), earliest) : row.appendMaxTs);
+}
+
+/** Carries the start of the retention through an archive, whose restore makes a mirror an ordinary topic. */
+export function retentionAnnotations(topic: Topic, now: number): Topic['annotations'] {
+  const since = topic.mirror === undefined ? retainedSince(topic) : datedSince(topic.mirror, Math.floor(now));
+  return since > 0 ? { [RETAINED_SINCE]: String(since) } : undefined;
+}
+
+/** Copies from before this time may be dated earlier than their source counts, so their retention starts here. */
+export function datedSince(mirror: TopicMirror, now: number): number {
+  return hasOwnRetentionTime(mirror) ? 0 : (mirror.details?.datedSince ?? now);
+}
+
+function retainedSince({ promoted, annotations }: Topic): number {
+  if (promoted?.hadOwnRetention === false) return promoted.datedSince ?? promoted.at;
+  return Number(annotations?.[RETAINED_SINCE]) || 0;
+}

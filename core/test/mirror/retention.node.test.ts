@@ -1,0 +1,100 @@
+import { systemClock } from '@robustmq/core';
+import { expect, test } from 'vitest';
+import { upkeep } from '../../src/shard/upkeep.ts';
+import { at, committedOf } from './source-log.ts';
+import { openWorld } from './world.ts';
+
+const DAY = 86_400_000;
+const KAFKA = { kind: 'kafka', isComplete: false, settings: {} };
+const aged = (offset, days) => at(offset, 'v', { timestamp: Date.now() - days * DAY });
+
+/** A mirror on a node whose defaults would delete everything. */
+async function openMirror(theirs, own = {}, details = KAFKA) {
+  let skipped = 0;
+  const clock = {
+    ...systemClock,
+    wall: () => systemClock.wall() + skipped,
+    monotonic: () => systemClock.monotonic() + skipped,
+  };
+  const defaults = { engine: 'disk', retention: { ms: 1, bytes: 1 }, messageTtlMs: 1 };
+  const world = await openWorld({ cleanup: 'delete', ...theirs }, { clock, defaults });
+  await world.mirrors.update(world.topic, { details });
+  await world.storage.alterTopic('t', own);
+  return Object.assign(world, {
+    async copySegments(...ages) {
+      for (const [from, days] of ages.entries()) {
+        await world.shard.copy([aged(from, days)], { from });
+        await world.shard.log.rollNow();
+      }
+    },
+    async keptAfter(days = 0) {
+      skipped += days * DAY;
+      await world.shard.offsets();
+      await upkeep(world.shard.log);
+      return (await committedOf(world.shard)).replaceAll(':v', '');
+    },
+  });
+}
+
+test.each([
+  ['a size limit', { retention: { ms: -1, bytes: -1 } }, { retention: { bytes: 1e9 } }],
+  ['no size limit', { retention: { ms: -1, bytes: -1 } }, { retention: { bytes: -1 } }],
+  ['a longer time', { retention: { ms: DAY, bytes: 1 } }, { retention: { ms: 90 * DAY } }],
+  ['no compaction', { cleanup: 'compact', retention: { ms: DAY, bytes: 1 } }, { cleanup: 'delete' }],
+  ['both cleanups', { cleanup: 'compact', retention: { ms: DAY, bytes: 1 } }, { cleanup: 'compact,delete' }],
+  ['a source that tells no retention', {}, {}],
+])('with %s, no other limit deletes records, before or after the promotion', async (_, theirs, own) => {
+  const world = await openMirror(theirs, own);
+  await world.copySegments(30, 20, 10);
+  expect(await world.keptAfter()).toBe('0 1 2');
+  await world.promote();
+  await world.crash();
+  expect(await world.keptAfter(2)).toBe('0 1 2');
+  expect(world.shard.topic.settings.messageTtlMs).toBe(-1);
+});
+
+test.each([
+  { theirs: -1, own: 1e9, kept: ['0 1 2', '2'] },
+  { theirs: 1, own: 1e9, kept: ['0 1 2', '1 2'] },
+  { theirs: -1, own: 1, kept: ['2', '2'] },
+])('a limit of $own bytes instead of $theirs leaves the time to the source', async ({ theirs, own, kept }) => {
+  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: theirs } }, { retention: { bytes: own } });
+  await world.copySegments(9, 5, 1);
+  const before = await world.keptAfter();
+  await world.mirrors.followLogStart(world.shard, 2);
+  expect([before, await world.keptAfter()]).toEqual(kept);
+});
+
+test("a compaction lag of the topic's own does not clash with the source's other one", async () => {
+  const { shard } = await openMirror({ cleanup: 'compact', maxCompactionLagMs: 5 }, { minCompactionLagMs: DAY });
+  expect(shard.topic.settings).toMatchObject({ minCompactionLagMs: DAY, maxCompactionLagMs: DAY });
+});
+
+test.each([1, 2])('a backlog that was copied at once expires piece by piece (offset step %i)', async (step) => {
+  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
+  await world.shard.copy([aged(0, 6), aged(step, 4), aged(2 * step, 2)], { from: 0 });
+  await world.promote();
+  await world.crash();
+  expect(await world.keptAfter()).toBe(`0 ${step} ${2 * step}`);
+  expect(await world.keptAfter(2)).toBe(`${step} ${2 * step}`);
+  expect(await world.keptAfter(2)).toBe(`${2 * step}`);
+  expect(await world.keptAfter(2)).toBe('');
+});
+
+test('expired records that the source still had expire with the next ones', async () => {
+  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
+  await world.copySegments(9, 6, 1);
+  await world.promote();
+  expect(await world.keptAfter()).toBe('0 1 2');
+  expect(await world.keptAfter(2)).toBe('2');
+});
+
+test('records that an older release copied from a source of ours count from the upgrade', async () => {
+  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } }, {}, null);
+  await world.copySegments(30);
+  await world.mirrors.update(world.topic, { details: { ...KAFKA, kind: 'robustmq' } });
+  await world.keptAfter(5);
+  await world.promote();
+  expect(await world.keptAfter(1)).toBe('0');
+  expect(await world.keptAfter(2)).toBe('');
+});

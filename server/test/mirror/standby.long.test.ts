@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest';
+import { channelOn, drainQueue, send } from '../amqp/clients.ts';
+import { urlOf } from '../node-fixture.ts';
+import { following, startSite } from './site.ts';
+
+const AMQP = 'brokers.amqp.port=0';
+
+async function copied(site, ends) {
+  const endsAt = async () => (await site.http('GET', '/api/v1/mirror')).topics.map(({ shards }) => shards[0].end);
+  await expect.poll(endsAt).toEqual(ends);
+}
+
+test('queues deliver their waiting messages after a failover', async () => {
+  const primary = await startSite([AMQP]);
+  const before = await channelOn(primary.node);
+  await primary.run('pub orders-shared c');
+  await before.assertQueue('orders');
+  for (const text of ['a', 'b']) await send(before, '', 'orders', text);
+  const standby = await startSite([AMQP, ...following(primary)]);
+  await copied(standby, [2, 1]);
+  await primary.node.stop();
+  await standby.restart();
+  expect(await standby.run('mirror status')).toContain('any MQTT sessions');
+  await standby.run('mirror promote --source old --force');
+
+  const after = await channelOn(standby.node);
+  await after.assertQueue('orders');
+  await send(after, '', 'orders', 'new');
+  expect(await drainQueue(after, 'orders')).toEqual(['a', 'b', 'new']);
+  await after.deleteQueue('orders');
+  expect((await after.assertQueue('orders')).messageCount).toBe(0);
+  const received = await standby.http('POST', '/api/v1/queues/w/receive', { topic: 'orders-shared', waitMs: 5000 });
+  expect(received.messages).toMatchObject([{ value: 'c' }]);
+});
+
+test('a standby refuses what the primary refused, and lists the state that the primary uses', async () => {
+  const primary = await startSite([AMQP]);
+  await primary.http('POST', '/subjects/s/versions', { schemaType: 'JSON', schema: '{"type": "object"}' });
+  await primary.http('POST', '/api/v1/topics', { name: 'orders', settings: { valueSchema: 's' } });
+  const standby = await startSite(following(primary, `schemaRegistry.url=${urlOf(primary.node)}`));
+  await copied(standby, [0]);
+  const notCopied = async () => (await standby.http('GET', '/api/v1/mirror')).sources[0].notCopied;
+  await expect.poll(notCopied).toEqual([]);
+  await (await channelOn(primary.node)).assertExchange('x', 'topic');
+  await primary.addUser('ann');
+  await expect.poll(() => standby.run('mirror status')).toContain('old: not copied: users; AMQP definitions');
+
+  await standby.run('mirror promote orders');
+  await expect(standby.run('pub orders junk')).rejects.toThrow(/schema/i);
+  await standby.run('pub orders {}');
+});
