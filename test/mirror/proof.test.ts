@@ -13,7 +13,8 @@ const settings = { ...SOURCE_SETTINGS, 'broker.session.timeout.ms': 120_000, 'zo
 const SOURCES = {
   async RobustMQ() {
     const data = await mkdtemp(join(tmpdir(), 'robust-mirror-'));
-    const node = await ServerProcess.start({ data, sets: ['storage.maintenanceIntervalMs=200'] });
+    const node = new ServerProcess({ data, sets: ['storage.maintenanceIntervalMs=200'] });
+    await node.ready();
     return { port: node.ports.kafka, pid: node.pid, stop: () => node.kill().then(() => rm(data, { recursive: true })) };
   },
   'Kafka 4': () => startApacheKafka({ settings }),

@@ -11,13 +11,6 @@ const HALF_PROMOTED: MirrorStop = {
 };
 
 /** A mirror from a snapshot is stopped. Its records may be newer than its row, so its keys are checked again. */
-export function restoredMirror({ source, clusterId, topicId, settings, stop, promotion }: MirrorRow): MirrorRow {
-  return {
-    source,
-    clusterId,
-    topicId,
-    settings,
-    keyCheck: 'due',
-    stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED,
-  };
+export function restoredMirror({ stop, promotion, acceptedGaps: _, ...kept }: MirrorRow): MirrorRow {
+  return { ...kept, keyCheck: 'due', stop: promotion === undefined ? (stop ?? RESTORED) : HALF_PROMOTED };
 }
