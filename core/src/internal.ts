@@ -128,6 +128,7 @@ export {
 } from './meta/state-machine.ts';
 export { WatchHub } from './meta/watch-hub.ts';
 export { type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
+export { selects } from './mirror/patterns.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
 export type { MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';

@@ -126,6 +126,8 @@ function parseValue(given: string, origin: Origin, path: string): Json {
   const [problem] = [...document.errors, ...document.warnings];
   const isCollection = /^\s*[[{]/.test(text);
   // text such as `a: b: c` or `@x` is invalid YAML; accept it as a string unless it was meant to be a list or map
+  if (isCollection && document.warnings.some(({ code }) => code === 'TAG_RESOLVE_FAILED'))
+    throw overrideError(origin, path, 'the value is not valid YAML: a string with a leading ! needs quotes');
   if (problem !== undefined && isCollection)
     throw overrideError(origin, path, `the value is not valid YAML: ${problem.message.split('\n')[0]}`);
   if (problem !== undefined || isAlias(document.contents) || (isMap(document.contents) && !isCollection)) return text;

@@ -8,7 +8,7 @@ export interface SourceConfig {
   readonly name: string;
   /** Each is `host:port`. */
   readonly servers: readonly string[];
-  /** Patterns for `globMatches`, as are `groups`. */
+  /** Patterns for `selects`, as are `groups`. */
   readonly topics: readonly string[];
   readonly groups: readonly string[];
   /** Paths of PEM files. */
@@ -62,10 +62,12 @@ export const SOURCE_SCHEMA: JsonSchema = {
       description: 'Bootstrap servers, each as host:port',
     },
     topics: patterns(
-      'Pattern, or list of patterns, for the topics to mirror: * matches any number of characters, ? matches one',
+      'Pattern, or list of patterns, for the topics to mirror: * matches any number of characters, ? matches one, and a leading ! excludes',
     ),
     groups: {
-      ...patterns('Pattern, or list of patterns, for the consumer groups whose positions are copied; [] for none'),
+      ...patterns(
+        'Pattern, or list of patterns, for the consumer groups whose positions are copied; a leading ! excludes; [] for none',
+      ),
       default: '*',
     },
     tls: {
@@ -125,12 +127,15 @@ export function sourcesOf(sources: SourcesValues): SourceConfig[] {
 
 /** Checks for invalid combinations of settings. */
 export function sourceIssues(draft: Draft, sources: SourcesValues = {}): ConfigIssue[] {
-  return Object.entries(sources).flatMap(([name, { tls, schemaRegistry, topics }]) => {
+  return Object.entries(sources).flatMap(([name, { tls, schemaRegistry, topics, groups }]) => {
     const issue = (key: string, message: string, hint: string): ConfigIssue[] => {
       const path = ['sources', name, key];
       return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint }];
     };
-    if ([topics].flat().some((pattern) => /[^\w.*?-]/.test(pattern)))
+    for (const [key, list] of Object.entries({ topics: [topics].flat(), groups: [groups].flat() }))
+      if (list.length > 0 && list.every((pattern) => pattern.startsWith('!')))
+        return issue(key, 'has only exclusions, so it selects nothing', 'Add what to include: ["*", "!test-*"]');
+    if ([topics].flat().some((pattern) => !/^!?[\w.*?-]+$/.test(pattern)))
       return issue(
         'topics',
         'has a character that no topic name has',

@@ -54,6 +54,11 @@ const COMMON_MISTAKES: readonly CommonMistake[] = [
     hint: 'Type plain quotes (")',
   },
   { pattern: /^[^#"']*?[：，]/, message: 'the line has a full-width colon or comma', hint: 'Type : or , and a space' },
+  {
+    pattern: /^(?:[^#"']|"[^"]*"|'[^']*')*?(?:[-:]\s|[,[])\s*!(?!!)/,
+    message: 'not valid YAML: a leading ! begins a tag',
+    hint: 'Put the string in quotes',
+  },
   { pattern: /^\s*\/(?=[/*])/, message: 'this is not a comment in YAML', hint: 'Begin comments with #' },
   {
     pattern: /^\s*[A-Za-z]\w*:(?=[^\s/\\])/,

@@ -33,6 +33,11 @@ test("a source's passwords are taken literally from the environment, and are nev
 
 test.each([
   ['groups: a', 'this setting is missing'],
+  ['topics: "!a"', 'only exclusions'],
+  ['topics: a, groups: ["!a", "!b"]', 'only exclusions'],
+  ['topics: ["*", !a]', 'Put the string in quotes'],
+  ['topics: ["*", !a-*, b]', 'Put the string in quotes'],
+  ['topics: ["*", "a!"]', 'a character that no topic name has'],
   ['topics: "a,b"', 'write several patterns as a list'],
   ['topics: "^(a|b)$"', 'instead of a regular expression'],
   ['topics: a, tls: { key: key.pem }', 'certificate and key must be set together'],
@@ -40,4 +45,10 @@ test.each([
   ['topics: a, schemaRegistry: { url: "https://example.com", password: p }', 'user and password must be set together'],
 ])('a source with %s is refused', async (settings, message) => {
   expect((await loadIssues({ yaml: yamlWith(settings) })).map(describeIssue).join()).toContain(message);
+});
+
+test('an exclusion in the environment needs quotes', async () => {
+  const given = (list) => ({ yaml: yamlWith('topics: a'), env: { ROBUST_SOURCES__OLD__TOPICS: list } });
+  expect((await load(given('["*", "!a"]'))).sources[0].topics).toEqual(['*', '!a']);
+  expect((await loadIssues(given('["*", !a]'))).map(describeIssue).join()).toContain('needs quotes');
 });

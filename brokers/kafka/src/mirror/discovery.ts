@@ -1,5 +1,5 @@
 import { globMatches, isStorageError } from '@robustmq/core';
-import type { SourceConfig } from '@robustmq/core/internal';
+import { type SourceConfig, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../error-codes.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { checkErrorCode } from './client/errors.ts';
@@ -36,7 +36,9 @@ export class Discovery {
 
   async round(view: SourceView): Promise<void> {
     const names = [...view.topics.keys()];
-    this.unmatchedPatterns = this.#config.topics.filter((one) => !names.some((name) => globMatches(one, name)));
+    this.unmatchedPatterns = this.#config.topics.filter(
+      (one) => !one.startsWith('!') && !names.some((name) => globMatches(one, name)),
+    );
     const wanted = new Map([...view.topics].filter(([name, listed]) => this.#isWanted(name, listed)));
     for (const name of this.topics.keys()) if (!wanted.has(name)) this.topics.delete(name);
     const changed = [...wanted].flatMap(([name, { partitions }]) => {
@@ -80,7 +82,7 @@ export class Discovery {
   #isWanted(name: string, { isInternal }: ListedTopic): boolean {
     const { mirror, promoted } = this.#context.storage.topic(name) ?? {};
     if (isInternal || promoted?.source === this.#config.name) return false;
-    return mirror?.source === this.#config.name || this.#config.topics.some((pattern) => globMatches(pattern, name));
+    return mirror?.source === this.#config.name || selects(this.#config.topics, name);
   }
 
   async #apply(view: SourceView, name: string, configs: TopicConfigs | undefined): Promise<void> {

@@ -1,5 +1,5 @@
-import { globMatches, type StorageAdapter } from '@robustmq/core';
-import { mirrorsOf, type SourceConfig } from '@robustmq/core/internal';
+import type { StorageAdapter } from '@robustmq/core';
+import { mirrorsOf, type SourceConfig, selects } from '@robustmq/core/internal';
 
 /** Queues that the AMQP broker names, RocketMQ's retry and dead-letter topics, and the dead letters of MQTT bridges. */
 const CHOSEN_BY_BROKERS = /^(amqp-[^.]+\.)?amq\.gen-|^\.(RETRY|DLQ|bridge-dead)\./;
@@ -13,7 +13,7 @@ export function reserveNames(storage: StorageAdapter, sources: readonly SourceCo
   const mirrors = mirrorsOf(storage);
   mirrors.reserveNames((topic) => {
     if (topic === intake || CHOSEN_BY_BROKERS.test(topic)) return undefined;
-    const matching = sources.filter(({ topics }) => topics.some((pattern) => globMatches(pattern, topic)));
+    const matching = sources.filter(({ topics }) => selects(topics, topic));
     return matching.find(({ name }) => !mirrors.hasPromoted(name))?.name;
   });
 }
