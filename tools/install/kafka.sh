@@ -1,9 +1,14 @@
 #!/usr/bin/env bash
 # Brings Apache Kafka: its jars by Maven, as test/support/servers/apache-kafka.pom.xml names them. Does nothing when they are there: they lie outside of the checkout, in
 # ${ROBUST_CACHE:-~/.cache/robustmq}, by version. With the name of a profile of that file: the same and its jars, in a folder of their own.
+# With 2.8: that release instead.
 set -euo pipefail
 
 pom=$(cd "$(dirname "$0")/../../test/support/servers" && pwd)/apache-kafka.pom.xml
+if [ "${1:-}" = 2.8 ]; then
+  pom=${pom%.pom.xml}-$1.pom.xml
+  shift
+fi
 version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$pom")
 cache=${ROBUST_CACHE:-$HOME/.cache/robustmq}/kafka
 lib=$cache/$version${1:+-$1}

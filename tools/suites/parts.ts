@@ -236,7 +236,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   mirror: {
     what: 'mirrors of Apache Kafka are exact on every durable engine, through kill -9 and promotion',
-    needs: ['kafka-clients', 's3-servers minio', 'azurite', 'hdfs', 'postgres'],
+    needs: ['kafka-clients', 'kafka 2.8', 's3-servers minio', 'azurite', 'hdfs', 'postgres'],
     inputs: [
       ...NODE,
       'engines',

@@ -1,4 +1,4 @@
-import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
@@ -31,6 +31,8 @@ export interface ApacheKafkaOptions {
   readonly isQuick?: boolean;
   /** Adds a listener named `SASL_SSL` to a single node. `settings` must give its key and its mechanisms. */
   readonly saslTlsPort?: number;
+  /** Starts a single node of this release instead, with a ZooKeeper. */
+  readonly release?: '2.8';
 }
 
 const run = promisify(execFile);
@@ -79,14 +81,16 @@ function clusterId(): string {
 
 async function startMember(
   member: Member,
-  { settings = {}, isQuick = true, saslTlsPort }: ApacheKafkaOptions,
+  { settings = {}, isQuick = true, saslTlsPort, release }: ApacheKafkaOptions,
 ): Promise<ApacheKafka> {
-  const jars = join(kafkaJars(), '*');
+  const jars = join(kafkaJars(release), '*');
   const dir = await mkdtemp(join(tmpdir(), 'robust-apache-kafka-'));
   const log4j = join(dir, 'log4j2.properties');
   const file = join(dir, 'server.properties');
   const java = [...(isQuick ? JAVA_OPTIONS : ['-Xmx1g']), `-Dlog4j2.configurationFile=${log4j}`, '-cp', jars];
+  if (release) java.push('-Dorg.slf4j.simpleLogger.logFile=System.out', '-Dzookeeper.admin.enableServer=false');
   const port = await freePort();
+  let zookeeper: ChildProcess | undefined;
   let server: ChildProcessByStdio<null, Readable, null> | undefined;
   const start = async (): Promise<void> => {
     server = spawn('java', [...java, 'kafka.Kafka', file], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -97,14 +101,24 @@ async function startMember(
   };
   const stop = async (): Promise<void> => {
     await kill();
+    if (zookeeper?.kill('SIGKILL') === true) await once(zookeeper, 'exit');
     await rm(dir, { recursive: true, force: true });
   };
   try {
     await writeFile(log4j, LOG4J);
-    const all = Object.entries({ ...propertiesOf(member, dir, port, saslTlsPort), ...settings });
+    const roles = release ? zookeeperProperties(member, port) : kraftProperties(member, port, saslTlsPort);
+    const all = Object.entries({ ...roles, ...commonProperties(dir), ...settings });
     await writeFile(file, all.map(([name, value]) => `${name}=${value}\n`).join(''));
     const alone = member.controllerPorts.length === 1 ? ['--standalone'] : [];
-    await run('java', [...java, 'kafka.tools.StorageTool', 'format', ...alone, '-t', member.cluster, '-c', file]);
+    if (release) {
+      const main = ['org.apache.zookeeper.server.ZooKeeperServerMain', join(dir, 'zookeeper.properties')];
+      await writeFile(
+        main[1] ?? '',
+        `dataDir=${dir}\nclientPortAddress=127.0.0.1\nclientPort=${member.controllerPorts[0]}\n`,
+      );
+      zookeeper = spawn('java', [...java, ...main], { stdio: 'ignore' });
+    } else
+      await run('java', [...java, 'kafka.tools.StorageTool', 'format', ...alone, '-t', member.cluster, '-c', file]);
     await start();
   } catch (error) {
     await stop();
@@ -123,21 +137,30 @@ async function startMember(
 
 /** Where `tools/install/kafka.sh` puts the jars of Apache Kafka: the server, the Java client and its tools. */
 export function kafkaJars(profile = ''): string {
-  const pom = readFileSync(join(import.meta.dirname, 'apache-kafka.pom.xml'), 'utf8');
+  const isRelease = /^\d/.test(profile);
+  const pom = readFileSync(join(import.meta.dirname, `apache-kafka${isRelease ? `-${profile}` : ''}.pom.xml`), 'utf8');
   const version = /<kafka.version>(.*)<\/kafka.version>/.exec(pom)?.[1] ?? '';
   const jars = join(
     process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'),
     'kafka',
-    profile ? `${version}-${profile}` : version,
+    profile && !isRelease ? `${version}-${profile}` : version,
   );
   if (!existsSync(jars))
     throw new Error(`Apache Kafka was not found in ${jars}. Install it once: tools/install/kafka.sh ${profile}`);
   return jars;
 }
 
-function propertiesOf(
+function zookeeperProperties({ id, controllerPorts }: Member, port: number): Record<string, string | number> {
+  return {
+    'broker.id': id,
+    listeners: `PLAINTEXT://127.0.0.1:${port}`,
+    'zookeeper.connect': `127.0.0.1:${controllerPorts[0]}`,
+    'zookeeper.connection.timeout.ms': READY_TIMEOUT_MS,
+  };
+}
+
+function kraftProperties(
   { id, controllerPorts }: Member,
-  dir: string,
   port: number,
   saslTlsPort?: number,
 ): Record<string, string | number> {
@@ -156,6 +179,11 @@ function propertiesOf(
     'controller.listener.names': 'CONTROLLER',
     'inter.broker.listener.name': 'PLAINTEXT',
     'listener.security.protocol.map': 'CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL',
+  };
+}
+
+function commonProperties(dir: string): Record<string, string | number> {
+  return {
     'log.dirs': join(dir, 'logs'),
     'offsets.topic.num.partitions': 1,
     'offsets.topic.replication.factor': 1,
@@ -181,7 +209,7 @@ async function untilReady(output: Readable): Promise<void> {
   const ready = new Promise<boolean>((resolve) => {
     const lines = createInterface({ input: output });
     lines.on('line', (line) => {
-      if (line.includes('Kafka Server started')) resolve(true);
+      if (/Kafka Server started|\[KafkaServer id=\d+\] started/.test(line)) resolve(true);
       last.push(line);
       if (last.length > LOG_LINES) last.shift();
     });
