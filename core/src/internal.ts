@@ -21,7 +21,9 @@ export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
 export { DecodeYielder } from './batch/codec/decode-yielder.ts';
 export { int32At, int64At } from './batch/fields.ts';
 export { setInt64 } from './batch/header.ts';
+export { convertMessages } from './batch/old-formats.ts';
 export { encodeBatchPaced } from './batch/records.ts';
+export { splitBatch, withSafeTimestamps } from './batch/repack.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';
@@ -127,10 +129,10 @@ export {
   settleMeta,
 } from './meta/state-machine.ts';
 export { WatchHub } from './meta/watch-hub.ts';
-export { type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
+export { isReserved, type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
 export { selects } from './mirror/patterns.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
-export type { MirrorPosition, MirrorStop, SourceSettings } from './mirror/state.ts';
+export type { MirrorPosition, MirrorStop, SkippedRange, SourceSettings } from './mirror/state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';

@@ -18,6 +18,11 @@ export function int64At(bytes: Uint8Array, at: number): number {
   return high === low >> 31 ? low : high * 2 ** 32 + (low >>> 0);
 }
 
+/** The nearest safe integer. A record's timestamp may be any 64-bit value, such as a time in nanoseconds. */
+export function toSafeInteger(value: number): number {
+  return Math.min(Math.max(value, Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
+}
+
 function byte(bytes: Uint8Array, at: number): number {
   return bytes[at] ?? 0;
 }

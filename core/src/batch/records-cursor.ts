@@ -2,6 +2,7 @@ import { StorageError } from '../errors.ts';
 import { checkShape } from './check.ts';
 import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
+import { toSafeInteger } from './fields.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, type Codec, codecOf, isLogAppendTime } from './header.ts';
 import { decodedHeaders } from './limits.ts';
 import type { RecordHeader } from './record-types.ts';
@@ -85,7 +86,9 @@ export class RecordCursor {
     this.attributesAt = reader.at++; // the format defines no record attributes
     const timestampDelta = reader.int64();
     this.offsetDeltaAt = reader.at;
-    this.timestamp = this.#appendTime ? this.header.maxTimestamp : this.header.baseTimestamp + timestampDelta;
+    this.timestamp = this.#appendTime
+      ? this.header.maxTimestamp
+      : toSafeInteger(this.header.baseTimestamp + timestampDelta);
     const offsetDelta = reader.int32();
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.header.lastOffsetDelta)
       throw this.#invalid(`invalid offset delta ${offsetDelta} after ${this.#lastDelta}`);

@@ -12,7 +12,7 @@ export { type BatchFields, type EncodeOptions, encodeBatch, encodeBatchPaced, pa
 
 export interface StoredRecord {
   readonly offset: number;
-  /** The client's timestamp, or the batch's if it uses log append time. */
+  /** The client's timestamp, or the batch's if it uses log append time. Limited to the safe integers. */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;

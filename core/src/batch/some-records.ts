@@ -57,7 +57,7 @@ export async function filterRecords(
     bytes: some.length,
     lastOffsetDelta: last - header.baseOffset,
     attributes: staysPlain ? header.attributes & ~CODEC_BITS : header.attributes,
-    maxTimestamp: isLogAppendTime(header) || !Number.isSafeInteger(newest) ? header.maxTimestamp : newest,
+    maxTimestamp: isLogAppendTime(header) ? header.maxTimestamp : newest,
   });
   writeCrc(some);
   return some;

@@ -39,12 +39,18 @@ export class VarintReader {
       if (byte < 0x80) return (low >>> 1) ^ -(low & 1);
     }
     // a delta of more than a day: rare enough for BigInt
-    let value = BigInt(low);
-    for (let shift = 28n; this.at - start < 10; shift += 7n) {
+    this.at = start;
+    return Number(this.bigInt64());
+  }
+
+  bigInt64(): bigint {
+    const start = this.at;
+    let value = 0n;
+    for (let shift = 0n; this.at - start < 10; shift += 7n) {
       const byte = this.#byte();
       if (this.at - start === 10 && byte > 1) break;
       value |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return Number((value >> 1n) ^ -(value & 1n));
+      if (byte < 0x80) return (value >> 1n) ^ -(value & 1n);
     }
     throw this.#createError('a varint exceeds 64 bits');
   }
@@ -69,13 +75,13 @@ export function writeInt32(bytes: Uint8Array, at: number, value: number): number
   return next;
 }
 
-export function sizeOfInt64(value: number): number {
-  if (fitsInt31(value)) return sizeOfInt32(value);
+export function sizeOfInt64(value: number | bigint): number {
+  if (fitsInt31(value)) return sizeOfInt32(Number(value));
   return Math.ceil(zigzag(value).toString(2).length / 7);
 }
 
-export function writeInt64(bytes: Uint8Array, at: number, value: number): number {
-  if (fitsInt31(value)) return writeInt32(bytes, at, value);
+export function writeInt64(bytes: Uint8Array, at: number, value: number | bigint): number {
+  if (fitsInt31(value)) return writeInt32(bytes, at, Number(value));
   let next = at;
   let rest = zigzag(value);
   for (; rest >= 0x80n; rest >>= 7n) bytes[next++] = Number(rest & 0x7fn) | 0x80;
@@ -83,11 +89,11 @@ export function writeInt64(bytes: Uint8Array, at: number, value: number): number
   return next;
 }
 
-function fitsInt31(value: number): boolean {
+function fitsInt31(value: number | bigint): boolean {
   return value >= -0x40000000 && value < 0x40000000;
 }
 
-function zigzag(value: number): bigint {
+function zigzag(value: number | bigint): bigint {
   const big = BigInt(value);
   return (big << 1n) ^ (big >> 63n);
 }

@@ -184,7 +184,7 @@ async function compactMarkerOrAborted(
   const kept = new KeptRecords(batch.length);
   for (const cursor = new RecordCursor(batch); cursor.next(); ) kept.add(cursor);
   const horizon = nowMs + Math.max(deleteRetentionMs, MIN_ABORT_RETENTION_MS);
-  if (!Number.isSafeInteger(horizon) || !kept.canBeRelativeTo(horizon)) return undefined;
+  if (!kept.canBeRelativeTo(horizon)) return undefined;
   return rebuild(batch.subarray(0, BATCH_HEADER_BYTES), header, kept, horizon);
 }
 

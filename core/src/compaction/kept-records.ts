@@ -69,11 +69,9 @@ export class KeptRecords {
     this.#minTimestamp = Math.min(this.#minTimestamp, timestamp);
   }
 
-  /** False if the timestamps are too large for a number to hold exactly. They then keep their original encoding. */
+  /** False if a delta might not fit in 64 bits. The timestamps then keep their original encoding. */
   canBeRelativeTo(baseTimestamp: number): boolean {
-    return [this.#minTimestamp, this.maxTimestamp].every(
-      (timestamp) => Number.isSafeInteger(timestamp) && Number.isSafeInteger(timestamp - baseTimestamp),
-    );
+    return Number.isSafeInteger(baseTimestamp) && this.#minTimestamp > Number.MIN_SAFE_INTEGER;
   }
 
   plain(): Uint8Array {
@@ -84,11 +82,12 @@ export class KeptRecords {
   async relativeTo(newBase: number, oldBase: number, pace: Pace | undefined): Promise<Uint8Array> {
     const reader = new VarintReader(this.#bytes, 0, this.#length, (what) => new Error(what));
     const plain = Buffer.allocUnsafe(this.#length + this.count * MAX_GROWTH_BYTES);
+    const shift = BigInt(oldBase) - BigInt(newBase);
     let at = 0;
     while (reader.at < reader.end) {
       const end = reader.int32() + reader.at;
       const attributes = this.#bytes[reader.at++] ?? 0;
-      const delta = oldBase + reader.int64() - newBase;
+      const delta = BigInt.asIntN(64, reader.bigInt64() + shift);
       const rest = this.#bytes.subarray(reader.at, end);
       at = writeInt32(plain, at, 1 + sizeOfInt64(delta) + rest.length);
       plain[at] = attributes;

@@ -11,6 +11,7 @@ import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
+import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { appliesRetention } from './settings.ts';
 import type {
   CopyOptions,
@@ -20,6 +21,7 @@ import type {
   MirrorRow,
   MirrorStop,
   Promoted,
+  SkippedRange,
   SourceSettings,
   TopicMirror,
 } from './state.ts';
@@ -44,6 +46,8 @@ declare module '../adapter.ts' {
   }
 }
 
+const MAX_SKIPPED = 256;
+
 export interface SourceTopic {
   readonly shards: number;
   readonly settings: SourceSettings;
@@ -54,6 +58,11 @@ export function mirrorsOf(storage: StorageAdapter): Mirrors {
   const mirrors = servicesOf(storage).get(Mirrors);
   if (mirrors === undefined) throw new StorageError('NOT_SUPPORTED', 'this storage cannot hold mirrored topics');
   return mirrors;
+}
+
+/** Whether only a mirror may be created under this name. */
+export function isReserved(storage: StorageAdapter, name: string): boolean {
+  return servicesOf(storage).get(Mirrors)?.reservedFor(name) !== undefined;
 }
 
 /**
@@ -79,6 +88,10 @@ export class Mirrors {
   /** From now on, only {@link create} makes a topic for whose name `sourceOf` returns a source. */
   reserveNames(sourceOf: (name: string) => string | undefined): void {
     this.#changes.reservedFor = sourceOf;
+  }
+
+  reservedFor(name: string): string | undefined {
+    return this.#changes.reservedFor?.(name);
   }
 
   /** Whether a topic of the source is still a mirror. */
@@ -138,6 +151,25 @@ export class Mirrors {
       if (mirror.stop?.cause === 'lost') throw new StorageError('SEGMENT_LOST', mirror.stop.message);
       return { stop: undefined, acceptedGaps: acceptedGaps ?? mirror.acceptedGaps };
     });
+  }
+
+  /** Resumes without these offsets, unless the mirror has meanwhile stopped for something else. */
+  skip(topic: Topic, range: SkippedRange): Promise<Topic> {
+    return this.#change(topic, ({ stop, skipped = [] }) =>
+      isDeepStrictEqual(stop?.skippable, range)
+        ? { stop: undefined, skipped: [...skipped, range].slice(-MAX_SKIPPED) }
+        : {},
+    );
+  }
+
+  /** Also for a promoted topic. @throws META_GUARD_FAILED if the topic has changed meanwhile */
+  renameSource(topic: Topic, from: string, to: string): Promise<void> {
+    return this.#changes.renameSource(topic, from, to);
+  }
+
+  /** The largest batch that all of the topic's engines accept. */
+  maxBatchBytes({ settings }: Topic): number {
+    return maxBatchBytesOf(settings, this.#environment.engines);
   }
 
   /**

@@ -28,6 +28,15 @@ export interface MirrorStop {
   readonly cause: string;
   /** What happened and what to do. */
   readonly message: string;
+  /** What cannot be copied, if the mirror could continue without it. */
+  readonly skippable?: SkippedRange | undefined;
+}
+
+/** The offsets `[from, to)` of a shard. */
+export interface SkippedRange {
+  readonly shard: number;
+  readonly from: number;
+  readonly to: number;
 }
 
 export interface MirrorPromotion {
@@ -44,6 +53,8 @@ export interface MirrorRow extends MirrorOrigin {
   readonly promotion?: MirrorPromotion;
   /** By shard: the offset up to which an operator has accepted that the source deleted unread records. */
   readonly acceptedGaps?: Readonly<Record<number, number>> | undefined;
+  /** The latest of the damaged batches and oversized records that an operator has chosen to leave at the source. */
+  readonly skipped?: readonly SkippedRange[] | undefined;
 }
 
 /** `Topic.mirror`. */

@@ -236,6 +236,14 @@ export class TopicChanges {
     }
   }
 
+  async renameSource({ id }: Topic, from: string, source: string): Promise<void> {
+    const known = this.#table.byId(id);
+    if (known === undefined) return;
+    const { row, revision } = known;
+    if (row.mirror?.source === from) await this.#replace({ ...row, mirror: { ...row.mirror, source } }, revision);
+    if (row.promoted?.source === from) await this.#replace({ ...row, promoted: { ...row.promoted, source } }, revision);
+  }
+
   #checkMirror(row: TopicRow): void {
     const topic = topicOf(row, this.#table.policy);
     checkRequest({ ...topic.mirror?.taken, shards: row.shards }, topic.settings, this.#environment, row.name);

@@ -40,7 +40,7 @@ test("no protocol creates a topic on first use that a source's pattern covers, u
   const source = await startSite();
   const copy = await startSite([...following(source), ...BROKERS]);
   for (const [protocol, use] of Object.entries(CLIENTS))
-    await expect(use(copy, 'orders-early'), protocol).rejects.toThrow(/reserved|"errorCode":3,|Topic Name invalid/);
+    await expect(use(copy, 'orders-early'), protocol).rejects.toThrow(/reserved|"errorCode":17,|Topic Name invalid/);
   await copy.run('pub unmatched one');
 
   await source.run('pub orders-staying one');

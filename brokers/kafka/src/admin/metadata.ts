@@ -1,5 +1,6 @@
-import { filteredName } from '@robustmq/broker-common';
+import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import type { Topic } from '@robustmq/core';
+import { isReserved } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
@@ -74,6 +75,9 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   if (filteredName(name) !== undefined) return found;
   if (name === OFFSETS_TOPIC) return request.allowAutoTopicCreation ? createOffsetsTopic(ref, context) : found;
   if (!request.allowAutoTopicCreation) return explainMissing(name, found, context);
+  // Java's producer retries other errors until its timeout, although a mirror would refuse its records too
+  if (isReserved(services.storage, topicInTenant(principal, name)) && !isConsumer(context))
+    return failure('INVALID_TOPIC_EXCEPTION', `the name ${name} is reserved for a mirror`);
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name })) return found;
   if (collidingTopic(name, context) !== undefined) return found;
   try {
@@ -81,6 +85,11 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   } catch (error) {
     return creationFailure(error, context);
   }
+}
+
+/** Java's consumer also asks to create its topics, and should wait for the mirror. Only its usual id tells it apart. */
+function isConsumer({ clientId }: RequestContext): boolean {
+  return /consumer(?!.*producer)/i.test(clientId ?? '');
 }
 
 /**

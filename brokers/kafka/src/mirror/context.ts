@@ -23,6 +23,8 @@ export interface MirrorContext {
   readonly signal: AbortSignal;
   /** Throws to keep a topic of the source from being mirrored for now. */
   beforeCreate?(source: string): void;
+  /** Copies what else is stored under a source's old name. It may be called again. */
+  beforeRename?(from: string, to: string): Promise<void>;
 }
 
 /** Whether this node does the work that one node does for all of these topics. During a failover, two may. */

@@ -24,6 +24,8 @@ export class Discovery {
   /** By name, the least recently checked first. */
   readonly topics: Map<string, Discovered> = new Map();
   unmatchedPatterns: readonly string[] = [];
+  /** The source is known not to be RobustMQ. */
+  isOtherProduct = false;
   readonly #context: MirrorContext;
   readonly #config: SourceConfig;
   readonly #client: SourceClient;
@@ -66,6 +68,8 @@ export class Discovery {
         try {
           const result = (await described).results.find(({ resourceName }) => resourceName === name);
           if (signal.aborted) return;
+          if (result?.errorCode === ERRORS.NONE)
+            this.isOtherProduct = !result.configs.some((config) => config.name === 'robustmq.engine');
           const configs = result?.errorCode === ERRORS.NONE ? relevantConfigs(result) : undefined;
           if (configs !== undefined) outcome = { configs };
           await this.#apply(view, name, configs);
@@ -90,7 +94,10 @@ export class Discovery {
     const source = this.#config.name;
     const topic = storage.topic(name);
     if (topic !== undefined) {
-      if ((topic.mirror ?? topic.promoted)?.source !== source)
+      const known = topic.mirror ?? topic.promoted;
+      if (known?.clusterId === view.clusterId && known.source !== source)
+        throw new Error(`it belongs to the source ${known.source} until no node has that name in its configuration`);
+      if (known?.source !== source)
         throw new Error(
           "another topic has this name here. Leave it out of the source's topics, or delete it with its records to start the mirror",
         );

@@ -6,6 +6,8 @@ import { sourceUnavailable } from './client/errors.ts';
 import { CannotFollow } from './errors.ts';
 import { contradicts, lastBatchOf } from './fetched-batches.ts';
 import type { OutOfRange, PartitionReader } from './fetcher.ts';
+import { MAX_UNSPLIT_BYTES } from './obstacles.ts';
+import type { TopicConfigs } from './topic-settings.ts';
 
 /** Compaction in older releases of Kafka can leave nothing to fetch between an offset and the high watermark. */
 const MAX_EMPTY_ANSWERS = 10;
@@ -34,7 +36,8 @@ export async function compareLastBatch(shard: Shard, last: BatchHeader, reader: 
     const header = readHeader(theirs);
     if (header.baseOffset >= end || (header.baseOffset === last.baseOffset && header.crc === last.crc)) return;
     const ours = await lastBatchOf(shard, end);
-    if (nextOffset(header) > end || (ours !== undefined && (await contradicts(ours, theirs))))
+    const crossesEnd = nextOffset(header) > end && theirs.length <= MAX_UNSPLIT_BYTES;
+    if (crossesEnd || (ours !== undefined && (await contradicts(ours, theirs))))
       throw truncated(shard, `has other records than the copy below offset ${end}`);
     return;
   }
@@ -51,6 +54,11 @@ export function maySkipTo({ topic: { name, mirror, settings }, index }: Shard, s
   if (mirror?.hasOwnRetention !== false || tableSettingsOf(settings) !== undefined) return false;
   const { retention, cleanup } = mirror.settings;
   return REPARTITION.test(name) && cleanup === 'delete' && retention?.ms === -1 && retention.bytes === -1;
+}
+
+/** Kafka forgets a topic's leader epochs when it is set to an old format, and then refuses a fetch that names one. */
+export function lacksEpochs(configs: TopicConfigs = []): boolean {
+  return configs.some(({ name, value }) => name === 'message.format.version' && /^0\.(8|9|10)\./.test(value));
 }
 
 /** Why a copy that ends at `end` cannot continue. */

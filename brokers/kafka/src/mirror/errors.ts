@@ -1,5 +1,5 @@
 import { isStorageError, messageWithHint, RobustError, type Topic } from '@robustmq/core';
-import { errorMessage, type MirrorStop } from '@robustmq/core/internal';
+import { errorMessage, type MirrorStop, type SkippedRange } from '@robustmq/core/internal';
 import type { StopCause } from './status.ts';
 
 const START_OVER = 'To keep its records here, promote it by force. Otherwise delete the topic here to copy it again';
@@ -7,16 +7,18 @@ const START_OVER = 'To keep its records here, promote it by force. Otherwise del
 /** A failure that a retry cannot fix. It stops the topic's mirror. */
 export class CannotFollow extends Error {
   override readonly cause: StopCause;
+  readonly skippable: SkippedRange | undefined;
 
-  constructor(cause: StopCause, what: string, hint: string = START_OVER) {
+  constructor(cause: StopCause, what: string, hint: string = START_OVER, skippable?: SkippedRange) {
     super(`${what}. ${hint}`);
     this.cause = cause;
+    this.skippable = skippable;
   }
 }
 
 /** Returns undefined if the mirror should try again. */
 export function stopFor(error: unknown, { name }: Topic, shard: number): MirrorStop | undefined {
-  if (error instanceof CannotFollow) return { cause: error.cause, message: error.message };
+  if (error instanceof CannotFollow) return { cause: error.cause, message: error.message, skippable: error.skippable };
   if (!isStorageError(error, 'BATCH_INVALID', 'BATCH_TOO_LARGE')) return undefined;
   const fix = error.code === 'BATCH_INVALID' ? 'Delete it at the source' : 'Change the engine';
   return {

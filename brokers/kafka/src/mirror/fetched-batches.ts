@@ -1,20 +1,24 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Shard, StorageError } from '@robustmq/core';
+import { isStorageError, type Shard } from '@robustmq/core';
 import {
-  BATCH_HEADER_BYTES,
   BATCH_LOG_OVERHEAD,
   BATCH_MAGIC,
   decodeRecordsAsync,
+  forEachBatch,
   int32At,
+  int64At,
   isControl,
   nextOffset,
   readHeader,
   type StoredRecord,
 } from '@robustmq/core/batch';
+import { convertMessages, DecodeYielder, endingOf, withSafeTimestamps } from '@robustmq/core/internal';
 import { isSkipMarker } from '../fetch/skip-marker.ts';
 
 const LENGTH_AT = 8;
 const MAGIC_AT = 16;
+/** Converting a byte takes about as long as decompressing this many. */
+const CONVERSION_COST = 16;
 
 export interface FetchedBatches {
   readonly batches: readonly Uint8Array[];
@@ -24,33 +28,79 @@ export interface FetchedBatches {
   readonly end: number;
   /** Of the last batch; -1 if there is none. */
   readonly timestamp: number;
+  /** The first batch is damaged. There are then no batches, and `end` is after it. */
+  readonly damage?: Obstacle;
+}
+
+/** Offsets `[from, to)` that cannot be copied. */
+export interface Obstacle {
+  readonly from: number;
+  readonly to: number;
+  /** Completes "the partition has". */
+  readonly what: string;
+}
+
+interface SplitOptions {
+  readonly highWatermark?: number;
+  /** Messages of old formats are not joined across this offset. */
+  readonly stopAt?: number;
 }
 
 /**
- * Splits a partition's records. Leaves out the piece of a batch at which Kafka ends a response, and the markers with
- * which a source of ours bridges a gap.
- * @throws BATCH_INVALID if the first batch is not of version 2
+ * Splits a partition's records into checked batches of the current format, up to a damaged one. Leaves out the piece of
+ * a batch at which Kafka ends a response, and the markers with which a source of ours bridges a gap.
  */
-export function splitBatches(records: Uint8Array, from: number): FetchedBatches {
+export async function batchesOfResponse(
+  records: Uint8Array,
+  from: number,
+  { highWatermark = Number.MAX_SAFE_INTEGER, stopAt = from }: SplitOptions = {},
+): Promise<FetchedBatches> {
   const batches: Uint8Array[] = [];
-  let end = from;
-  let timestamp = -1;
-  for (let at = 0; at + MAGIC_AT < records.length; ) {
-    const bytes = BATCH_LOG_OVERHEAD + int32At(records, at + LENGTH_AT);
-    if (at + bytes > records.length) break;
-    if (records[at + MAGIC_AT] !== BATCH_MAGIC || bytes < BATCH_HEADER_BYTES) {
+  const yielder = new DecodeYielder();
+  let [end, timestamp, total] = [from, -1, 0];
+  for (let at = 0, size = 0; at + MAGIC_AT < records.length; at += size) {
+    size = BATCH_LOG_OVERHEAD + int32At(records, at + LENGTH_AT);
+    if (at + size > records.length) break;
+    try {
+      let batch = records.subarray(at, at + Math.max(0, size));
+      if (isOldFormat(records, at)) {
+        ({ batch, bytesRead: size } = await convertMessages(records.subarray(at), stopAt));
+        await yielder.after(CONVERSION_COST * size);
+      } else {
+        const safe = withSafeTimestamps(batch);
+        batch = safe instanceof Promise ? await safe : safe;
+      }
+      const header = readHeader(batch);
+      // consumers pass over these too
+      if (nextOffset(header) <= from) continue;
+      if (isControl(header)) endingOf(batch, 0);
+      if (!isSkipMarker(header)) {
+        batches.push(batch);
+        timestamp = header.maxTimestamp;
+        total += batch.length;
+      }
+      end = Math.max(end, nextOffset(header));
+    } catch (error) {
+      if (!isStorageError(error, 'BATCH_INVALID')) throw error;
       if (end > from) break;
-      throw new StorageError('BATCH_INVALID', `the batch at offset ${from} is not in message format 2`);
+      const claimed = size > MAGIC_AT ? endOfDamaged(records, at, size) : from + 1;
+      // a source that trusts a damaged header also sends the batch for later offsets
+      if (claimed <= from && at + size + MAGIC_AT < records.length) continue;
+      const to = Math.max(from + 1, Math.min(claimed, highWatermark));
+      const damage = { from, to, what: `a batch that cannot be decoded (${error.message})` };
+      return { batches, bytes: 0, end: to, timestamp, damage };
     }
-    const header = readHeader(records, at);
-    if (!isSkipMarker(header)) {
-      batches.push(records.subarray(at, at + bytes));
-      timestamp = header.maxTimestamp;
-    }
-    end = Math.max(end, nextOffset(header));
-    at += bytes;
   }
-  return { batches, bytes: records.length, end, timestamp };
+  return { batches, bytes: Math.max(records.length, total), end, timestamp };
+}
+
+/** Splits a chunk of our own log, from the batch that contains `from`. Leaves out the markers that fill holes. */
+export function splitBatches(chunk: Uint8Array, from: number): Pick<FetchedBatches, 'batches'> {
+  const batches: Uint8Array[] = [];
+  forEachBatch(chunk, (header, at) => {
+    if (nextOffset(header) > from && !isSkipMarker(header)) batches.push(chunk.subarray(at, at + header.bytes));
+  });
+  return { batches };
 }
 
 /** The batch that ends a log at `end`, unless it was deleted or the log ends with a gap. */
@@ -71,4 +121,14 @@ export async function contradicts(ours: Uint8Array, theirs: Uint8Array): Promise
 
 function contentOf({ timestamp, key, value }: StoredRecord): unknown {
   return [timestamp, key && Buffer.from(key), value && Buffer.from(value)];
+}
+
+function isOldFormat(records: Uint8Array, at: number): boolean {
+  return (records[at + MAGIC_AT] ?? BATCH_MAGIC) < BATCH_MAGIC;
+}
+
+/** The damage may be in the header, so the next batch's offset is better evidence. */
+function endOfDamaged(records: Uint8Array, at: number, size: number): number {
+  if (records[at + size + MAGIC_AT] === BATCH_MAGIC) return int64At(records, at + size);
+  return isOldFormat(records, at) ? int64At(records, at) + 1 : nextOffset(readHeader(records, at));
 }

@@ -4,7 +4,7 @@ import type { SourceResponse } from './client/apis.ts';
 import { checkErrorCode } from './client/errors.ts';
 import type { FetchRequest, SourceClient } from './client/source-client.ts';
 import type { MirrorContext } from './context.ts';
-import { type FetchedBatches, splitBatches } from './fetched-batches.ts';
+import { batchesOfResponse, type FetchedBatches } from './fetched-batches.ts';
 import { listOffsets, type Route } from './source-view.ts';
 
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
@@ -144,10 +144,11 @@ export class Fetcher {
         if (code === ERRORS.OFFSET_OUT_OF_RANGE || (code === ERRORS.NONE && highWatermark < one.request.minEnd))
           outOfRange.push(one);
         else
-          this.#settle(one, () => {
+          await this.#settle(one, async () => {
             checkErrorCode(code, `read ${where}`);
-            const fetched = splitBatches(detached(records), one.request.fetchOffset);
-            if (fetched.end > one.request.fetchOffset) one.member.servedIn = this.#round;
+            const { fetchOffset, minEnd: stopAt } = one.request;
+            const fetched = await batchesOfResponse(detached(records), fetchOffset, { highWatermark, stopAt });
+            if (fetched.end > fetchOffset) one.member.servedIn = this.#round;
             one.member.isBehind = fetched.end < highWatermark;
             const aborts = (answer.abortedTransactions ?? []).map((abort) => ({ ...abort, offset: abort.firstOffset }));
             return { highWatermark, lastStableOffset, logStartOffset, divergingEpoch, wasFirst, aborts, ...fetched };
@@ -165,13 +166,13 @@ export class Fetcher {
     const endOf = await listOffsets(this.#client, routes, 'end');
     const startOf = await listOffsets(this.#client, routes, 'start');
     for (const one of asked)
-      this.#settle(one, () => ({ range: { start: startOf(one.member.route), end: endOf(one.member.route) } }));
+      await this.#settle(one, () => ({ range: { start: startOf(one.member.route), end: endOf(one.member.route) } }));
   }
 
-  #settle(one: Pending, answer: () => Fetched | OutOfRange): void {
+  async #settle(one: Pending, answer: () => Promise<Fetched> | OutOfRange): Promise<void> {
     this.#pending.delete(one);
     try {
-      one.resolve(answer());
+      one.resolve(await answer());
     } catch (error) {
       one.reject(error);
     }

@@ -2,11 +2,13 @@ import { readHeader, type Shard, sleep } from '@robustmq/core';
 import { Backoff, Condition, type MirrorPosition } from '@robustmq/core/internal';
 import type { MirrorContext } from './context.ts';
 import { CopyWindow } from './copy-window.ts';
-import { compareLastBatch, maySkipTo, outOfRange, truncated } from './divergence.ts';
+import { compareLastBatch, lacksEpochs, maySkipTo, outOfRange, truncated } from './divergence.ts';
 import { reasonOf, stopFor } from './errors.ts';
 import { lastBatchOf } from './fetched-batches.ts';
 import type { Fetched, PartitionReader } from './fetcher.ts';
+import { HoleFiller, mayHideMarker } from './holes.ts';
 import { Lag } from './lag.ts';
+import { storablePart } from './obstacles.ts';
 import type { Source } from './source.ts';
 import type { MirroredShardStatus } from './status.ts';
 import { type ToStore, TransactionEnds } from './transaction-ends.ts';
@@ -26,6 +28,7 @@ export class Follower {
   readonly #closed = new AbortController();
   readonly #topicChanged = new Condition();
   readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+  readonly #filler = new HoleFiller();
   #error: string | undefined;
 
   constructor(context: MirrorContext, source: Source, shard: Shard) {
@@ -103,6 +106,7 @@ export class Follower {
     const { mirrors, clock } = this.#context;
     const shard = this.#shard;
     let { end, sourceEpoch: lastFetchedEpoch, hasStarted } = position;
+    if (lacksEpochs(this.#source.discovery.topics.get(shard.topic.name)?.configs)) lastFetchedEpoch = -1;
     let trimAt = 0;
     while (isCurrent()) {
       const answer = await reader.fetch({ fetchOffset: end, minEnd: end, lastFetchedEpoch });
@@ -120,11 +124,12 @@ export class Follower {
       if (!hasStarted && answer.end === end) await mirrors.skipTo(shard, end);
       hasStarted = true;
       this.#lag.sawSourceEnd(answer.highWatermark);
-      const toStore = ends.complete(end, answer);
+      const toStore = this.#prepare(end, answer, ends);
       window.add(answer.bytes, this.#store(end, answer, toStore));
+      const prepared = await toStore;
       // no later copy may overtake an abort
-      if ((await toStore).aborts.size > 0) await window.drained();
-      end = answer.end;
+      if (prepared.aborts.size > 0) await window.drained();
+      end = prepared.end;
       if (answer.logStartOffset > position.logStart && clock.monotonic() >= trimAt) {
         trimAt = clock.monotonic() + this.#source.config.refreshIntervalMs;
         window.add(0, mirrors.followLogStart(shard, answer.logStartOffset));
@@ -133,8 +138,19 @@ export class Follower {
     }
   }
 
-  async #store(start: number, { end, timestamp }: Fetched, toStore: Promise<ToStore>): Promise<void> {
-    const { batches: all, aborts } = await toStore;
+  async #prepare(from: number, answer: Fetched, ends: TransactionEnds): Promise<ToStore> {
+    const shard = this.#shard;
+    const part = await storablePart(shard, from, answer, this.#context.mirrors.maxBatchBytes(shard.topic));
+    // only a source of ours keeps the offsets of records that it has lost
+    if (!this.#source.discovery.isOtherProduct) return ends.complete(from, part, () => true);
+    const toStore = await ends.complete(from, part, (hole) => mayHideMarker(shard, hole, part));
+    // a marker in the place of a skipped record would contradict the source
+    if (shard.topic.mirror?.skipped?.some((one) => one.shard === shard.index && one.to > from)) return toStore;
+    return { ...toStore, batches: this.#filler.fill(toStore.batches, from, part.end) };
+  }
+
+  async #store(start: number, { timestamp }: Fetched, toStore: Promise<ToStore>): Promise<void> {
+    const { batches: all, aborts, end } = await toStore;
     let [from, batches] = [start, all];
     for (const [offset, aborted] of aborts) {
       const before = batches.filter((batch) => readHeader(batch).baseOffset < offset);

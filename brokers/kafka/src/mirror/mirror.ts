@@ -6,6 +6,7 @@ import { EngineBudgets } from './engine-budgets.ts';
 import { CannotFollow, notReady, reasonOf } from './errors.ts';
 import { Followers } from './followers.ts';
 import { Promotion } from './promotion.ts';
+import { Renames } from './renames.ts';
 import { Reports } from './reports.ts';
 import { Source } from './source.ts';
 import { listOffsets } from './source-view.ts';
@@ -32,6 +33,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   const following = followers.run();
   const reports = new Reports(context, sources, followers);
   const promotion = new Promotion(context, sources, reports);
+  const renames = new Renames(context, sources, reports);
 
   function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
     const topic = mirroredTopic(context, name);
@@ -58,11 +60,13 @@ export function openMirror(options: MirrorOptions): MirrorControl {
     async resume(name, { acceptGap = false } = {}) {
       if (context.storage.topic(name) === undefined && (await context.mirrors.forgetPromotion(name))) return;
       const { topic, source } = mirrorNamed(name);
-      await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
+      const skippable = acceptGap && topic.mirror?.stop?.skippable;
+      if (skippable) await context.mirrors.skip(topic, skippable);
+      else await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
     },
     async close() {
       closing.abort();
-      for (const part of [promotion, reports, ...sources.values()]) part.close();
+      for (const part of [promotion, renames, reports, ...sources.values()]) part.close();
       await following;
     },
   };

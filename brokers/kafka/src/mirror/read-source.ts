@@ -1,7 +1,8 @@
+import { StorageError } from '@robustmq/core';
 import { ERRORS } from '../error-codes.ts';
 import { checkErrorCode, sourceUnavailable } from './client/errors.ts';
 import type { SourceClient } from './client/source-client.ts';
-import { splitBatches } from './fetched-batches.ts';
+import { batchesOfResponse, type Obstacle } from './fetched-batches.ts';
 import { listOffsets, type Route } from './source-view.ts';
 
 export const READ_BYTES = 1_048_576;
@@ -21,6 +22,8 @@ interface ReadOptions {
   readonly client: SourceClient;
   readonly signal: AbortSignal;
   readonly isCommitted?: boolean;
+  /** Whether to read a damaged batch as a hole. By default it fails with BATCH_INVALID. */
+  mayOmit?(damage: Obstacle): boolean;
 }
 
 /** Reads one partition, apart from the fetchers. `next` is `from` only at the end of what can be read. */
@@ -40,7 +43,9 @@ export async function readSource(options: ReadOptions, route: Route, from: numbe
       if (logStart > from) return { batches: [], next: logStart, logStart };
     }
     checkErrorCode(fetched.errorCode, action);
-    const { batches, end } = splitBatches(fetched.records ?? new Uint8Array(), from);
+    const { batches, end, damage } = await batchesOfResponse(fetched.records ?? new Uint8Array(), from, fetched);
+    if (damage !== undefined && !options.mayOmit?.(damage))
+      throw new StorageError('BATCH_INVALID', `${topic}/${partition} has ${damage.what} at offset ${from}`);
     const limit = isCommitted ? fetched.lastStableOffset : fetched.highWatermark;
     if (end > from || (limit >= 0 && from >= limit))
       return { batches, next: end, aborted: fetched.abortedTransactions ?? [] };

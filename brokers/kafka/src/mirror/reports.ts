@@ -59,6 +59,14 @@ export class Reports {
     return { sources: sources.map((one) => ({ ...one, ...errors.find(({ name }) => name === one.name) })), topics };
   }
 
+  /** The sources in the other nodes' configurations. Undefined unless all of them answer. */
+  async sourcesElsewhere(): Promise<string[] | undefined> {
+    const others = otherNodes(this.#context);
+    const { responses } = await this.#service.callAll(others, null, { timeoutMs: TIMEOUT_MS });
+    if (responses.length < others.length) return undefined;
+    return responses.flatMap(({ response }) => response.groupsErrors.map(({ name }) => name));
+  }
+
   #report(): NodeReport {
     const mirrored = [...this.#context.storage.topics()].filter(({ mirror }) => mirror !== undefined);
     return {
@@ -96,6 +104,7 @@ export class Reports {
       source,
       state,
       stop,
+      skipped: mirror.skipped,
       error: stop ? undefined : (shards.find(({ error }) => error)?.error ?? discovered?.error),
       lagRecords: records.length < shards.length ? undefined : records.reduce((sum, one) => sum + one, 0),
       lagSeconds: seconds.length < shards.length ? undefined : Math.max(0, ...seconds),

@@ -71,7 +71,7 @@ export class Source {
   }
 
   readCommitted(route: Route, from: number, signal: AbortSignal): Promise<SourceRead> {
-    const options = { client: this.client, signal, isCommitted: true };
+    const options = { client: this.client, signal, isCommitted: true, mayOmit: () => true };
     return this.#committedReads.run(() => readSource(options, route, from), signal);
   }
 

@@ -1,4 +1,5 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
+import type { SkippedRange } from '@robustmq/core/internal';
 import type { Comparison } from './compare-logs.ts';
 
 export interface MirrorStatus {
@@ -28,6 +29,8 @@ export interface MirroredTopicStatus extends MirrorLag {
   readonly state: 'following' | 'stopped' | 'promoting' | 'promoted';
   /** `cause` is a {@link StopCause}, `restored` or `lost`. */
   readonly stop?: { readonly cause: string; readonly message: string } | undefined;
+  /** The damaged batches and oversized records that an operator has skipped. */
+  readonly skipped?: readonly SkippedRange[] | undefined;
   /** A failure that the mirror retries by itself. After a promotion: the source has records that are not here. */
   readonly error?: string | undefined;
   readonly settingsNotTaken: readonly SettingNotTaken[];
@@ -83,7 +86,7 @@ export interface PromotedTopic {
 }
 
 export interface ResumeOptions {
-  /** Continues at the source's log start, without the records that it deleted before they were copied. */
+  /** Skips the record or batch that the stop names, or else what the source deleted before it was copied. */
   readonly acceptGap?: boolean | undefined;
 }
 

@@ -1,8 +1,7 @@
-import { countWhile } from '@robustmq/core';
+import { countWhile, RobustError } from '@robustmq/core';
 import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
 import { endingOf, type MirrorPosition } from '@robustmq/core/internal';
 import { madeUpCommit } from '../fetch/skip-marker.ts';
-import { sourceUnavailable } from './client/errors.ts';
 import type { Fetched } from './fetcher.ts';
 import type { SourceRead } from './read-source.ts';
 
@@ -12,6 +11,8 @@ const MAX_PAGES_AHEAD = 8;
 export interface ToStore {
   /** The fetched batches, and a commit marker for each that the source has lost. */
   readonly batches: readonly Uint8Array[];
+  /** The offset to fetch next. */
+  readonly end: number;
   /** By ascending offset: the producers whose open transactions are aborted before it. */
   readonly aborts: ReadonlyMap<number, readonly { readonly producerId: number }[]>;
 }
@@ -47,7 +48,7 @@ export class TransactionEnds {
   }
 
   /** Pass every response, one at a time. @throws why the source cannot be read, which includes an open transaction */
-  async complete(from: number, fetched: Fetched): Promise<ToStore> {
+  async complete(from: number, fetched: Fetched, mayHideMarker: (hole: number) => boolean): Promise<ToStore> {
     const reported = fetched.aborts.filter(({ offset }) => offset >= from && offset < fetched.end);
     const aborts = [...reported];
     const batches: Uint8Array[] = [];
@@ -57,7 +58,7 @@ export class TransactionEnds {
       const base = header?.baseOffset ?? fetched.end;
       for (; reported[0] !== undefined && reported[0].offset <= base; reported.shift())
         this.#open.delete(reported[0].producerId);
-      if (base > end) await this.#crossHole(end, base, batches, aborts);
+      if (base > end && mayHideMarker(end)) await this.#crossHole(end, base, batches, aborts);
       if (batch === undefined || header === undefined) break;
       batches.push(batch);
       end = nextOffset(header);
@@ -74,7 +75,7 @@ export class TransactionEnds {
         aborts.push({ producerId, offset: fetched.end });
       }
     aborts.sort((a, b) => a.offset - b.offset);
-    return { batches, aborts: Map.groupBy(aborts, ({ offset }) => offset) };
+    return { batches, end: fetched.end, aborts: Map.groupBy(aborts, ({ offset }) => offset) };
   }
 
   async #crossHole(
@@ -101,7 +102,15 @@ export class TransactionEnds {
   async #visibleIn(producerId: number, first: number, end: number): Promise<Seen | undefined> {
     for (let from = first; from < end; ) {
       const { seen, next } = await this.#read(producerId, from);
-      if (next <= from) throw sourceUnavailable(`copying waits for an open transaction at or below offset ${from}`);
+      if (next <= from)
+        throw new RobustError(
+          'SOURCE_UNAVAILABLE',
+          `copying waits for an open transaction at or below offset ${from}`,
+          {
+            hint: 'It continues when the source commits or aborts that transaction',
+            retryable: true,
+          },
+        );
       const found = seen.find(({ kind }) => kind === 'visible');
       if (found !== undefined) return found.offset < end ? found : undefined;
       from = next;

@@ -9,6 +9,7 @@ import type { NodeFeature } from '../../node/node-parts.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
 import type { NodeMirror } from './node-mirror.ts';
+import { copyIdComparisons } from './renamed-source.ts';
 import { reserveNames } from './reserved-names.ts';
 import type { SchemaMirrors } from './schema-mirrors.ts';
 
@@ -28,8 +29,9 @@ export const feature: NodeFeature = (app, context, parts) => {
       import('./monitoring.ts'),
     ]);
     const waitingBytes = parts.memoryPlan.mirrorBytes;
+    const beforeRename = (from: string, to: string) => copyIdComparisons(parts.services.get(Schemas), from, to);
     const mirror = new NodeMirror(
-      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes },
+      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes, beforeRename },
       schemas,
     );
     addMirrorMetrics(context.metrics, () => mirror.localStatus());

@@ -33,7 +33,7 @@ const PROMOTE_BODY: JsonSchema = {
 const RESUME_BODY: JsonSchema = {
   type: 'object',
   additionalProperties: false,
-  properties: { acceptGap: { type: 'boolean', description: 'Skip the records that the source has deleted' } },
+  properties: { acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' } },
 };
 
 export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open, isUsed }: LazyMirror): void {

@@ -76,9 +76,13 @@ function sourceNotes({ name, error, groupsError, skipped, unmatched, schemas }: 
   ]);
 }
 
-function topicNotes({ topic, stop, error, settingsNotTaken }: MirroredTopicStatus): string {
+function topicNotes({ topic, stop, skipped = [], error, settingsNotTaken }: MirroredTopicStatus): string {
   return notes(topic, [
     stop && `stopped (${stop.cause}): ${stop.message}`,
+    ...skipped.map(
+      ({ shard, from, to }) =>
+        `skipped ${to - from === 1 ? `offset ${from}` : `offsets ${from} to ${to - 1}`} of shard ${shard}`,
+    ),
     error,
     ...settingsNotTaken.map(({ name, value, reason }) => `${name}=${value} is not taken over: ${reason}`),
   ]);

@@ -67,7 +67,7 @@ const mirrorResume: Command = {
   name: 'mirror resume',
   summary: 'Let a stopped mirror follow its source again',
   operands: 'TOPIC',
-  flags: { ...FLAGS, 'accept-gap': { help: 'Skip the records that the source deleted before they were copied' } },
+  flags: { ...FLAGS, 'accept-gap': { help: 'Skip the deleted, damaged or oversized records that stopped it' } },
   async run(call) {
     const [topic = ''] = call.operands;
     await new AdminClient(call).json('POST', topicPath(topic, 'resume'), { acceptGap: call.flags.has('accept-gap') });
