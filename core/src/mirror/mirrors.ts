@@ -14,6 +14,7 @@ import { getTopicHold } from '../topics/hold.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { promotedRow } from './promoted-row.ts';
 import { followsLogStart } from './settings.ts';
+import { maxBatchBytesOf } from '../topics/tiers.ts';
 import type {
   CopyOptions,
   MirrorHead,
@@ -24,6 +25,7 @@ import type {
   MirrorStop,
   Promoted,
   SourceDetails,
+  SkippedRange,
   SourceSettings,
   TopicMirror,
 } from './state.ts';
@@ -49,6 +51,8 @@ declare module '../adapter.ts' {
   }
 }
 
+const MAX_SKIPPED = 256;
+
 export interface SourceTopic {
   readonly shards: number;
   readonly settings: SourceSettings;
@@ -60,6 +64,11 @@ export function mirrorsOf(storage: StorageAdapter): Mirrors {
   const mirrors = servicesOf(storage).get(Mirrors);
   if (mirrors === undefined) throw new StorageError('NOT_SUPPORTED', 'this storage cannot hold mirrored topics');
   return mirrors;
+}
+
+/** Whether only a mirror may be created under this name. */
+export function isReserved(storage: StorageAdapter, name: string): boolean {
+  return servicesOf(storage).get(Mirrors)?.reservedFor(name) !== undefined;
 }
 
 /**
@@ -91,6 +100,10 @@ export class Mirrors {
   get hasSources(): boolean {
     const { mirrorsBySource, promotedBySource } = this.#table;
     return this.#changes.reservedFor !== undefined || mirrorsBySource.size + promotedBySource.size > 0;
+  }
+
+  reservedFor(name: string): string | undefined {
+    return this.#changes.reservedFor?.(name);
   }
 
   /** Whether a topic of the source is still a mirror. */
@@ -167,6 +180,25 @@ export class Mirrors {
       if (mirror.stop?.cause === 'lost') throw new StorageError('SEGMENT_LOST', mirror.stop.message);
       return { stop: undefined, acceptedGaps: acceptedGaps ?? mirror.acceptedGaps };
     });
+  }
+
+  /** Resumes without these offsets, unless the mirror has meanwhile stopped for something else. */
+  skip(topic: Topic, range: SkippedRange): Promise<Topic> {
+    return this.#change(topic, ({ stop, skipped = [] }) =>
+      isDeepStrictEqual(stop?.skippable, range)
+        ? { stop: undefined, skipped: [...skipped, range].slice(-MAX_SKIPPED) }
+        : {},
+    );
+  }
+
+  /** Also for a promoted topic. @throws META_GUARD_FAILED if the topic has changed meanwhile */
+  renameSource(topic: Topic, from: string, to: string): Promise<void> {
+    return this.#changes.renameSource(topic, from, to);
+  }
+
+  /** The largest batch that all of the topic's engines accept. */
+  maxBatchBytes({ settings }: Topic): number {
+    return maxBatchBytesOf(settings, this.#environment.engines);
   }
 
   /**
@@ -248,7 +280,7 @@ export class Mirrors {
 
   /** Step 3: makes the topic writable. @returns false, without a change, until all shards have finished step 2 */
   async finishPromotion(topic: Topic): Promise<boolean> {
-    const heads = (await this.#promotedHeads(topic)).filter((head) => head !== undefined);
+    const heads = (await this.headsOf(topic)).filter(({ isPromoted }) => isPromoted);
     const at = Math.floor(this.#environment.clock.wall());
     const changed = await this.#changes.changeMirror(topic, (row, _, mirror) =>
       heads.length < row.shards ? row : promotedRow(row, mirror, heads, at),
@@ -260,15 +292,6 @@ export class Mirrors {
   /** What a mirror of this cluster would lack. @throws META_UNAVAILABLE */
   uncopiedState(): Promise<string[]> {
     return uncopiedState(this.#environment.meta, (name) => this.#table.get(name) !== undefined);
-  }
-
-  async #promotedHeads({ id, shards }: Topic): Promise<(MirrorHead | undefined)[]> {
-    const heads = new Map<string, MirrorHead>();
-    for await (const { key, value } of rowsOf(this.#environment.meta, `shard/${id}/`)) {
-      const { mirror } = headCodec.decode(value, key);
-      if (mirror?.isPromoted) heads.set(key, mirror);
-    }
-    return Array.from({ length: shards }, (_, index) => heads.get(headKey(id, index)));
   }
 
   #change(topic: Topic, change: (mirror: MirrorRow) => Partial<MirrorRow>): Promise<Topic> {

@@ -30,6 +30,8 @@ export interface MirrorContext {
     topics: readonly string[],
     options: { readonly isWholeSource: boolean; readonly signal: AbortSignal },
   ): Promise<Finding[]> | undefined;
+  /** Copies what else is stored under a source's old name. It may be called again. */
+  beforeRename?(from: string, to: string): Promise<void>;
 }
 
 /** Whether this node does the work that one node does for all of these topics. During a failover, two may. */

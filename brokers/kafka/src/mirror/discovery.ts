@@ -1,5 +1,5 @@
 import { globMatches, isStorageError } from '@robustmq/core';
-import type { SourceConfig } from '@robustmq/core/internal';
+import { type SourceConfig, selects } from '@robustmq/core/internal';
 import { ERRORS } from '../error-codes.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { checkErrorCode } from './client/errors.ts';
@@ -25,6 +25,8 @@ export class Discovery {
   /** By name, the least recently checked first. */
   readonly topics: Map<string, Discovered> = new Map();
   unmatchedPatterns: readonly string[] = [];
+  /** The source is known not to be RobustMQ. */
+  isOtherProduct = false;
   readonly #context: MirrorContext;
   readonly #config: SourceConfig;
   readonly #client: SourceClient;
@@ -37,7 +39,9 @@ export class Discovery {
 
   async round(view: SourceView): Promise<void> {
     const names = [...view.topics.keys()];
-    this.unmatchedPatterns = this.#config.topics.filter((one) => !names.some((name) => globMatches(one, name)));
+    this.unmatchedPatterns = this.#config.topics.filter(
+      (one) => !one.startsWith('!') && !names.some((name) => globMatches(one, name)),
+    );
     const wanted = new Map([...view.topics].filter(([name, listed]) => this.#isWanted(name, listed)));
     for (const name of this.topics.keys()) if (!wanted.has(name)) this.topics.delete(name);
     const changed = [...wanted].flatMap(([name, { partitions }]) => {
@@ -65,6 +69,8 @@ export class Discovery {
         try {
           const result = (await described).results.find(({ resourceName }) => resourceName === name);
           if (signal.aborted) return;
+          if (result?.errorCode === ERRORS.NONE)
+            this.isOtherProduct = !result.configs.some((config) => config.name === 'robustmq.engine');
           const configs = result?.errorCode === ERRORS.NONE ? relevantConfigs(result) : undefined;
           if (configs !== undefined) outcome = { configs };
           await this.#apply(view, name, configs);
@@ -81,7 +87,7 @@ export class Discovery {
   #isWanted(name: string, { isInternal }: ListedTopic): boolean {
     const { mirror, promoted } = this.#context.storage.topic(name) ?? {};
     if (isInternal || promoted?.source === this.#config.name) return false;
-    return mirror?.source === this.#config.name || this.#config.topics.some((pattern) => globMatches(pattern, name));
+    return mirror?.source === this.#config.name || selects(this.#config.topics, name);
   }
 
   async #apply(view: SourceView, name: string, configs: TopicConfigs | undefined): Promise<void> {
@@ -89,7 +95,10 @@ export class Discovery {
     const source = this.#config.name;
     const topic = storage.topic(name);
     if (topic !== undefined) {
-      if ((topic.mirror ?? topic.promoted)?.source !== source)
+      const known = topic.mirror ?? topic.promoted;
+      if (known?.clusterId === view.clusterId && known.source !== source)
+        throw new Error(`it belongs to the source ${known.source} until no node has that name in its configuration`);
+      if (known?.source !== source)
         throw new Error(
           "another topic has this name here. Leave it out of the source's topics, or delete it with its records to start the mirror",
         );

@@ -10,6 +10,7 @@ import { Followers } from './followers.ts';
 import { KeyChecks } from './key-checks.ts';
 import { LateCopier } from './late-copier.ts';
 import { Promotion } from './promotion.ts';
+import { Renames } from './renames.ts';
 import { Reports } from './reports.ts';
 import { Source } from './source.ts';
 import { listOffsets } from './source-view.ts';
@@ -38,6 +39,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
   const promotion = new Promotion(context, sources, reports, comparer);
   const keyChecks = [...sources.values()].map(({ config }) => new KeyChecks(context, config, comparer));
   const lateCopier = new LateCopier(context, sources);
+  const renames = new Renames(context, sources, reports);
 
   function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
     const topic = mirroredTopic(context, name);
@@ -58,11 +60,13 @@ export function openMirror(options: MirrorOptions): MirrorControl {
       if (context.storage.topic(name) === undefined && (await context.mirrors.forgetPromotion(name))) return;
       const { topic, source } = mirrorNamed(name);
       await context.mirrors.setKeyCheck(topic, ['failed'], 'due');
-      await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
+      const skippable = acceptGap && topic.mirror?.stop?.skippable;
+      if (skippable) await context.mirrors.skip(topic, skippable);
+      else await context.mirrors.resume(topic, acceptGap ? await logStartsOf(source, topic) : undefined);
     },
     async close() {
       closing.abort();
-      for (const part of [promotion, lateCopier, ...keyChecks, reports, ...sources.values()]) part.close();
+      for (const part of [promotion, lateCopier, ...keyChecks, renames, reports, ...sources.values()]) part.close();
       await following;
     },
   };

@@ -9,7 +9,7 @@ const put = (side, key, value) =>
 
 /** The source changes a copied key and compacts while the mirror's node is down. */
 async function afterOutage(value) {
-  const [source, target] = [await Side.open(), await Side.open()];
+  const [source, target] = [await Side.open({ tuning: { maintenanceIntervalMs: 20 } }), await Side.open()];
   await source.storage.createTopic('t', { overrides: COMPACTED });
   await put(source, 'key', 'old');
   const first = startMirror(source, target);
@@ -20,7 +20,6 @@ async function afterOutage(value) {
   await expect
     .poll(async () => {
       await put(source, 'busy', 'busy');
-      await source.storage.maintain();
       return (await source.records('t'))[0].filter((one) => !one.endsWith('busy'));
     })
     .toEqual(value === null ? [] : ['2:new']);

@@ -101,8 +101,8 @@ export function startMirror(source: Side, { storage }: { storage: Storage }, opt
 }
 
 /** A source whose topic `t` has `a` and `b` in one batch and `c` in another, and a mirror that has copied them. */
-export async function following(sourceOptions = {}) {
-  const [source, target] = [await Side.open(sourceOptions), await Side.open()];
+export async function following(sourceOptions = {}, targetOptions = {}) {
+  const [source, target] = [await Side.open(sourceOptions), await Side.open(targetOptions)];
   await source.write('t', ['a', 'b']);
   await source.write('t', ['c']);
   const mirror = startMirror(source, target);

@@ -50,12 +50,12 @@ test('records that only one side has are a difference, at the start and at the e
 });
 
 test('a longer history that the topic asks for is no difference, but a shorter one is', async () => {
-  const { source, target, mirror } = await following();
+  const { source, target, mirror } = await following({}, { tuning: { maintenanceIntervalMs: 20 } });
   await target.storage.alterTopic('t', { retention: { ms: -1 } });
   await source.shard('t').trim(1);
   expect(await answersOf(mirror)).toEqual({ t: 'equal' });
   await target.storage.alterTopic('t', { retention: { ms: 1 } });
-  await expect.poll(() => target.storage.maintain().then(() => target.records('t'))).toEqual([[]]);
+  await expect.poll(() => target.records('t').catch(String)).toEqual([[]]);
   expect(await answersOf(mirror)).toEqual({ t: 'different' });
   await expect(mirror.promote(['t'])).rejects.toThrow('lacks offsets 1 to 2');
 });

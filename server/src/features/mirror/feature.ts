@@ -10,6 +10,7 @@ import { comparisonRoutes } from './comparison-routes.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
 import type { NodeMirror } from './node-mirror.ts';
+import { copyIdComparisons } from './renamed-source.ts';
 import { reserveNames } from './reserved-names.ts';
 import type { SchemaMirrors } from './schema-mirrors.ts';
 
@@ -29,8 +30,9 @@ export const feature: NodeFeature = (app, context, parts) => {
       import('./monitoring.ts'),
     ]);
     const waitingBytes = parts.memoryPlan.mirrorBytes;
+    const beforeRename = (from: string, to: string) => copyIdComparisons(parts.services.get(Schemas), from, to);
     const mirror = new NodeMirror(
-      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes },
+      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes, beforeRename },
       schemas,
     );
     addMirrorMetrics(context.metrics, () => mirror.localStatus());

@@ -21,7 +21,7 @@ type Named = { Params: { name: string } };
 const RESUME_BODY: JsonSchema = {
   type: 'object',
   additionalProperties: false,
-  properties: { acceptGap: { type: 'boolean', description: 'Skip the records that the source has deleted' } },
+  properties: { acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' } },
 };
 
 export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open, isUsed }: LazyMirror): void {

@@ -54,6 +54,16 @@ export async function compareStarts(
   return kept === undefined ? [] : [partition.finding('different', kept, what)];
 }
 
+/** The ranges that an operator has skipped, for as long as the source has them. */
+export async function compareSkipped(partition: Partition): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const { shard, from, to } of partition.topic.mirror?.skipped ?? [])
+    // a damaged batch cannot be read
+    if (shard === partition.index && (await partition.firstRecord('source', from, to).catch(() => from)) !== undefined)
+      findings.push(partition.finding('different', from, `lacks offsets ${from} to ${to - 1}, which were skipped`));
+  return findings;
+}
+
 /** @param isFinal nothing is copied afterwards, so whatever the source has not finished would be lost */
 export function compareEnds(
   partition: Partition,

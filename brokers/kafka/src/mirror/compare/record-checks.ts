@@ -5,7 +5,7 @@ import type { Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { MirroredTopicStatus, VerifiedShard } from '../status.ts';
-import { type Bounds, type BoundsOf, boundsAtSource, compareEnds, compareStarts, hasReached } from './bounds.ts';
+import { type Bounds, type BoundsOf, boundsAtSource, compareEnds, compareSkipped, compareStarts, hasReached } from './bounds.ts';
 import { Partition } from './partition.ts';
 import { quietTimeMs } from './producers.ts';
 
@@ -117,7 +117,7 @@ export class RecordChecks {
       const [before, ours, after] = [this.#before.get(one), this.#ours.get(one), boundsOf(one)];
       if (before === undefined || ours === undefined) throw new Error('its offsets were not read in time');
       this.findings.push(...compareEnds(one, before, ours, after, isFinal));
-      this.findings.push(...(await compareStarts(one, before, ours, after)));
+      this.findings.push(...(await compareStarts(one, before, ours, after)), ...(await compareSkipped(one)));
     });
   }
 
