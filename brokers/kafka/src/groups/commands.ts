@@ -112,6 +112,8 @@ export interface CommitCommand {
   readonly isCopy?: true;
   /** The copy is a promotion's. */
   readonly isLastCopy?: boolean;
+  /** The copies that the source no longer has. */
+  readonly deleted?: readonly Position[];
   /** If set, the offsets take effect when this transaction commits. */
   readonly transaction?: { readonly producerId: number; readonly number: number };
   readonly offsets: readonly (Position & {
@@ -120,6 +122,8 @@ export interface CommitCommand {
     readonly metadata: string;
     /** See {@link CommittedOffset.topic}. */
     readonly topic?: string;
+    /** See {@link CommittedOffset.sourceOffset}. */
+    readonly sourceOffset?: number;
   })[];
   /** Receives an error code for each offset, in the same order. */
   readonly to: Reply<readonly ErrorName[]>;
@@ -196,6 +200,8 @@ export interface DeleteOffsetsAnswer {
 
 export interface ListCommand {
   readonly type: 'list';
+  /** Only the groups with an offset that a mirror has seen in one of these topic ids. Older releases list all. */
+  readonly copiedIn?: readonly string[];
   readonly to: Reply<readonly ListedGroup[]>;
 }
 

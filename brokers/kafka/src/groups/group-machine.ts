@@ -133,7 +133,7 @@ function dispatch(groups: Groups, command: GroupCommand, step: StepContext): voi
       fetchOffsets(groups, command, step);
       break;
     case 'endOffsets':
-      groups.pending.end(command, step);
+      groups.pending.end(command, groups.get(command.group)?.offsets, step);
       break;
     case 'describe':
       describeGroup(groups, command, step);

@@ -8,6 +8,7 @@ import { stateOf } from '../share/share-group-describe.ts';
 import type { KafkaFailure } from '../storage-errors.ts';
 import { clientGroup } from '../tenant.ts';
 import type { ListCommand, ListedGroup } from './commands.ts';
+import { hasCopies } from './copied-offsets.ts';
 import type { Groups } from './groups.ts';
 import type { StepContext } from './step-context.ts';
 
@@ -60,9 +61,17 @@ async function allGroups(context: RequestContext): Promise<readonly TypedGroup[]
 
 type TypedGroup = Omit<ListedGroup, 'groupType'> & { readonly groupType: string };
 
-export function list(groups: Groups, { to }: ListCommand, step: StepContext): void {
+export function list(groups: Groups, { copiedIn, to }: ListCommand, step: StepContext): void {
   const listed: ListedGroup[] = [];
-  for (const { id, protocolType, state, size, consumer } of groups)
-    listed.push({ group: id, protocolType, phase: state, members: size, groupType: consumer ? 'consumer' : 'classic' });
+  const topicIds = copiedIn && new Set(copiedIn);
+  for (const { id, protocolType, state, size, consumer, offsets } of groups)
+    if (topicIds === undefined || hasCopies(offsets, topicIds))
+      listed.push({
+        group: id,
+        protocolType,
+        phase: state,
+        members: size,
+        groupType: consumer ? 'consumer' : 'classic',
+      });
   step.answer(to, listed);
 }

@@ -2,6 +2,7 @@ import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
+import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { GROUPS_TOPIC } from '../offsets-topic/offsets-topic.ts';
@@ -69,6 +70,9 @@ async function fetch(
 ): Promise<readonly FetchedOffset[] | KafkaFailure> {
   // a request for nothing must not create the groups' topic
   if (topics?.length === 0 && epoch < 0 && context.services.storage.topic(GROUPS_TOPIC) === undefined) return [];
+  // nor must a mirror, which gets the answer of a Kafka without groups
+  if (context.clientId === MIRROR_CLIENT_ID && context.services.storage.topic(GROUPS_TOPIC) === undefined)
+    return failure('NOT_COORDINATOR', 'this cluster has no groups yet');
   const positions = topics?.flatMap(({ partitionIndexes }, i): Position[] => {
     const topic = known?.[i];
     if (topic === undefined || isFailure(topic)) return [];

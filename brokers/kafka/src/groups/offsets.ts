@@ -3,6 +3,7 @@ import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import type { CommitCommand, FetchedOffset, MemberOffsetsCommand, OffsetsCommand } from './commands.ts';
 import { commitRefusal, epochRefusal } from './consumer/offset-access.ts';
+import { afterCommit, afterCopy, consumedBy } from './copied-offsets.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { renewSession } from './rebalance.ts';
@@ -18,9 +19,6 @@ import {
 import type { StepContext } from './step-context.ts';
 import { MAX_TOMBSTONES } from './step-context.ts';
 
-/** How often an unchanged copied offset is renewed within the retention time. */
-const COPY_RENEWALS = 10;
-
 export function commit(groups: Groups, command: CommitCommand, step: StepContext): void {
   const refusal = refusalOf(groups, command);
   if (refusal !== undefined) {
@@ -31,9 +29,13 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
     return;
   }
   const group = groups.add(command.group);
+  if (command.isCopy) {
+    commitCopies(groups, group, command, step);
+    return;
+  }
   const member = group.members.get(command.memberId);
   if (member !== undefined) renewSession(member, step);
-  const { transaction, isCopy, isLastCopy } = command;
+  const { transaction } = command;
   if (transaction !== undefined) keepWithoutOffsets(group, step);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
     if (metadata.length > step.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
@@ -45,16 +47,12 @@ export function commit(groups: Groups, command: CommitCommand, step: StepContext
       at: step.now,
       ...expiry,
       ...(topic !== undefined && { topic }),
-      ...(isCopy && { isCopy }),
-      ...(isLastCopy && { isLastCopy }),
     };
     const position = { topicId, partition };
-    if (isCopy) {
-      if (isReplacedByCopy(group.offsets.get(topicId)?.get(partition), committed, step))
-        step.records.push(offsetRecord(group.id, topicId, partition, committed));
-    } else if (transaction === undefined) {
+    if (transaction === undefined) {
       groups.pending.supersede(group.id, position, step);
-      step.records.push(offsetRecord(group.id, topicId, partition, committed));
+      const stored = group.offsets.get(topicId)?.get(partition);
+      step.records.push(offsetRecord(group.id, topicId, partition, afterCommit(stored, committed)));
     } else
       step.records.push(
         pendingRecord(group.id, position, transaction.producerId, { transaction: transaction.number, committed }),
@@ -73,16 +71,27 @@ export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, 
   records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
 }
 
-/**
- * A copy follows its source in both directions, but never rewinds a consumer that has already moved here. An unchanged
- * one is written again only so that it does not expire.
- */
-function isReplacedByCopy(stored: CommittedOffset | undefined, copy: CommittedOffset, step: StepContext): boolean {
-  if (stored === undefined) return true;
-  if (stored.isCopy !== true) return copy.offset > stored.offset;
-  if (stored.isLastCopy !== copy.isLastCopy) return copy.isLastCopy === true;
-  const isOld = copy.at - stored.at >= step.settings.offsetsRetentionMs / COPY_RENEWALS;
-  return isOld || copy.offset !== stored.offset || copy.metadata !== stored.metadata;
+/** Answers UNKNOWN_MEMBER_ID for a partition that is consumed here, as release c070b21f does for the whole group. */
+function commitCopies(groups: Groups, group: Group, command: CommitCommand, step: StepContext): void {
+  const { offsets, deleted = [], isLastCopy } = command;
+  const { offsetMetadataMaxBytes, offsetsRetentionMs: retentionMs } = step.settings;
+  const hasReader = consumedBy(group);
+  const isInUse = (position: Position, topic = ''): boolean =>
+    hasReader(topic, position.partition) || groups.pending.has(group.id, position);
+  for (const position of deleted) {
+    const stored = group.offsets.get(position.topicId)?.get(position.partition);
+    if (stored?.isCopy && (isLastCopy || !stored.isLastCopy) && !isInUse(position, stored.topic))
+      step.records.push(tombstoneOf(group, position));
+  }
+  const errors = offsets.map(({ topicId, partition, ...fields }): ErrorName => {
+    if (fields.metadata.length > offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
+    const copy: CommittedOffset = { ...fields, at: step.now, isCopy: true, ...(isLastCopy && { isLastCopy }) };
+    const isConsumed = isInUse({ topicId, partition }, fields.topic);
+    const next = afterCopy(group.offsets.get(topicId)?.get(partition), copy, { isConsumed, retentionMs });
+    if (next !== undefined) step.records.push(offsetRecord(group.id, topicId, partition, next));
+    return isConsumed ? 'UNKNOWN_MEMBER_ID' : 'NONE';
+  });
+  step.answer(command.to, errors);
 }
 
 function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefined {
@@ -94,6 +103,7 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
     if (generation >= 0) return command.supportsMemberEpochs ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
     return groups.isFull ? 'INVALID_COMMIT_OFFSET_SIZE' : undefined;
   }
+  if (command.isCopy) return undefined;
   if (group.consumer !== undefined) return commitRefusal(group.consumer, command);
   if (generation < 0 && group.phase === 'Empty') return undefined;
   // while the group has members, only they may commit, except for producers before KIP-447, which cannot name a member

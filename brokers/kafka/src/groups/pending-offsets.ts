@@ -1,5 +1,7 @@
 /** Offsets committed inside a transaction. They take effect when it commits. */
 import type { EndOffsetsCommand } from './commands.ts';
+import { afterCommit } from './copied-offsets.ts';
+import type { Group } from './members.ts';
 import type { Position } from './records.ts';
 import { type EndedTransaction, endedRecord, offsetRecord, type PendingOffset, pendingRecord } from './records.ts';
 import type { StepContext } from './step-context.ts';
@@ -51,14 +53,19 @@ export class PendingOffsets {
     return true;
   }
 
-  end({ group, producerId, transaction, isCommit, to }: EndOffsetsCommand, step: StepContext): void {
+  end(
+    { group, producerId, transaction, isCommit, to }: EndOffsetsCommand,
+    offsets: Group['offsets'] | undefined,
+    step: StepContext,
+  ): void {
     if (!this.hasEnded(group, producerId, transaction))
       step.records.push(endedRecord(group, producerId, { transaction, at: step.now }));
     let bytes = 0;
     for (const { byProducer, ...position } of this.#byGroup.get(group)?.values() ?? []) {
       const pending = byProducer.get(producerId);
       if (pending?.transaction !== transaction) continue;
-      const offset = offsetRecord(group, position.topicId, position.partition, pending.committed);
+      const committed = afterCommit(offsets?.get(position.topicId)?.get(position.partition), pending.committed);
+      const offset = offsetRecord(group, position.topicId, position.partition, committed);
       const producers = [...byProducer.keys()];
       // also drop offsets sent earlier, so that they cannot overwrite this one by committing later
       const superseded = isCommit ? producers.slice(0, producers.indexOf(producerId) + 1) : [producerId];

@@ -80,8 +80,15 @@ export interface CommittedOffset {
   readonly topic?: string;
   /** A mirror copied it from its source. */
   readonly isCopy?: true;
-  /** A promotion copied it, so a periodic copy that arrives later is out of date. */
+  /** A promotion has seen it, so a periodic copy that arrives later is out of date. */
   readonly isLastCopy?: true;
+  /** The source's offset at the latest copy, before it was capped at our end. Commits here keep it. */
+  readonly sourceOffset?: number;
+  /**
+   * Why `sourceOffset` was not applied. `moved`: it changed while the partition was consumed here. `unordered`: it was
+   * first seen after a commit here, so either may be the later one.
+   */
+  readonly conflict?: 'moved' | 'unordered';
 }
 
 /** An offset of a transaction that has not ended. */

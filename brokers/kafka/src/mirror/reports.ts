@@ -69,7 +69,13 @@ export class Reports {
   }
 
   #errors(): NodeReport['errors'] {
-    return [...this.promotionErrors, ...[...this.#sources.values()].flatMap(({ lateWrites }) => lateWrites.errors())];
+    const late = [...this.#sources.values()].flatMap((one) => [
+      ...one.lateWrites.errors(),
+      ...one.lateCommits.errors(),
+    ]);
+    const errors = new Map(this.promotionErrors);
+    for (const [id, error] of late) errors.set(id, errors.has(id) ? `${errors.get(id)}. Also, ${error}` : error);
+    return [...errors];
   }
 
   #status(errors: ReadonlyMap<string, string>, shardsOf: (topic: Topic) => MirroredShardStatus[]): MirrorStatus {

@@ -1,11 +1,15 @@
 import { sleep, type Topic } from '@robustmq/core';
-import { Loop, Semaphore, type SourceConfig } from '@robustmq/core/internal';
+import { KeyedLock, Loop, Semaphore, type SourceConfig } from '@robustmq/core/internal';
+import { activeConsumers } from './active-consumers.ts';
 import { SourceClient } from './client/source-client.ts';
+import { comparePositions } from './compare-positions.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { Discovery } from './discovery.ts';
 import { reasonOf } from './errors.ts';
 import { Fetcher, type PartitionReader } from './fetcher.ts';
-import { copyPositions } from './groups.ts';
+import type { Finding } from './findings.ts';
+import { copyPositions, type PositionsOptions } from './groups.ts';
+import { LateCommits } from './late-commits.ts';
 import { LateWrites } from './late-writes.ts';
 import { readSource, type SourceRead } from './read-source.ts';
 import { type Route, SourceView } from './source-view.ts';
@@ -20,6 +24,8 @@ export class Source {
   readonly client: SourceClient;
   readonly discovery: Discovery;
   readonly lateWrites: LateWrites;
+  readonly lateCommits: LateCommits;
+  readonly #positions: PositionsOptions;
   readonly #context: MirrorContext;
   readonly #loops: readonly Loop[];
   /** By the source's broker and our engine instance. */
@@ -37,9 +43,12 @@ export class Source {
     this.client = new SourceClient(config, context);
     this.discovery = new Discovery(context, config, this.client);
     this.lateWrites = new LateWrites(context, config, this.client);
+    this.#positions = { ...context, client: this.client, config, locks: new KeyedLock() };
+    this.lateCommits = new LateCommits({ ...context, client: this.client, config });
     const rounds = {
       topics: () => this.#discover(),
       groups: () => this.#followGroups(),
+      'late commits': async () => this.#view && this.lateCommits.round(this.#view),
       'late writes': async () => this.#view && this.lateWrites.round(this.#view),
     };
     this.#loops = Object.entries(rounds).map(
@@ -77,9 +86,22 @@ export class Source {
 
   /** Skips stopped mirrors, in which the source's offsets may stand for other records. */
   copyPositions(topics: readonly Topic[], { requireStable = false }: { requireStable?: boolean } = {}): Promise<void> {
-    const options = { ...this.#context, client: this.client, config: this.config, requireStable };
+    const options = { ...this.#positions, requireStable };
     const followed = topics.filter(({ mirror }) => mirror?.stop === undefined);
     return copyPositions(options, followed);
+  }
+
+  /** Brings the positions up to date, and compares them with what is stored here. Never rejects. */
+  comparePositions(
+    topics: readonly Topic[],
+    { requireStable = false }: { requireStable?: boolean } = {},
+  ): Promise<Finding[]> {
+    return comparePositions({ ...this.#positions, requireStable }, topics);
+  }
+
+  /** The groups whose members read these topics at the source. Never rejects. */
+  activeConsumers(topics: readonly Topic[]): Promise<Finding[]> {
+    return activeConsumers(this.#positions, topics);
   }
 
   status(): SourceStatus {

@@ -55,7 +55,7 @@ test('creates no topic at a source that has no groups', async () => {
   ]);
 });
 
-test('follows a reset at the source, but does not rewind a consumer that has moved here, also after a restart', async () => {
+test('follows a reset at the source, but keeps what a consumer has committed here, also after a restart', async () => {
   const { target, there, here, copy } = await sides();
   for (const group of ['reset', 'moved', 'tried']) await there.commit(group, 2);
   await copy();
@@ -66,7 +66,7 @@ test('follows a reset at the source, but does not rewind a consumer that has mov
   await target.start();
   await copy();
   const { offset } = await clientOf(target);
-  expect([await offset('reset'), await offset('moved'), await offset('tried')]).toEqual([0, 3, 2]);
+  expect([await offset('reset'), await offset('moved'), await offset('tried')]).toEqual([0, 3, 1]);
 });
 
 test.each([

@@ -3,7 +3,9 @@ import { MIRROR_CLIENT_ID } from '../../fetch/for-mirror.ts';
 import { skipHeaderTags } from '../../messages.ts';
 import { apiVersionsSchema } from '../../schema/api-versions.ts';
 import { codecOf } from '../../schema/compile.ts';
+import { consumerGroupDescribeSchema } from '../../schema/consumer-group-describe.ts';
 import { describeConfigsSchema } from '../../schema/describe-configs.ts';
+import { describeGroupsSchema } from '../../schema/describe-groups.ts';
 import { fetchSchema } from '../../schema/fetch.ts';
 import { listGroupsSchema } from '../../schema/list-groups.ts';
 import { listOffsetsSchema } from '../../schema/list-offsets.ts';
@@ -24,6 +26,8 @@ interface Schemas {
   ListOffsets: typeof listOffsetsSchema;
   DescribeConfigs: typeof describeConfigsSchema;
   ListGroups: typeof listGroupsSchema;
+  DescribeGroups: typeof describeGroupsSchema;
+  ConsumerGroupDescribe: typeof consumerGroupDescribeSchema;
   OffsetFetch: typeof offsetFetchSchema;
 }
 
@@ -53,6 +57,9 @@ export const SOURCE_APIS: { readonly [A in ApiName]: SourceApi<Schemas[A]> } = {
   ListOffsets: sourceApi(listOffsetsSchema, 2, 7),
   DescribeConfigs: sourceApi(describeConfigsSchema, 0, 4),
   ListGroups: sourceApi(listGroupsSchema, 0, 5),
+  DescribeGroups: sourceApi(describeGroupsSchema, 0, 5),
+  // sent only to a broker that lists a group of this protocol
+  ConsumerGroupDescribe: sourceApi(consumerGroupDescribeSchema, 0, 1),
   OffsetFetch: sourceApi(offsetFetchSchema, 2, 7),
 };
 

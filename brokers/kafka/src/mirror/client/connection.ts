@@ -79,7 +79,7 @@ export class SourceConnection {
   ): Promise<SourceResponse<A>> {
     if (this.isClosed) throw this.#failure;
     this.#correlationId = (this.#correlationId + 1) % 2 ** 31;
-    const call = { api, version: this.#versionOf(api, options.maxVersion), correlationId: this.#correlationId };
+    const call = { api, version: this.versionOf(api, options.maxVersion), correlationId: this.#correlationId };
     const frame = await new Promise<Buffer>((resolve, reject) => {
       this.#pending = { resolve, reject };
       this.#closeAfterSilence(this.#options.timeoutMs + (options.waitMs ?? 0) + this.#throttleMs);
@@ -104,7 +104,8 @@ export class SourceConnection {
     this.#pending = undefined;
   }
 
-  #versionOf(api: ApiName, limit: number = Number.POSITIVE_INFINITY): number {
+  /** @throws SOURCE_INCOMPATIBLE */
+  versionOf(api: ApiName, limit: number = Number.POSITIVE_INFINITY): number {
     const { key, min, max } = SOURCE_APIS[api];
     if (api === 'ApiVersions') return max;
     const { minVersion = 0, maxVersion = -1 } = this.#versions.find(({ apiKey }) => apiKey === key) ?? {};

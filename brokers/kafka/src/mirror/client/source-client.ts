@@ -1,13 +1,14 @@
 import { RobustError } from '@robustmq/core';
 import { OPERATIONS_OMITTED } from '../../admin/topic-metadata.ts';
 import { ZERO_UUID } from '../../wire/uuid.ts';
-import type { SourceRequest, SourceResponse } from './apis.ts';
+import type { ApiName, SourceRequest, SourceResponse } from './apis.ts';
 import { sourceUnavailable } from './errors.ts';
 import { type ClientOptions, ConnectionPool, type SourceAccess } from './pool.ts';
 
-type QueryName = 'ListOffsets' | 'DescribeConfigs' | 'ListGroups' | 'OffsetFetch';
+type QueryName = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate' | 'Metadata' | 'Fetch'>;
 
 const LAST_FETCH_BY_NAME = 12;
+const FIRST_METADATA_WITH_CLUSTER_OPERATIONS = 8;
 const LAST_METADATA_WITH_CLUSTER_OPERATIONS = 10;
 const DESCRIBE_BIT = 1 << 8;
 
@@ -86,7 +87,7 @@ export class SourceClient {
     return this.#pool.use(this.#addressOf(broker), (to) => to.call(api, request), signal);
   }
 
-  /** Whether the user has Describe on the cluster. Undefined if the broker does not say, as before Kafka 2.3. */
+  /** Whether the user has Describe on the cluster. Undefined if the broker cannot say, as before Kafka 2.3. */
   async mayDescribeCluster(broker: number): Promise<boolean | undefined> {
     const request = {
       topics: [],
@@ -94,10 +95,13 @@ export class SourceClient {
       includeClusterAuthorizedOperations: true,
       includeTopicAuthorizedOperations: false,
     };
-    const { clusterAuthorizedOperations: bits } = await this.#pool.use(this.#addressOf(broker), (to) =>
-      to.call('Metadata', request, { maxVersion: LAST_METADATA_WITH_CLUSTER_OPERATIONS }),
-    );
-    return bits === OPERATIONS_OMITTED ? undefined : (bits & DESCRIBE_BIT) !== 0;
+    return await this.#pool.use(this.#addressOf(broker), async (to) => {
+      const maxVersion = LAST_METADATA_WITH_CLUSTER_OPERATIONS;
+      if (to.versionOf('Metadata', maxVersion) < FIRST_METADATA_WITH_CLUSTER_OPERATIONS) return undefined;
+      const { clusterAuthorizedOperations: bits } = await to.call('Metadata', request, { maxVersion });
+      // Redpanda omits them for a user without Describe
+      return bits !== OPERATIONS_OMITTED && (bits & DESCRIBE_BIT) !== 0;
+    });
   }
 
   /** Fails the calls in flight, and all later ones. */

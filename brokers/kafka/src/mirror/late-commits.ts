@@ -1,0 +1,90 @@
+import type { Topic } from '@robustmq/core';
+import { type SourceConfig, selects } from '@robustmq/core/internal';
+import { sourceOffsetOf } from '../groups/copied-offsets.ts';
+import type { SourceClient } from './client/source-client.ts';
+import { isResponsible, type MirrorContext } from './context.ts';
+import { isOriginOf } from './groups.ts';
+import { LocalGroups, positionKey } from './local-groups.ts';
+import { SourceGroups, type SourcePosition } from './source-groups.ts';
+import type { SourceView } from './source-view.ts';
+
+interface Options extends MirrorContext {
+  readonly config: SourceConfig;
+  readonly client: SourceClient;
+}
+
+interface Watched {
+  /** By position key: the source's offset at the promotion. It outlasts the deletion of the group here. */
+  readonly accepted: ReadonlyMap<string, number>;
+  /** By topic id: one of the positions that have changed since. */
+  readonly late: ReadonlyMap<string, SourcePosition>;
+}
+
+/** Watches the source's positions in promoted topics, because a consumer may have been left behind there. */
+export class LateCommits {
+  readonly #options: Options;
+  readonly #byGroup = new Map<string, Watched>();
+  /** The ids of the topics that the last round watched. */
+  #topicIds = new Set<string>();
+
+  constructor(options: Options) {
+    this.#options = options;
+  }
+
+  /** By topic id. They name no group, because a user who may describe the topic may not be allowed to see it. */
+  errors(): (readonly [id: string, error: string])[] {
+    const late = new Map([...this.#byGroup.values()].flatMap((watched) => [...watched.late]));
+    return [...late].map(([id, { partition, offset }]) => [
+      id,
+      `a group has committed a position at the source that this cluster lacks: offset ${offset} in partition ${partition}. ` +
+        `The log of node ${this.#options.node.id} names the group. Move its consumers here, and then delete its positions at the source`,
+    ]);
+  }
+
+  async round(view: SourceView): Promise<void> {
+    const { storage, config, logger } = this.#options;
+    const promoted = [...storage.topics()].filter((topic) => topic.promoted?.source === config.name);
+    const topics = promoted.filter((one) => selects(config.topics, one.name) && isOriginOf(one, view, one.promoted));
+    const failed = (err: unknown): void => logger.debug({ err }, 'a source cannot be checked for late commits');
+    if (topics.length > 0 && config.groups.length > 0 && isResponsible(this.#options, promoted))
+      return await this.#check(topics, failed).catch(failed);
+    this.#byGroup.clear();
+    this.#topicIds.clear();
+  }
+
+  async #check(topics: readonly Topic[], failed: (error: unknown) => void): Promise<void> {
+    const source = await SourceGroups.list(this.#options, []);
+    const local = new LocalGroups(this.#options);
+    const known = [...this.#byGroup.keys(), ...(await local.copiedIn(topics, failed))];
+    await source.read(topics, known, async (group, positions, unread) => {
+      if (unread.size > 0) return;
+      if (positions.length === 0) this.#byGroup.delete(group);
+      else this.#byGroup.set(group, await this.#checkGroup(group, positions, local));
+    });
+    if (source.failures[0] !== undefined) throw source.failures[0].error;
+    this.#topicIds = new Set(topics.map(({ id }) => id));
+  }
+
+  async #checkGroup(group: string, positions: readonly SourcePosition[], local: LocalGroups): Promise<Watched> {
+    const before = this.#byGroup.get(group);
+    const stored = await local.positionsOf(group);
+    const [accepted, late] = [new Map<string, number>(), new Map<string, SourcePosition>()];
+    for (const position of positions) {
+      const { topic, partition, offset } = position;
+      const key = positionKey(topic.id, partition);
+      const here = stored.get(key)?.committed;
+      // release c070b21f forgot the source's offset at the first commit here, so the first one that is seen counts
+      const assumed = here !== undefined && !this.#topicIds.has(topic.id) ? offset : -1;
+      const expected = before?.accepted.get(key) ?? sourceOffsetOf(here) ?? assumed;
+      accepted.set(key, expected);
+      if (offset !== expected) late.set(topic.id, position);
+    }
+    for (const [id, { topic }] of late)
+      if (!before?.late.has(id))
+        this.#options.logger.warn(
+          { group, topic: topic.name },
+          'a group has committed at the source of a promoted topic',
+        );
+    return { accepted, late };
+  }
+}
