@@ -141,7 +141,8 @@ test('no reader of a mirror gets a local schema for an id of the source, even af
   expect(await statuses(1, '1?subject=orders-value', 2, 3, 4)).toEqual([409, 409, 200, 409, 200]);
   await register(source, 'later', { schema: '"bytes"' });
 
-  await copy.run('mirror promote orders');
+  await expect(copy.run('mirror promote orders')).rejects.toThrow('the id 1 belongs to another schema here');
+  await copy.run('mirror promote orders --force');
   await copy.restart([]);
   expect(await statuses(1, '1?subject=own-value', 2, 4)).toEqual([409, 200, 200, 409]);
   expect(await decode('orders')).toEqual({ error: expect.stringContaining('another schema at the source old') });

@@ -49,12 +49,17 @@ export const feature: NodeFeature = (app, context, parts) => {
   context.topicExtensions.push({ describe });
   parts.featureSteps.push({
     // before any client or table can take a name or read a schema
-    async prepare({ common, storage }) {
+    async prepare({ common, storage, node }) {
       if (sources.length > 0) reserveNames(storage, sources, parts.config.later?.topic);
       if (!sources.some(({ schemaRegistry }) => schemaRegistry)) return;
       const { attachSchemaMirrors } = await import('./schema-mirrors.ts');
       schemas = await parts.steps.run('the schema registry', () =>
-        attachSchemaMirrors(parts.services.get(Schemas), sources, { ...common, storage }),
+        attachSchemaMirrors(parts.services.get(Schemas), sources, {
+          ...common,
+          storage,
+          node,
+          nodes: parts.links?.nodes,
+        }),
       );
     },
     async start(node) {

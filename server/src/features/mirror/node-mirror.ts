@@ -39,10 +39,8 @@ export class NodeMirror {
     const sources = new Set(names.map((name) => this.#options.storage.topic(name)?.mirror?.source));
     for (const [source, schemas] of this.#schemas) {
       if (force || !sources.has(source)) continue;
-      await schemas.copyAll();
-      const { error, refused } = schemas.status();
-      const lacking = refused.find(({ subject }) => names.includes(subject.replace(/-(key|value)$/, '')));
-      const reason = error ?? (lacking && `subject ${lacking.subject} is not completely copied`);
+      const findings = await schemas.compareFor(names, { isWholeSource: false, signal });
+      const reason = findings.find(({ kind }) => kind !== 'note')?.message;
       if (reason !== undefined)
         throw new RobustError('MIRROR_NOT_READY', reason, {
           hint: 'See robust-server mirror status. With --force, records may lack their schemas',

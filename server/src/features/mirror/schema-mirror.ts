@@ -1,8 +1,11 @@
 import type { InternalRegistry, WantedSchemas } from '@robustmq/broker-common/internal';
-import { type Clock, type Logger, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
-import { errorMessage, Loop, mirrorsOf, type SourceConfig } from '@robustmq/core/internal';
+import type { Finding } from '@robustmq/broker-kafka/internal/mirror';
+import { type Clock, type Logger, type Nodes, RobustError, type StorageAdapter, StorageError } from '@robustmq/core';
+import { errorMessage, JSON_CODEC, Loop, mirrorsOf, Service, type SourceConfig } from '@robustmq/core/internal';
 import type { SchemasJson } from './mirror-json.ts';
+import { RequestPacer } from './request-pacer.ts';
 import { SchemaCopier } from './schema-copier.ts';
+import { findingsOf, subjectsOf } from './schema-findings.ts';
 import { SourceRegistry } from './source-registry.ts';
 
 export interface SchemaMirrorOptions {
@@ -12,15 +15,25 @@ export interface SchemaMirrorOptions {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly node: { readonly id: number };
+  readonly nodes?: Nodes | undefined;
 }
+
+type Polled = Pick<SchemasJson, 'state' | 'error' | 'refused'>;
 
 /** A full copy is followed by a pause of this multiple of its duration, so a large registry is read less often. */
 const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 600_000;
 const MAX_ID_LOOKUPS = 32;
 const MAX_LISTED_IDS = 20;
+/** Applications are stopped during a promotion's comparison, and the rules of other subjects keep following anyway. */
+const MAX_OTHER_RULES = 50;
+const NODE_TIMEOUT_MS = 3000;
 
-/** Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have. */
+/**
+ * Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have. Of the
+ * nodes that reach that registry, only the one with the lowest id polls it.
+ */
 export class SchemaMirror {
   readonly #options: SchemaMirrorOptions;
   readonly #copier: SchemaCopier;
@@ -28,17 +41,22 @@ export class SchemaMirror {
   readonly #closing = new AbortController();
   readonly #lookups = new Map<string, Promise<void>>();
   #pausedUntil = Number.NEGATIVE_INFINITY;
-  #last: Pick<SchemasJson, 'state' | 'error'> = { state: 'copying' };
+  readonly #pacer: RequestPacer;
+  /** Answers null unless the node polls the registry, and reaches it. */
+  readonly #service: Service<null, Polled | null>;
+  #isPolling = true;
+  #last: Polled = { state: 'copying', refused: [] };
 
   constructor(options: SchemaMirrorOptions) {
-    const { source, from, registry, clock, logger } = options;
-    const { timeoutMs, refreshIntervalMs: intervalMs } = source;
+    const { source, registry, clock, logger, nodes } = options;
     this.#options = options;
-    const remote = new SourceRegistry({ ...from, timeoutMs, clock, signal: this.#closing.signal });
-    this.#copier = new SchemaCopier(source.name, remote, registry);
-    const round = async (): Promise<void> => {
-      if (clock.monotonic() >= this.#pausedUntil) await this.copyAll();
-    };
+    this.#pacer = new RequestPacer(clock);
+    this.#copier = new SchemaCopier(source.name, this.#remote(), registry);
+    this.#service = new Service(nodes, `robust.mirror.schemas.${source.name}`, {
+      request: JSON_CODEC,
+      response: JSON_CODEC,
+    });
+    const [intervalMs, round] = [source.refreshIntervalMs, () => this.#round()];
     this.#loop = new Loop({ name: `schemas of ${source.name}`, intervalMs, clock, logger, round });
   }
 
@@ -50,6 +68,8 @@ export class SchemaMirror {
       await registry.setMode(undefined, 'IMPORT', true);
       logger.info({ source: source.name }, "the schema registry is now in import mode, and follows the source's");
     }
+    const stopServing = this.#service.serve(() => (this.#isPolling ? this.#last : null));
+    this.#closing.signal.addEventListener('abort', stopServing);
     this.#loop.run();
   }
 
@@ -80,27 +100,17 @@ export class SchemaMirror {
     const { isFollowed } = this;
     const ambiguousIds = registry.ids.all().filter((id) => registry.ids.isSameAt(id, source.name) === false);
     if (!this.#isOn) return { ...(isFollowed && this.#last), state: 'off', isFollowed, refused: [], ambiguousIds };
-    return {
-      ...this.#last,
-      isFollowed,
-      ambiguousIds,
-      refused: [...this.#copier.refused].map(([subject, reason]) => ({ subject, reason })),
-    };
+    return { ...this.#last, isFollowed, ambiguousIds };
   }
 
-  /** Never rejects: {@link status} has the result. */
-  async copyAll(): Promise<void> {
-    const { clock, registry, source } = this.#options;
-    const began = clock.monotonic();
-    try {
-      if (this.#isOn) await this.#copier.copyAll();
-      for (const id of this.isFollowed ? registry.ids.all() : [])
-        if (!registry.ids.isSameAt(id, source.name)) await this.#copier.compare(id);
-      this.#last = { state: 'following' };
-      this.#pausedUntil = clock.monotonic() + Math.min(PAUSE_FACTOR * (clock.monotonic() - began), MAX_PAUSE_MS);
-    } catch (error) {
-      this.#last = { state: 'failing', error: errorMessage(error) };
-    }
+  /** Copies what the mode allows, and reports what the source's registry has and ours lacks. Never rejects. */
+  async compareFor(
+    topics: readonly string[],
+    { isWholeSource, signal }: { readonly isWholeSource: boolean; readonly signal?: AbortSignal | undefined },
+  ): Promise<Finding[]> {
+    const { source, registry } = this.#options;
+    const copier = new SchemaCopier(source.name, this.#remote(signal), registry);
+    return findingsOf(await copier.copyAll(subjectsOf(topics), MAX_OTHER_RULES), topics, isWholeSource);
   }
 
   /** For readers of a record that has arrived before its schema. @throws SOURCE_UNAVAILABLE, BACKPRESSURE */
@@ -122,6 +132,44 @@ export class SchemaMirror {
 
   get #isOn(): boolean {
     return this.#options.registry.knownCatalog.registryMode() === 'IMPORT';
+  }
+
+  #remote(until?: AbortSignal): SourceRegistry {
+    const { source, from, clock } = this.#options;
+    const signal = until ? AbortSignal.any([this.#closing.signal, until]) : this.#closing.signal;
+    return new SourceRegistry({ ...from, timeoutMs: source.timeoutMs, clock, signal, pacer: this.#pacer });
+  }
+
+  async #round(): Promise<void> {
+    const { storage, node, clock } = this.#options;
+    const lower = (storage.nodes?.() ?? []).flatMap(({ id }) => (id < node.id ? id : []));
+    const { responses } = await this.#service.callAll(lower, null, { timeoutMs: NODE_TIMEOUT_MS });
+    const polled = responses.find(({ response }) => response !== null)?.response;
+    if (polled) [this.#last, this.#isPolling] = [polled, false];
+    else if (clock.monotonic() >= this.#pausedUntil) await this.#poll();
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, registry, source } = this.#options;
+    const [began, remote] = [clock.monotonic(), this.#remote()];
+    const copier = new SchemaCopier(source.name, remote, registry);
+    let { refused } = this.#last;
+    try {
+      if (this.#isOn) {
+        const outcome = await copier.copyAll();
+        if (outcome.error !== undefined) throw outcome.error;
+        refused = [...outcome.refused].map(([subject, reason]) => ({ subject, reason }));
+        if (outcome.failed.size > 0) throw [...outcome.failed.values()][0];
+      }
+      for (const id of this.isFollowed ? registry.ids.all() : [])
+        if (!registry.ids.isSameAt(id, source.name)) await copier.compare(id);
+      this.#last = { state: 'following', refused };
+    } catch (error) {
+      this.#last = { state: 'failing', error: errorMessage(error), refused };
+    }
+    this.#isPolling = remote.answered > 0 || this.#last.error === undefined;
+    const pauseMs = this.#isPolling ? Math.min(PAUSE_FACTOR * (clock.monotonic() - began), MAX_PAUSE_MS) : 0;
+    this.#pausedUntil = clock.monotonic() + pauseMs;
   }
 
   #lookUp(job: 'copyId' | 'compare', id: number): Promise<void> {

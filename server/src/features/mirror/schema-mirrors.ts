@@ -10,7 +10,7 @@ export type SchemaMirrors = ReadonlyMap<string, SchemaMirror>;
 export async function attachSchemaMirrors(
   schemas: Schemas,
   sources: readonly SourceConfig[],
-  options: Pick<SchemaMirrorOptions, 'storage' | 'clock' | 'logger'>,
+  options: Pick<SchemaMirrorOptions, 'storage' | 'clock' | 'logger' | 'node' | 'nodes'>,
 ): Promise<SchemaMirrors> {
   const registry = internalRegistry(await schemas.registry());
   const mirrors = new Map<string, SchemaMirror>();
