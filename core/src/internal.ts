@@ -135,7 +135,15 @@ export { isReserved, type Mirrors, mirrorsOf } from './mirror/mirrors.ts';
 export { selects } from './mirror/patterns.ts';
 export { mirrorRefusal } from './mirror/refusal.ts';
 export { followsLogStart } from './mirror/settings.ts';
-export type { Arrival, MirrorHead, MirrorPosition, MirrorStop, SkippedRange, SourceDetails, SourceSettings } from './mirror/state.ts';
+export type {
+  Arrival,
+  MirrorHead,
+  MirrorPosition,
+  MirrorStop,
+  SkippedRange,
+  SourceDetails,
+  SourceSettings,
+} from './mirror/state.ts';
 export { ALL_UNCOPIED_STATE } from './mirror/uncopied-state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';

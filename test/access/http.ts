@@ -88,7 +88,10 @@ const node = [
     body: (a) => ({ topics: [a.topic] }),
     status: 400,
   }),
-  route('POST /api/v1/mirror/promote/check', [...ALTER, 'alter topic'], { body: (a) => ({ topics: [a.topic] }), status: 400 }),
+  route('POST /api/v1/mirror/promote/check', [...ALTER, 'alter topic'], {
+    body: (a) => ({ topics: [a.topic] }),
+    status: 400,
+  }),
   route('POST /api/v1/mirror/verify', [...ALTER, 'read topic'], { body: (a) => ({ topics: [a.topic] }), status: 400 }),
   route('POST /api/v1/mirror/topics/{name}/copy-late', [...ALTER, 'write topic'], { params: topic, status: 400 }),
   route('POST /api/v1/mirror/topics/{name}/resume', [...ALTER, 'alter topic'], { params: topic, status: 400 }),

@@ -28,5 +28,7 @@ describe.each(Object.keys(SOURCES))('%s: verify and promote succeed exactly if c
   });
   afterAll(() => source?.stop());
   const first = seed + Object.keys(SOURCES).indexOf(name) * SEEDS_FOR_ALL_MISHAPS;
-  test.each(Array.from({ length: SEEDS_FOR_ALL_MISHAPS }, (_, at) => first + at))('seed %i', (one) => move(source, one));
+  test.each(Array.from({ length: SEEDS_FOR_ALL_MISHAPS }, (_, at) => first + at))('seed %i', (one) =>
+    move(source, one),
+  );
 });

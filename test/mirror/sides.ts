@@ -8,16 +8,16 @@ import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-ka
 import { until } from '../support/wait.ts';
 
 export const SOURCE_SETTINGS = {
-    'auto.create.topics.enable': false,
-    'log.cleaner.backoff.ms': 500,
-    'log.cleaner.dedupe.buffer.size': 2 ** 21,
-    'transaction.abort.timed.out.transaction.cleanup.interval.ms': 1000,
-    // by default, a kill undoes the last minute's deletions of records
-    'log.flush.start.offset.checkpoint.interval.ms': 200,
-    'log.initial.task.delay.ms': 0,
-    // a starved broker would otherwise be fenced by its own controller
-    'broker.session.timeout.ms': 9000,
-  };
+  'auto.create.topics.enable': false,
+  'log.cleaner.backoff.ms': 500,
+  'log.cleaner.dedupe.buffer.size': 2 ** 21,
+  'transaction.abort.timed.out.transaction.cleanup.interval.ms': 1000,
+  // by default, a kill undoes the last minute's deletions of records
+  'log.flush.start.offset.checkpoint.interval.ms': 200,
+  'log.initial.task.delay.ms': 0,
+  // a starved broker would otherwise be fenced by its own controller
+  'broker.session.timeout.ms': 9000,
+};
 
 export function startSource(): Promise<ApacheKafka> {
   return startApacheKafka({ settings: SOURCE_SETTINGS });

@@ -48,7 +48,12 @@ export class Writer implements Disposable {
     const { partition: index = 0, timestamp = Date.now(), transactionalId } = options;
     const value = Buffer.from(`batch-${this.#batches++}`);
     const headers = [{ key: 'origin', value }];
-    const batch = keys.map((key) => ({ timestamp, key: Buffer.from(key), value: options.isTombstone ? null : value, headers }));
+    const batch = keys.map((key) => ({
+      timestamp,
+      key: Buffer.from(key),
+      value: options.isTombstone ? null : value,
+      headers,
+    }));
     const topicData = [{ name, partitionData: [{ index, records: [encodeBatch(batch, options)] }] }];
     const request = { transactionalId, acks: -1, timeoutMs: 60_000, topicData };
     return (await this.call('Produce', request, { version: 9 })).responses[0].partitionResponses[0].baseOffset;

@@ -12,9 +12,9 @@ import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
+import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { promotedRow } from './promoted-row.ts';
 import { followsLogStart } from './settings.ts';
-import { maxBatchBytesOf } from '../topics/tiers.ts';
 import type {
   CopyOptions,
   MirrorHead,
@@ -24,8 +24,8 @@ import type {
   MirrorRow,
   MirrorStop,
   Promoted,
-  SourceDetails,
   SkippedRange,
+  SourceDetails,
   SourceSettings,
   TopicMirror,
 } from './state.ts';

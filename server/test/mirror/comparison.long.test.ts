@@ -11,7 +11,9 @@ test('a dry run shows what force then gives up, and copy-late fetches it', async
   expect(await copy.run('mirror promote --source old --dry-run')).toContain('orders: ready');
   const transaction = await writer.begin('orders', 'sink');
   await transaction.send(['key']);
-  await expect(copy.run('mirror promote --source old --dry-run')).rejects.toThrow(/orders: not ready.*open transaction.*producers that were active/s);
+  await expect(copy.run('mirror promote --source old --dry-run')).rejects.toThrow(
+    /orders: not ready.*open transaction.*producers that were active/s,
+  );
   await expect(copy.run('pub orders one')).rejects.toThrow('TOPIC_MIRRORED');
   const shards = [{ shard: 0, from: 0, to: 1, records: 1 }];
   expect(JSON.parse(await copy.run('mirror verify --json'))).toMatchObject([{ topic: 'orders', shards }]);
@@ -29,7 +31,8 @@ test('topics that either side hides from its user keep a whole source from passi
   await source.addUser('mirror', 'all topic orders');
   const login = `sasl=${JSON.stringify({ mechanism: 'PLAIN', user: 'mirror', password: PASSWORD })}`;
   const copy = await startSite(following(source, login, 'groups=[]'));
-  for (const verb of ['verify', 'promote']) await expect(copy.run(`mirror ${verb} --source old`)).rejects.toThrow('may hide topics');
+  for (const verb of ['verify', 'promote'])
+    await expect(copy.run(`mirror ${verb} --source old`)).rejects.toThrow('may hide topics');
   await copy.run('mirror verify orders');
 
   await copy.restart(following(source));

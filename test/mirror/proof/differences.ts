@@ -9,7 +9,12 @@ const SETTINGS = ['cleanup.policy', 'delete.retention.ms', 'message.timestamp.ty
  * Returns `TOPIC: what differs` for the topics that begin with the prefix, which is also the group's name.
  * @param keepsHistory whether a rule asks the copy to keep what the source deletes
  */
-export async function differencesOf(source: number, copy: number, prefix: string, keepsHistory: (topic: string) => boolean): Promise<string[]> {
+export async function differencesOf(
+  source: number,
+  copy: number,
+  prefix: string,
+  keepsHistory: (topic: string) => boolean,
+): Promise<string[]> {
   const [theirs, ours] = await Promise.all([source, copy].map((port) => topicsOf(port, prefix)));
   const found = [];
   for (const topic of new Set([...theirs.keys(), ...ours.keys()])) {
@@ -25,7 +30,9 @@ export async function differencesOf(source: number, copy: number, prefix: string
       const [a, b] = await Promise.all(
         [source, copy].map(async (port) => {
           const all = (await recordsOf(port, topic, isolation)).map((line) => line.split(' '));
-          const records = all.filter(([partition, offset]) => !keepsHistory(topic) || Number(offset) >= original.starts[partition]);
+          const records = all.filter(
+            ([partition, offset]) => !keepsHistory(topic) || Number(offset) >= original.starts[partition],
+          );
           return new Set((isCompacted ? latestValues(records) : records).map((fields) => fields.join(' ')));
         }),
       );
@@ -61,5 +68,7 @@ function topicsOf(port: number, prefix: string) {
 }
 
 function latestValues(records: string[][]): string[][] {
-  return [...new Map(records.map((fields) => [`${fields[0]} ${fields[4]}`, fields])).values()].filter((fields) => fields[5] !== '');
+  return [...new Map(records.map((fields) => [`${fields[0]} ${fields[4]}`, fields])).values()].filter(
+    (fields) => fields[5] !== '',
+  );
 }

@@ -20,15 +20,27 @@ export async function move(source: { port: number; pid: number }, seed: number):
   const { history, topics } = traffic;
   onTestFailed(() => console.error(history.join('\n')));
   const mishap = seed % 2 === 0 ? undefined : MISHAPS[(seed >> 1) % MISHAPS.length];
-  const victim = await (mishap === 'missed tombstones' ? traffic.createCompacted() : traffic.create('victim', { 'retention.ms': '-1' }));
+  const victim = await (mishap === 'missed tombstones'
+    ? traffic.createCompacted()
+    : traffic.create('victim', { 'retention.ms': '-1' }));
   for (let count = 1 + traffic.below(2); count > 0; count--) await traffic.create();
   const rules = topics.map(({ name }) => ({
     match: name,
     retention: name === victim.name && mishap === 'short retention' ? { ms: '1s' } : traffic.pick(RETENTIONS),
     segment: traffic.pick([{ ms: '200ms' }, { bytes: '64MiB' }]),
   }));
-  const old = { servers: [`127.0.0.1:${source.port}`], topics: `${prefix}*`, groups: prefix, refreshIntervalMs: 200, timeoutMs: 8000 };
-  const sets = [`sources.old=${JSON.stringify(old)}`, `topics=${JSON.stringify(rules)}`, 'storage.maintenanceIntervalMs=200'];
+  const old = {
+    servers: [`127.0.0.1:${source.port}`],
+    topics: `${prefix}*`,
+    groups: prefix,
+    refreshIntervalMs: 200,
+    timeoutMs: 8000,
+  };
+  const sets = [
+    `sources.old=${JSON.stringify(old)}`,
+    `topics=${JSON.stringify(rules)}`,
+    'storage.maintenanceIntervalMs=200',
+  ];
   history.push(`mishap: ${mishap}`, ...sets);
 
   const copy = await startSite(mishap === 'taken name' ? [] : sets);
@@ -73,7 +85,9 @@ export async function move(source: { port: number; pid: number }, seed: number):
     }
     if (event === 'source hangs') {
       process.kill(source.pid, 'SIGSTOP');
-      const results = await Promise.all([run('verify'), run('promote')]).finally(() => process.kill(source.pid, 'SIGCONT'));
+      const results = await Promise.all([run('verify'), run('promote')]).finally(() =>
+        process.kill(source.pid, 'SIGCONT'),
+      );
       expect(results.map(({ isPassed }) => isPassed)).toEqual([false, false]);
     }
     await traffic.run(2 + traffic.below(8));
@@ -81,7 +95,8 @@ export async function move(source: { port: number; pid: number }, seed: number):
     if (!mayDiffer) expect(found).toEqual([]);
   }
 
-  if (mishap === 'missed tombstones' || mishap === 'overtaken') await whileDown(() => traffic.deleteRecords(victim, { includingNew: true }));
+  if (mishap === 'missed tombstones' || mishap === 'overtaken')
+    await whileDown(() => traffic.deleteRecords(victim, { includingNew: true }));
   if (mishap?.endsWith(' topic')) await traffic.deleteTopic(victim);
   if (mishap === 'recreated topic') await traffic.create('victim');
   await traffic.run(traffic.below(5));

@@ -67,7 +67,18 @@ export class Traffic {
       const { name } = topic;
       const some = keys(`k${this.below(3)}`, 1 + this.below(5));
       const options = { timestamp: timestampFor(topic), codec: this.pick(['none', 'gzip', 'snappy', 'lz4', 'zstd']) };
-      const action = this.pick(['send', 'send', 'send', 'transact', 'transact', 'transact', 'commit', 'commit', 'grow', 'create']);
+      const action = this.pick([
+        'send',
+        'send',
+        'send',
+        'transact',
+        'transact',
+        'transact',
+        'commit',
+        'commit',
+        'grow',
+        'create',
+      ]);
       this.history.push(`${action} ${name}`);
       if (action === 'send') await writer.send(name, some, { ...options, partition: this.below(topic.partitions) });
       else if (action === 'commit') await writer.commit(this.#prefix, name, this.below((await writer.endOf(name)) + 1));

@@ -54,6 +54,8 @@ export class LateWrites {
       const watched = this.#watched(topic);
       const found = (kind: Finding['kind'], message: string): number =>
         findings.push({ check: 'records', kind, topic: topic.name, message });
+      if (view.topics.has(topic.name) && selects(this.#config.topics, topic.name) && !routesOfPromoted(view, topic))
+        found('different', 'the source has another topic of this name than the one that was promoted');
       let heads: MirrorHead[] | undefined;
       for (const route of this.#routesOf(view, topic))
         try {

@@ -1,7 +1,8 @@
 /** What the mirror reports and accepts. All of it is plain JSON. */
+
+import type { SkippedRange } from '@robustmq/core/internal';
 import type { LogComparison } from './compare/compare-logs.ts';
 import type { Answer, Finding } from './findings.ts';
-import type { SkippedRange } from '@robustmq/core/internal';
 
 export interface MirrorStatus {
   readonly sources: readonly SourceStatus[];

@@ -1,8 +1,9 @@
 import { countWhile, RobustError } from '@robustmq/core';
 import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
-import { endingOf, type MirrorPosition } from '@robustmq/core/internal';
+import type { MirrorPosition } from '@robustmq/core/internal';
 import { madeUpCommit } from '../fetch/skip-marker.ts';
 import type { Fetched } from './fetcher.ts';
+import { hiddenBatches } from './hidden-batches.ts';
 import type { SourceRead } from './read-source.ts';
 
 /** How many responses after a hole are searched for a commit marker. */
@@ -140,19 +141,15 @@ export class TransactionEnds {
   }
 }
 
-function pageOf(from: number, { batches, next, aborted = [] }: SourceRead): CommittedPage {
-  const coming = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
-  const skipped = new Set<number>();
+function pageOf(from: number, read: SourceRead): CommittedPage {
+  const { batches, next } = read;
+  const hidden = hiddenBatches(read);
   const byProducer = new Map<number, Seen[]>();
   for (const batch of batches) {
     const header = readHeader(batch);
     const { producerId, producerEpoch: epoch, baseOffset: offset } = header;
-    for (; coming[0] !== undefined && coming[0].firstOffset < nextOffset(header); coming.shift())
-      skipped.add(coming[0].producerId);
     if (!isTransactional(header)) continue;
-    const isAbort = isControl(header) && endingOf(batch, 0) === 'abort';
-    const kind = isAbort || skipped.has(producerId) ? 'hidden' : isControl(header) ? 'commit' : 'visible';
-    if (isAbort) skipped.delete(producerId);
+    const kind = hidden.has(batch) ? 'hidden' : isControl(header) ? 'commit' : 'visible';
     if (!byProducer.has(producerId)) byProducer.set(producerId, []);
     byProducer.get(producerId)?.push({ offset, epoch, kind });
   }

@@ -93,24 +93,35 @@ test('starts inside a batch', async () => {
 test.each(['source', 'copy'])('skips what the %s deletes during the comparison', async (side) => {
   const logs = { source: await logOf('a1 b1 c1 d1,e1', false, 0), copy: await logOf('a1 b1 c1 d1,e1', false, 0) };
   const { read } = logs[side];
-  logs[side].read = async (from) => (from === 1 ? { batches: [], hidden: new Set(), next: 4, logStart: 4 } : read(from));
+  logs[side].read = async (from) =>
+    from === 1 ? { batches: [], hidden: new Set(), next: 4, logStart: 4 } : read(from);
   expect(await compareLogs(logs, { from: 0, stable: 5, to: 5 }, pace)).toEqual({ records: 2, compacted: 0 });
 });
 
 test('any two compactions of a log are equal, until one loses the last record of a key, however few keys fit in memory', async () => {
   const records = fc.array(fc.tuple(fc.constantFrom(...'abcd'), fc.constantFrom(' ', ',')), { minLength: 1 });
   await fc.assert(
-    fc.asyncProperty(records, fc.nat(10), fc.nat(10), fc.integer({ min: 1, max: 4 }), async (log, theirs, ours, maxKeys) => {
-      const lastOf = (key) => log.findLastIndex(([other]) => other === key);
-      const compacted = (to, lost) =>
-        log
-          .map(([key, gap], at) => gap + (at === lost || (at < to && at < lastOf(key)) ? '_' : `${key}1`))
-          .join('')
-          .slice(1);
-      const lost = lastOf(log[0][0]);
-      expect((await compare(compacted(theirs), compacted(ours), true, 0, maxKeys)).difference).toBeUndefined();
-      expect((await compare(compacted(theirs), compacted(ours, lost), true, 0, maxKeys)).difference.offset).toBe(lost);
-      expect((await compare(compacted(theirs, lost), compacted(ours), true, 0, maxKeys)).difference.offset).toBe(lost);
-    }),
+    fc.asyncProperty(
+      records,
+      fc.nat(10),
+      fc.nat(10),
+      fc.integer({ min: 1, max: 4 }),
+      async (log, theirs, ours, maxKeys) => {
+        const lastOf = (key) => log.findLastIndex(([other]) => other === key);
+        const compacted = (to, lost) =>
+          log
+            .map(([key, gap], at) => gap + (at === lost || (at < to && at < lastOf(key)) ? '_' : `${key}1`))
+            .join('')
+            .slice(1);
+        const lost = lastOf(log[0][0]);
+        expect((await compare(compacted(theirs), compacted(ours), true, 0, maxKeys)).difference).toBeUndefined();
+        expect((await compare(compacted(theirs), compacted(ours, lost), true, 0, maxKeys)).difference.offset).toBe(
+          lost,
+        );
+        expect((await compare(compacted(theirs, lost), compacted(ours), true, 0, maxKeys)).difference.offset).toBe(
+          lost,
+        );
+      },
+    ),
   );
 });

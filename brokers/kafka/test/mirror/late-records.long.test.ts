@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { committedOf } from '../../../../core/test/mirror/source-log.ts';
 import { following, startMirror, transactional } from './sides.ts';
 
-const end = (side, name, producerId, outcome) => side.shard(name).endTransaction({ producerId, producerEpoch: 0, outcome });
+const end = (side, name, producerId, outcome) =>
+  side.shard(name).endTransaction({ producerId, producerEpoch: 0, outcome });
 const valuesOf = async (side) => (await committedOf(side.shard('t'))).replaceAll(/\d+:/g, '');
 
 test('a commit after a forced promotion is reported, and its records are copied once, also over restarts', async () => {

@@ -5,7 +5,9 @@ import { Side, startMirror } from './sides.ts';
 const COMPACTED = { cleanup: 'compact', deleteRetentionMs: 0, minDirtyRatio: 0, segment: { ms: 1 } };
 
 const put = (side, key, value) =>
-  side.shard('t').append([encodeBatch([{ timestamp: Date.now(), key: Buffer.from(key), value: value && Buffer.from(value) }])]);
+  side
+    .shard('t')
+    .append([encodeBatch([{ timestamp: Date.now(), key: Buffer.from(key), value: value && Buffer.from(value) }])]);
 
 /** The source changes a copied key and compacts while the mirror's node is down. */
 async function afterOutage(value) {

@@ -129,7 +129,10 @@ test('an interrupted promotion needs force if the source was written meanwhile',
   const { source, target } = await interruptedAt('promoteShard');
   await source.write('t', ['late']);
   const mirror = startMirror(source, target, { sources: [sourceAt(source.port, { timeoutMs: 1000 })] });
-  await mirror.reaches('u', { state: 'promoting', error: expect.stringContaining('t: partition 0 ends at offset 3 here') });
+  await mirror.reaches('u', {
+    state: 'promoting',
+    error: expect.stringContaining('t: partition 0 ends at offset 3 here'),
+  });
   await mirror.promote(['t'], { force: true });
   expect(await mirror.statusOf('u')).toMatchObject({ state: 'promoted' });
 });

@@ -16,6 +16,12 @@ function quietAfter(pauseMs, sinceMs, partitions) {
 
 test.each([1, 12])('a promotion outwaits the pauses of a producer with %i partitions, up to 20 s', (partitions) => {
   for (const pauseMs of [4000, 10_000, 20_000])
-    for (const sinceMs of [0, pauseMs / 2]) expect(sinceMs + quietAfter(pauseMs, sinceMs, partitions)).toBeGreaterThan(pauseMs);
-  for (const [pauseMs, sinceMs] of [[10, 0], [10_000, 60_000], [20_001, 0]]) expect(quietAfter(pauseMs, sinceMs, partitions)).toBe(3000);
+    for (const sinceMs of [0, pauseMs / 2])
+      expect(sinceMs + quietAfter(pauseMs, sinceMs, partitions)).toBeGreaterThan(pauseMs);
+  for (const [pauseMs, sinceMs] of [
+    [10, 0],
+    [10_000, 60_000],
+    [20_001, 0],
+  ])
+    expect(quietAfter(pauseMs, sinceMs, partitions)).toBe(3000);
 });

@@ -77,7 +77,10 @@ test('reports a source that is shorter, and one that has another record', async 
   await target.shard('t').copy([lost], { from: 3 });
   expect((await mirror.verify('t'))[0].difference.message).toContain('ends at offset 4 here, but at 3');
   await source.write('t', ['other']);
-  expect((await mirror.verify('t'))[0].difference).toEqual({ offset: 3, message: 'the two sides have different records' });
+  expect((await mirror.verify('t'))[0].difference).toEqual({
+    offset: 3,
+    message: 'the two sides have different records',
+  });
   await expect(mirror.promote(['t'])).rejects.toMatchObject({ code: 'MIRROR_NOT_READY' });
 });
 
@@ -90,7 +93,14 @@ test('each topic of the source gets its own answer, and force lists those that f
   for (const name of ['recreated', 'new']) await source.write(name, ['b']);
   await source.storage.alterTopic('t', { shards: 2 });
   vi.spyOn(target.shard('unreadable'), 'read').mockRejectedValue(new StorageError('CORRUPT', 'damaged'));
-  expect(await answersOf(mirror)).toEqual({ deleted: 'different', new: 'equal', recreated: 'different', t: 'equal', taken: 'different', unreadable: 'unknown' });
+  expect(await answersOf(mirror)).toEqual({
+    deleted: 'different',
+    new: 'equal',
+    recreated: 'different',
+    t: 'equal',
+    taken: 'different',
+    unreadable: 'unknown',
+  });
   await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow('taken: it is not mirrored');
   await expect(target.write('t', ['ours'])).rejects.toMatchObject({ code: 'TOPIC_MIRRORED' });
   const { givenUp } = await mirror.control.promote({ source: 'old', force: true });
@@ -112,7 +122,8 @@ test('with nothing to compare, the answer is not equal', async () => {
   const source = await Side.open();
   const { control } = startMirror(source, await Side.open());
   expect((await control.verify({})).answer).toBe('unknown');
-  for (const force of [false, true]) await expect(control.promote({ source: 'old', force })).rejects.toThrow('has no topic');
+  for (const force of [false, true])
+    await expect(control.promote({ source: 'old', force })).rejects.toThrow('has no topic');
   await source.write('t', ['a']);
   await control.promote({ source: 'old' });
   expect((await control.verify({})).answer).toBe('unknown');

@@ -57,8 +57,8 @@ export async function compareStarts(
 /** The ranges that an operator has skipped, for as long as the source has them. */
 export async function compareSkipped(partition: Partition): Promise<Finding[]> {
   const findings: Finding[] = [];
+  // a damaged batch cannot be read
   for (const { shard, from, to } of partition.topic.mirror?.skipped ?? [])
-    // a damaged batch cannot be read
     if (shard === partition.index && (await partition.firstRecord('source', from, to).catch(() => from)) !== undefined)
       findings.push(partition.finding('different', from, `lacks offsets ${from} to ${to - 1}, which were skipped`));
   return findings;

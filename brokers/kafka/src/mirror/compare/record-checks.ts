@@ -5,7 +5,15 @@ import type { Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { MirroredTopicStatus, VerifiedShard } from '../status.ts';
-import { type Bounds, type BoundsOf, boundsAtSource, compareEnds, compareSkipped, compareStarts, hasReached } from './bounds.ts';
+import {
+  type Bounds,
+  type BoundsOf,
+  boundsAtSource,
+  compareEnds,
+  compareSkipped,
+  compareStarts,
+  hasReached,
+} from './bounds.ts';
 import { Partition } from './partition.ts';
 import { quietTimeMs } from './producers.ts';
 

@@ -133,7 +133,7 @@ export class SourceComparison {
       await this.#check('topics', async () => {
         await source.discovery.check(
           view,
-          this.topics.filter((name) => view.topics.has(name)),
+          this.topics.filter((name) => view.topics.get(name)?.isInternal === false),
         );
         return this.#selection.topics === undefined ? checkPatterns(source, view) : [];
       });
