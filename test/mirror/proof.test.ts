@@ -22,7 +22,7 @@ const SOURCES = {
 };
 
 describe.each(Object.keys(SOURCES))('%s: verify and promote succeed exactly if clients find no difference', (name) => {
-  let source;
+  let source: { port: number; pid: number; stop(): Promise<void> };
   beforeAll(async () => {
     source = await SOURCES[name]();
   });

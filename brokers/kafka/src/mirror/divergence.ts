@@ -7,7 +7,7 @@ import { CannotFollow } from './errors.ts';
 import { contradicts, lastBatchOf } from './fetched-batches.ts';
 import type { OutOfRange, PartitionReader } from './fetcher.ts';
 import { MAX_UNSPLIT_BYTES } from './obstacles.ts';
-import type { TopicConfigs } from './topic-settings.ts';
+import type { TopicConfigs } from './source-details.ts';
 
 /** Compaction in older releases of Kafka can leave nothing to fetch between an offset and the high watermark. */
 const MAX_EMPTY_ANSWERS = 10;
