@@ -39,6 +39,8 @@ export type EndStates = ReadonlyMap<string, ShardState>;
 interface RecoveryOptions {
   readonly epoch: number;
   readonly acceptLoss: boolean;
+  /** The log mirrors Kafka, so a replayed segment is as old as its newest record. */
+  readonly isDatedByRecords?: boolean;
   /** Allocates a sequence number and id for a new row. */
   takeSeq(): Pick<SegmentRow, 'seq' | 'id'>;
 }
@@ -191,7 +193,7 @@ async function seal(
   environment: ShardEnvironment,
   instance: EngineInstance,
   row: SegmentRow,
-  { epoch, acceptLoss, endStates, short: truncated }: SettleContext,
+  { epoch, acceptLoss, isDatedByRecords, endStates, short: truncated }: SettleContext,
 ): Promise<SegmentRow | undefined> {
   const request = { epoch, ...(acceptLoss && { acceptLoss }) };
   const { end, checkpoint, mayBeShort = false } = await instance.engine.recover(row.id, request);
@@ -204,6 +206,7 @@ async function seal(
     const checkpointState = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
     const replay = acceptLoss ? replayReadable : replaySegment;
     const { state, stats } = await replay(reader, row.id, { from: base, end }, now, checkpointState);
+    if (isDatedByRecords && stats.minTs > 0) stats.appendMaxTs = Math.min(stats.appendMaxTs, stats.maxTs);
     endStates.set(row.id, state);
     return sealedRow({ ...row, base }, end, stats, state, deletionTime(environment.clock));
   } finally {

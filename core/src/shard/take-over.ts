@@ -65,6 +65,7 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   environment.counters.recoveries.value++;
   const recovered = await recoverChain(environment, rows, store.head, {
     ...options,
+    isDatedByRecords: parts.topic.mirror?.details?.kind === 'kafka',
     takeSeq: () => recorder.takeSeq(),
   });
   const lost = leadingLostSegments(recovered.rows, options.logStart);

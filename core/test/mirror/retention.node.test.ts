@@ -73,6 +73,7 @@ test("a compaction lag of the topic's own does not clash with the source's other
 test.each([1, 2])('a backlog that was copied at once expires piece by piece (offset step %i)', async (step) => {
   const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
   await world.shard.copy([aged(0, 6), aged(step, 4), aged(2 * step, 2)], { from: 0 });
+  await world.crash();
   await world.promote();
   await world.crash();
   expect(await world.keptAfter()).toBe(`0 ${step} ${2 * step}`);

@@ -1,6 +1,6 @@
 /** The configs that only a mirror is told: what a standby cluster needs, and Kafka has no name for. */
 import type { Topic } from '@robustmq/core';
-import { claimAnnotations, holdAnnotations, holdOn, mirrorsOf, valueAt } from '@robustmq/core/internal';
+import { claimAnnotations, holdAnnotations, holdOn, mirrorsOf, valueAt, wouldAllow } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { MIRROR_CLIENT_ID } from '../fetch/for-mirror.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
@@ -36,13 +36,10 @@ const LOCAL_ANNOTATION = /^(kafka|amqp|mqtt|later|robust(?!\.(large-messages|use
 const MAX_HELD_SHARDS = 1000;
 
 export function standbyConfigs(topic: Topic, context: RequestContext): ShownConfig[] {
-  const { services, principal } = context;
+  const mayRead = () =>
+    wouldAllow(context.services.authorizer, context.principal, 'read', { type: 'topic', name: topic.name });
   // an annotation names the user who set the dead-letter topic
-  if (
-    !isTrustedMirror(context) ||
-    !services.authorizer.authorize(principal, 'read', { type: 'topic', name: topic.name })
-  )
-    return [];
+  if (!isTrustedMirror(context) || !mayRead()) return [];
   const settings = Object.entries(topic.origins).flatMap(([path, origin]) => {
     const value = valueAt(topic.settings, path);
     const isTold = STANDBY_SETTINGS.has(path) || (STORAGE.test(path) && value !== 'none');
@@ -64,7 +61,7 @@ export async function uncopiedStateConfigs(context: RequestContext): Promise<Sho
 }
 
 function isTrustedMirror({ clientId, services, principal }: RequestContext): boolean {
-  return clientId === MIRROR_CLIENT_ID && services.authorizer.authorize(principal, 'describe', { type: 'cluster' });
+  return clientId === MIRROR_CLIENT_ID && wouldAllow(services.authorizer, principal, 'describe', { type: 'cluster' });
 }
 
 function annotationsOf(topic: Topic): Readonly<Record<string, string | null>> {

@@ -92,7 +92,7 @@ test("a queue's mirror keeps what waits, and drops what the source has finished"
 });
 
 test('a source that does not tell its settings is named, and its queues are inferred', async () => {
-  const authorizer = { authorize: (_, __, { type }) => type !== 'cluster' };
+  const authorizer = { authorize: (_, operation, { type }) => type !== 'cluster' || operation !== 'describe' };
   const { source, target, mirror } = await following({ context: { authorizer } });
   await source.storage.alterTopic('t', { retention: { ms: -1, bytes: -1 }, messageTtlMs: -1, deadLetterTopic: 'd' });
   await expect.poll(() => holdOn(target.storage.topic('t'))?.isRestored).toBe(true);
