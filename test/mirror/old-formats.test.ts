@@ -23,6 +23,7 @@ test('librdkafka reads the same records from old segments of Apache Kafka 2.8 an
   const kafka = await startApacheKafka({ release: '2.8', settings });
   onTestFinished(() => kafka.stop());
   using writer = await Writer.open(kafka.port);
+  await until('a broker', async () => (await writer.call('Metadata', {}, { version: 4 })).brokers.length > 0);
   const configsOf = (all) => Object.entries(all).map(([name, value]) => ({ name, value }));
   // each batch has fewer keys than the one before it, so compaction leaves a part of each
   const write = async (name) => {
@@ -59,7 +60,8 @@ test('librdkafka reads the same records from old segments of Apache Kafka 2.8 an
 });
 
 async function contentOf(port, name) {
-  const lines = await recordsOf(port, name);
+  // format 0 has no timestamps. librdkafka shows 0 for them, whereas Java shows -1, as the copy does
+  const lines = (await recordsOf(port, name)).map((line) => line.replace(/^(0 \d+) 0 /, '$1 -1 '));
   return name.startsWith('compacted')
     ? [...new Map(lines.map((line) => [line.split(' ')[4], line])).values()].sort()
     : lines;

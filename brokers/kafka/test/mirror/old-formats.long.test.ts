@@ -91,9 +91,9 @@ test('compaction keeps timestamps in nanoseconds exact, and removes their tombst
   await copy.caughtUp();
   const shard = copy.target.shard('t');
   const compacted = async () => {
-    source.add(at(source.end, ['filler'.repeat(100 * 4 ** (days / 2))], { key: 'z' }));
-    await copy.caughtUp();
     await shard.log.rollNow();
+    source.add(at(source.end, ['filler'.repeat(100)], { key: 'z' }));
+    await copy.caughtUp();
     days += 2;
     await upkeep(shard.log);
     const all = exactRecords((await shard.read(0, { maxBytes: 1e6 })).chunks);
