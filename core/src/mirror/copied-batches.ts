@@ -58,12 +58,11 @@ export function piecesOf(batches: readonly CopiedBatch[], maxBytes: number, maxA
   return pieces;
 }
 
-/** The source's epochs once these batches follow a log that ends at `end`. Messages of old formats have -1. */
+/** The source's epochs once these batches follow a log that ends at `end`. Made-up markers have no epoch. */
 export function epochsWith(known: readonly EpochStart[], end: number, batches: readonly CopiedBatch[]): EpochStart[] {
   const epochs = known.filter(({ base }) => base < end);
-  // a made-up marker says nothing about the epoch
   for (const { header } of batches)
-    if ((header.leaderEpoch >= 0 || !isControl(header)) && header.leaderEpoch !== (epochs.at(-1)?.epoch ?? -1))
+    if (header.leaderEpoch >= 0 && header.leaderEpoch !== epochs.at(-1)?.epoch)
       epochs.push({ epoch: header.leaderEpoch, base: Math.max(end, header.baseOffset) });
   return epochs.slice(-MAX_EPOCHS);
 }
