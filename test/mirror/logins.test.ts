@@ -1,16 +1,13 @@
 import { pbkdf2Sync } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { startApacheKafka } from '../support/servers/apache-kafka.ts';
 import { untilEqual } from './logs.ts';
 import { positionsOf, recordsOf } from './readers.ts';
+import { MECHANISMS, PASSWORD, pem, securitySettings } from './secured-kafka.ts';
 import { startNodes } from './sides.ts';
 import { keys, Writer } from './writer.ts';
 
-const MECHANISMS = { plain: 'PLAIN', sha256: 'SCRAM-SHA-256', sha512: 'SCRAM-SHA-512' };
-const PASSWORD = 'a-test-password';
 const RESOURCES = { topic: 2, group: 3, cluster: 4 };
 const OPERATIONS = { read: 3, describe: 8, describeConfigs: 10 };
 
@@ -57,28 +54,6 @@ test('follows Apache Kafka over TLS with PLAIN and SCRAM, and reports the groups
   await expect.poll(() => positionsOf(port, 'hidden')).toEqual(['plain 0 3 at 3']);
   await promote('plain');
 });
-
-function pem(name: string): string {
-  return join(import.meta.dirname, `../certificates/${name}.pem`);
-}
-
-function securitySettings(): Record<string, string> {
-  const inline = (name: string): string => readFileSync(pem(name), 'utf8').replaceAll('\n', '\\n');
-  const modules = 'org.apache.kafka.common.security';
-  return {
-    'ssl.keystore.type': 'PEM',
-    'ssl.keystore.key': inline('server-key'),
-    'ssl.keystore.certificate.chain': inline('server'),
-    'sasl.enabled.mechanisms': Object.values(MECHANISMS).join(),
-    'listener.name.sasl_ssl.plain.sasl.jaas.config': `${modules}.plain.PlainLoginModule required user_mirror="${PASSWORD}";`,
-    'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config': `${modules}.scram.ScramLoginModule required;`,
-    'listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config': `${modules}.scram.ScramLoginModule required;`,
-    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-    // the test itself uses the listener without a login
-    'super.users': 'User:ANONYMOUS',
-    'broker.session.timeout.ms': '9000',
-  };
-}
 
 async function addScramUser(source: Writer): Promise<void> {
   const [salt, iterations] = [Buffer.from('salt'), 4096];

@@ -98,7 +98,9 @@ test('Kafka Streams with exactly_once_v2 is killed, moves to three nodes, and co
 /** Starts a node with the section's first block as its configuration. The other blocks are the steps. */
 async function followRecipe(heading: string, addresses: Readonly<Record<string, number>>) {
   const terminal = await Terminal.open();
-  const [yaml, ...scripts] = codeBlocksOf('migrating.md', heading).map(({ text }) => onLoopback(text, addresses));
+  const [yaml, ...scripts] = codeBlocksOf('migrating.md', heading, heading).map(({ text }) =>
+    onLoopback(text, addresses),
+  );
   const config = join(terminal.folder, 'robust.yaml');
   await writeFile(config, yaml);
   const node = new ServerProcess({ data: join(terminal.folder, 'data'), config });

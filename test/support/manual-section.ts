@@ -6,10 +6,14 @@ export interface CodeBlock {
   readonly text: string;
 }
 
-/** The code blocks of the section `## heading` in a page of docs/. `# Title` selects the introduction. */
-export function codeBlocksOf(page: string, heading: string): CodeBlock[] {
+/**
+ * The code blocks of the section `## heading` in a page of docs/. `# Title` selects the introduction.
+ * @param part selects a subsection, or with `heading` again, the text before the first one
+ */
+export function codeBlocksOf(page: string, heading: string, part?: string): CodeBlock[] {
   const sections = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8').split(/^## /m);
-  const section = sections.find((text) => text.startsWith(`${heading}\n`));
+  const whole = sections.find((text) => text.startsWith(`${heading}\n`));
+  const section = part === undefined ? whole : whole?.split(/^### /m).find((text) => text.startsWith(`${part}\n`));
   if (section === undefined) throw new Error(`${page} has no section "${heading}"`);
   return [...section.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({ language, text }));
 }

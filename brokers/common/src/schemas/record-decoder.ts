@@ -206,7 +206,8 @@ export class RecordDecoder {
     isCopied: boolean | undefined,
     until: number,
   ): Promise<string | undefined> {
-    const check = async () => (topic ? this.ids.check(id, topic, isCopied) : this.ids.checkKnown(id));
+    const check = async () =>
+      topic ? this.ids.check(id, topic, isCopied ?? this.ids.mayBeCopied(id, topic)) : this.ids.checkKnown(id);
     const checked = check().then(() => undefined, errorMessage);
     const isInTime = await settlesWithin(this.#clock, Math.max(1, until - this.#clock.monotonic()), checked);
     return isInTime ? checked : `the source's registry has not confirmed schema ${id} yet`;

@@ -9,7 +9,7 @@ export type WantedSchemas = { readonly subject: string; readonly source: string 
 
 /** The registries of the configured sources. */
 export interface SchemaSources {
-  /** Whether records with ids that are new to us may still arrive. */
+  /** Whether records with ids that are new to us may be here, or may still arrive. */
   isAnyFollowed(): boolean;
   /** Fetches what they have of a subject, or of a schema id, now. */
   copy(wanted: WantedSchemas): Promise<void>;
@@ -38,6 +38,18 @@ export class SourceIds {
   /** Undefined unless both sides are known to have the id. */
   isSameAt(id: number, source: string): boolean | undefined {
     return this.#row(id)?.sameAt?.find(([name]) => name === source)?.[1];
+  }
+
+  /** Whether any schema here has been compared with the source's registry, or copied from it. */
+  hasCompared(source: string): boolean {
+    for (const id of this.#store.schemas.keys()) if (this.isSameAt(id, source) !== undefined) return true;
+    return false;
+  }
+
+  /** Whether the id in a record of the topic, at an unknown offset, may be from a registry that we have not seen. */
+  mayBeCopied(id: number, { mirror, promoted }: Topic): boolean {
+    if (promoted === undefined) return mirror !== undefined;
+    return id <= OWN_IDS_ABOVE && promoted.ends.some((end) => end > 0) && !this.hasCompared(promoted.source);
   }
 
   /** Whether our schema is known to be the one that the source's records mean by this id. */

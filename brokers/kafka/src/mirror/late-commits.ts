@@ -73,8 +73,8 @@ export class LateCommits {
       const { topic, partition, offset } = position;
       const key = positionKey(topic.id, partition);
       const here = stored.get(key)?.committed;
-      // release c070b21f forgot the source's offset at the first commit here, so the first one that is seen counts
-      const assumed = here !== undefined && !this.#topicIds.has(topic.id) ? offset : -1;
+      // release c070b21f forgot the source's offset at the first commit here, so assume one that was passed here
+      const assumed = offset <= (here?.offset ?? -1) && !this.#topicIds.has(topic.id) ? offset : -1;
       const expected = before?.accepted.get(key) ?? sourceOffsetOf(here) ?? assumed;
       accepted.set(key, expected);
       if (offset !== expected) late.set(topic.id, position);

@@ -4,27 +4,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { SourceClient } from '../../src/mirror/client/source-client.ts';
 import { copyPositions } from '../../src/mirror/groups.ts';
 import { GroupScript, protocolsOf } from '../groups/group-script.ts';
-import { decodeResponse } from '../support/core-client.ts';
-import { RawClient } from '../support/raw-client.ts';
 import { Producer } from '../transactions/producer.ts';
+import { clientOf } from './group-client.ts';
 import { following, Side, sourceAt } from './sides.ts';
-
-async function clientOf({ port }) {
-  const raw = await RawClient.connect(port);
-  onTestFinished(() => raw.close());
-  const call = async (key, version, message) => {
-    raw.send(key, version, message);
-    return decodeResponse(await raw.frame(), key, version);
-  };
-  const commit = async (groupId, committedOffset) => {
-    const partitions = [{ partitionIndex: 0, committedOffset, committedLeaderEpoch: 9, committedMetadata: 'note' }];
-    await expect
-      .poll(() => call(8, 8, { groupId, topics: [{ name: 't', partitions }] }))
-      .toMatchObject({ topics: [{ partitions: [{ errorCode: 0 }] }] });
-  };
-  const position = async (groupId) => (await call(9, 7, { groupId, topics: null })).topics[0]?.partitions[0];
-  return { call, commit, position, offset: async (group) => (await position(group))?.committedOffset };
-}
 
 /** A topic that is mirrored up to offset 3, whose positions only the test copies. */
 async function sides(settings = {}) {

@@ -51,7 +51,7 @@ export const feature: NodeFeature = (app, context, parts) => {
     // before any client or table can take a name or read a schema
     async prepare({ common, storage, node }) {
       if (sources.length > 0) reserveNames(storage, sources, parts.config.later?.topic);
-      if (!sources.some(({ schemaRegistry }) => schemaRegistry)) return;
+      if (sources.length === 0 && ![...storage.topics()].some(describe)) return;
       const { attachSchemaMirrors } = await import('./schema-mirrors.ts');
       schemas = await parts.steps.run('the schema registry', () =>
         attachSchemaMirrors(parts.services.get(Schemas), sources, {

@@ -18,8 +18,14 @@ export async function attachSchemaMirrors(
     if (source.schemaRegistry !== undefined)
       mirrors.set(source.name, new SchemaMirror({ ...options, source, from: source.schemaRegistry, registry }));
   const all = [...mirrors.values()];
+  // we do not know which ids their records use, even after the promotion
+  const hasUnseenRegistry = (): boolean => {
+    const origins = [...options.storage.topics()].flatMap(({ mirror, promoted }) => (mirror ?? promoted)?.source ?? []);
+    const names = new Set([...sources.map(({ name }) => name), ...origins]);
+    return [...names].some((name) => !mirrors.has(name) && !registry.ids.hasCompared(name));
+  };
   registry.ids.sources = {
-    isAnyFollowed: () => all.some(({ isFollowed }) => isFollowed),
+    isAnyFollowed: () => all.some(({ isFollowed }) => isFollowed) || hasUnseenRegistry(),
     compare: async (id, source) => mirrors.get(source)?.compare(id),
     async copy(wanted) {
       await Promise.all(all.map((one) => one.copy(wanted)));
