@@ -29,21 +29,29 @@ export function appliedRetention({ settings: { cleanup, retention }, mirror }: T
   if (cleanup === 'compact') return UNLIMITED;
   if (mirror === undefined) return retention;
   const { ms, bytes } = mirror.taken.retention ?? {};
+  // With equal limits, as on a standby with the same rules, other segment boundaries would delete records earlier.
+  if (hasSourcesLimits(retention, mirror)) return UNLIMITED;
   return { ms: ms === undefined ? retention.ms : -1, bytes: bytes === undefined ? retention.bytes : -1 };
 }
 
 /**
- * Whether a mirror deletes all that its source has deleted. It does not with a retention time of its own, or with a
+ * Whether a mirror deletes all that its source has deleted. It does not with another retention time, or with a
  * higher size limit. A size limit of its own may delete more in either case.
  */
 export function followsLogStart({ settings, mirror }: Topic): boolean {
   if (mirror === undefined) return false;
-  if (settings.cleanup === 'compact') return true;
+  if (settings.cleanup === 'compact' || hasSourcesLimits(settings.retention, mirror)) return true;
   return !hasOwnRetentionTime(mirror) && !exceeds(settings.retention.bytes, retentionAtSource(mirror.settings).bytes);
 }
 
 export function hasOwnRetentionTime({ taken }: TopicMirror): boolean {
   return taken.retention?.ms === undefined;
+}
+
+/** False without any limit, since a mirror that is told to keep everything also keeps what the source deletes. */
+function hasSourcesLimits({ ms, bytes }: Retention, mirror: TopicMirror): boolean {
+  const theirs = retentionAtSource(mirror.settings);
+  return ms === theirs.ms && bytes === theirs.bytes && Math.max(ms, bytes) >= 0;
 }
 
 function merged(...[before, changes]: Parameters<typeof mergeOverrides>): SourceSettings {

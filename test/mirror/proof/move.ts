@@ -44,7 +44,11 @@ export async function move(source: { port: number; pid: number }, seed: number):
   history.push(`mishap: ${mishap}`, ...sets);
 
   const copy = await startSite(mishap === 'taken name' ? [] : sets);
-  const keepsHistory = (name) => rules.some(({ match, retention }) => match === name && retention?.ms !== undefined);
+  const keepsHistory = (name) => {
+    const { ms, bytes } = rules.find(({ match }) => match === name)?.retention ?? {};
+    const hasSizeLimit = topics.some((topic) => topic.name === name && topic.config['retention.bytes']);
+    return ms !== undefined || (bytes !== undefined && hasSizeLimit);
+  };
   const differences = () => differencesOf(source.port, portOf(copy.node, 'kafka'), prefix, keepsHistory);
   const run = async (line) => {
     const { code, out, error } = await command(`mirror ${line} --source old`.split(' '), { node: copy.node });

@@ -135,3 +135,22 @@ test('a user who loses the right during the checks promotes nothing', async () =
   await expect(mirror.promote(['t'], { isAllowed, force: true })).rejects.toThrow('no longer');
   expect(target.storage.topic('t').mirror.state).toBe('following');
 });
+
+test("a retention that repeats the source's deletes nothing before the source does", async () => {
+  const source = await Side.open({ tuning: { maintenanceIntervalMs: 3_600_000 } });
+  const target = await Side.open({ tuning: { maintenanceIntervalMs: 20 } });
+  const mirror = startMirror(source, target);
+  for (const [name, ms] of [
+    ['same', 2],
+    ['shorter', 1],
+  ]) {
+    await source.storage.createTopic(name, { overrides: { retention: { ms: 2 } } });
+    await source.write(name, ['a']);
+    await mirror.caughtUp(name);
+    await target.storage.alterTopic(name, { retention: { ms } });
+  }
+  await expect.poll(() => target.records('shorter').catch(String)).toEqual([[]]);
+  expect(await target.records('same')).toEqual([['0:a']]);
+  await source.shard('same').trim(1);
+  await expect.poll(() => target.records('same').catch(String)).toEqual([[]]);
+});

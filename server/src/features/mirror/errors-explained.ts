@@ -3,7 +3,7 @@ import type { Explanations } from '../../errors-explained.ts';
 export const ERRORS: Explanations = {
   MIRROR_NOT_READY: {
     means:
-      'A mirror cannot be promoted, resumed or compared: its source is still written or unreachable, or something has not been copied.',
+      'A mirror cannot be promoted, resumed or compared: its source is still in use or unreachable, or the two sides differ.',
     todo: 'Remove the cause that the message names, and repeat the command. If the source is lost, use `mirror promote --force`.',
   },
   MIRROR_STOPPED: {

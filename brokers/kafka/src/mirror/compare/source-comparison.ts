@@ -141,13 +141,11 @@ export class SourceComparison {
     this.mirrors = here.filter(({ mirror }) => mirror?.source === this.name);
     if (source === undefined || view === undefined) return this.#listLastLags();
     if (all.length === 0) this.#unknown('topics', `the source ${this.name} has no topic that its patterns select`);
-    if (this.#purpose === 'verify')
-      await this.#check('records', () =>
-        source.lateWrites.compare(
-          view,
-          here.filter(({ promoted }) => promoted?.source === this.name),
-        ),
-      );
+    const promoted = here.filter((topic) => topic.promoted?.source === this.name);
+    if (this.#purpose === 'verify' && promoted.length > 0) {
+      await this.#check('records', () => source.lateWrites.compare(view, promoted));
+      await this.#check('positions', () => this.#reports.lateCommitsIn(promoted));
+    }
     const comparable: Topic[] = [];
     for (const name of this.topics) {
       const topic = storage.topic(name);
