@@ -42,7 +42,7 @@ test("finds Apache Kafka's consumers of both protocols, and copes with absent an
   const { memberId, generationId } = await source.call('JoinGroup', join, { version: 3 });
   // Kafka shows no subscriptions during a rebalance
   expect(await active()).toEqual(['different classic']);
-  await source.call('SyncGroup', { groupId: 'classic', memberId, generationId });
+  await source.call('SyncGroup', { groupId: 'classic', memberId, generationId }, { version: 1 });
   const member = { groupId: 'new', memberId: 'm', subscribedTopicNames: ['t'], topicPartitions: [], ...timeouts };
   await source.call('ConsumerGroupHeartbeat', member);
   expect(await active()).toEqual(['different classic', 'different new']);

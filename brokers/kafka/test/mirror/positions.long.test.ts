@@ -108,29 +108,26 @@ test.each([
   expect(await here.all('g')).toEqual(await there.all('g'));
 });
 
-test.each(['member', 'outsider', 'transaction'])(
-  'the commit here stays until the source moves: %s',
-  async (who) => {
-    const { there, here, compare, restart } = await sides();
-    await there.commit('g', 5);
-    await compare();
-    if (who === 'transaction') {
-      const producer = new Producer(here.call);
-      await expect.poll(() => producer.init()).toBe('NONE');
-      expect([await producer.addGroup(), await producer.commitOffset(2)]).toEqual(['NONE', 'NONE']);
-      await producer.end(true);
-      await expect.poll(() => producer.offset()).toBe(2);
-    } else {
-      const member = who === 'member' ? await JOIN.classic(here, 'g') : undefined;
-      await here.commit('g', 2, member?.as);
-      await member?.leave();
-    }
-    await restart();
-    expect([await compare(), await here.offset('g')]).toEqual([['note t g'], 2]);
-    await there.commit('g', 1);
-    expect([await compare(), await here.offset('g')]).toEqual([[], 1]);
-  },
-);
+test.each(['member', 'outsider', 'transaction'])('the commit here stays until the source moves: %s', async (who) => {
+  const { there, here, compare, restart } = await sides();
+  await there.commit('g', 5);
+  await compare();
+  if (who === 'transaction') {
+    const producer = new Producer(here.call);
+    await expect.poll(() => producer.init()).toBe('NONE');
+    expect([await producer.addGroup(), await producer.commitOffset(2)]).toEqual(['NONE', 'NONE']);
+    await producer.end(true);
+    await expect.poll(() => producer.offset()).toBe(2);
+  } else {
+    const member = who === 'member' ? await JOIN.classic(here, 'g') : undefined;
+    await here.commit('g', 2, member?.as);
+    await member?.leave();
+  }
+  await restart();
+  expect([await compare(), await here.offset('g')]).toEqual([['note t g'], 2]);
+  await there.commit('g', 1);
+  expect([await compare(), await here.offset('g')]).toEqual([[], 1]);
+});
 
 test('a consumer that moved before its last commit at the source was copied is not rewound when it leaves', async () => {
   const { there, here, compare } = await sides();
