@@ -31,8 +31,8 @@ const MAX_OTHER_RULES = 50;
 const NODE_TIMEOUT_MS = 3000;
 
 /**
- * Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have. Of the
- * nodes that reach that registry, only the one with the lowest id polls it.
+ * Copies a source's registry while our default mode is `IMPORT`. In any mode, it compares the ids that both have.
+ * Of the nodes that reach that registry, only the one with the lowest id polls it.
  */
 export class SchemaMirror {
   readonly #options: SchemaMirrorOptions;
