@@ -5,7 +5,9 @@ import { afterAll, beforeAll, describe, test } from 'vitest';
 import { seed } from '../support/seeds.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { startApacheKafka } from '../support/servers/apache-kafka.ts';
+import { until } from '../support/wait.ts';
 import { move, SEEDS_FOR_ALL_MISHAPS } from './proof/move.ts';
+import { positionsOf } from './readers.ts';
 import { SOURCE_SETTINGS } from './sides.ts';
 
 /** The sessions outlast the pauses of a hanging source. */
@@ -18,13 +20,15 @@ const SOURCES = {
     return { port: node.ports.kafka, pid: node.pid, stop: () => node.kill().then(() => rm(data, { recursive: true })) };
   },
   'Kafka 4': () => startApacheKafka({ settings }),
-  'Kafka 2.8': () => startApacheKafka({ settings, release: '2.8' }),
+  // it removes a tombstone only once a later clean segment exists
+  'Kafka 2.8': () => startApacheKafka({ settings: { ...settings, 'log.segment.bytes': 1024 }, release: '2.8' }),
 };
 
 describe.each(Object.keys(SOURCES))('%s: verify and promote succeed exactly if clients find no difference', (name) => {
   let source: { port: number; pid: number; stop(): Promise<void> };
   beforeAll(async () => {
     source = await SOURCES[name]();
+    await until('a group coordinator', () => positionsOf(source.port, 'any').then(() => true));
   });
   afterAll(() => source?.stop());
   const first = seed + Object.keys(SOURCES).indexOf(name) * SEEDS_FOR_ALL_MISHAPS;

@@ -110,8 +110,9 @@ export class Traffic {
       return this.#writer.deleteBefore(name, (await this.#writer.endOf(name)) - this.below(3));
     }
     await this.#writer.send(name, ['first-1'], { isTombstone: true });
+    let rounds = 0;
     await until('compaction', async () => {
-      await this.#writer.send(name, ['busy']);
+      await this.#writer.send(name, keys(`busy${rounds++}`, 5));
       return !(await recordsOf(this.#port, name)).some((line) => line.includes('first-1'));
     });
   }

@@ -9,6 +9,7 @@ import {
 } from '@robustmq/core';
 import { type Mirrors, settlesWithin } from '@robustmq/core/internal';
 import type { EngineBudgets } from './engine-budgets.ts';
+import { NoAnswer } from './errors.ts';
 import type { Finding } from './findings.ts';
 
 /** What the parts of a node's mirror share. */
@@ -73,8 +74,8 @@ export function stillMirrored({ storage }: MirrorContext, topics: readonly Topic
   return topics.flatMap(({ id }) => storage.topicById(id) ?? []).filter(({ mirror }) => mirror !== undefined);
 }
 
-/** @throws if `who` takes longer, which does not stop its work */
+/** @throws NoAnswer if `who` takes longer, which does not stop its work */
 export async function inTime<T>(clock: Clock, ms: number, who: string, answer: Promise<T>): Promise<T> {
   if (ms === Number.POSITIVE_INFINITY || (await settlesWithin(clock, ms, answer))) return answer;
-  throw new Error(`${who} did not answer within ${ms} ms`);
+  throw new NoAnswer(`${who} did not answer within ${ms} ms`);
 }

@@ -16,6 +16,8 @@ export class CannotFollow extends Error {
   }
 }
 
+export class NoAnswer extends Error {}
+
 /** Returns undefined if the mirror should try again. */
 export function stopFor(error: unknown, { name }: Topic, shard: number): MirrorStop | undefined {
   if (error instanceof CannotFollow) return { cause: error.cause, message: error.message, skippable: error.skippable };

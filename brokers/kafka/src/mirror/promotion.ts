@@ -89,9 +89,9 @@ export class Promotion {
   async #run(options: PromoteOptions, resumedId?: string): Promise<Finding[]> {
     const { mirrors, random, logger, signal } = this.#context;
     const { force = false } = options;
-    const problemsIn = (compared: readonly { readonly findings: readonly Finding[] }[]): Finding[] => {
+    const problemsIn = (compared: readonly { readonly findings: readonly Finding[] }[], state = ''): Finding[] => {
       const problems = compared.flatMap(({ findings }) => findings.filter(isProblem));
-      if (!force && problems.length > 0) throw new Error(reasonsOf(problems));
+      if (!force && problems.length > 0) throw new Error(state + reasonsOf(problems));
       return problems;
     };
     const compared = await this.#comparer.compare(options, force ? 'force' : 'promote');
@@ -108,7 +108,10 @@ export class Promotion {
     const id = resumedId ?? `${wanted.length}/${random.uuid()}`;
     for (const topic of topics()) await mirrors.beginPromotion(topic, { id, isForced: force });
     await this.#shards.promoteAll(topics());
-    const after = problemsIn(await Promise.all(compared.map((one) => one.compareClosed())));
+    const after = problemsIn(
+      await Promise.all(compared.map((one) => one.compareClosed())),
+      'copying has ended, but the topics take no writes yet. ',
+    );
     for (const topic of topics()) {
       if (!(await mirrors.finishPromotion(topic))) throw new Error(`${topic.name} has new partitions`);
       logger.info({ topic: topic.name, isForced: force }, 'promoted a mirror');

@@ -61,6 +61,11 @@ export class Source {
     for (const loop of this.#loops) loop.start(0);
   }
 
+  /** Why the latest request for metadata has failed. */
+  get error(): string | undefined {
+    return this.#error;
+  }
+
   get view(): SourceView | undefined {
     return this.#view;
   }

@@ -110,7 +110,12 @@ test('each topic of the source gets its own answer, and force lists those that f
 test('a shard that hangs or a source that is down could not be checked, until it is back', async () => {
   const { source, target, mirror } = await frozen();
   const spy = vi.spyOn(target.shard('t'), 'read').mockReturnValue(new Promise(() => {}));
-  expect(await answersOf(mirror)).toEqual({ t: 'unknown' });
+  await source.storage.alterTopic('t', { shards: 2 });
+  const findings = [
+    { message: expect.stringContaining('2000 ms') },
+    { message: expect.stringContaining('another partition') },
+  ];
+  expect(await mirror.control.verify({})).toMatchObject({ answer: 'unknown', topics: [{ findings }] });
   spy.mockRestore();
   await source.stop();
   expect(await answersOf(mirror)).toEqual({ t: 'unknown' });

@@ -1,6 +1,7 @@
 import { Pace, sleep, type Topic } from '@robustmq/core';
 import type { MirrorHead } from '@robustmq/core/internal';
 import type { MirrorContext } from '../context.ts';
+import { NoAnswer } from '../errors.ts';
 import type { Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
@@ -35,6 +36,8 @@ export class RecordChecks {
   readonly #ours = new Map<Partition, Bounds>();
   /** By topic, for those whose promotion has begun. */
   readonly #heads = new Map<Topic, MirrorHead[]>();
+  /** Their other partitions are not tried, since each would cost a timeout. */
+  readonly #hung = new Set<Topic>();
 
   constructor(context: MirrorContext, source: Source, reports: Reports, topics: readonly Topic[]) {
     this.#context = context;
@@ -106,6 +109,8 @@ export class RecordChecks {
   async readRecords(isWanted: (topic: Topic) => boolean): Promise<void> {
     const read = async (one: Partition): Promise<void> => {
       if (!isWanted(one.topic)) return;
+      // each partition would otherwise wait for a source that hangs
+      if (this.#source.error !== undefined) throw new Error(this.#source.error);
       const verified = await one.compareRecords();
       const shards = this.shards.get(one.topic.name) ?? [];
       this.shards.set(one.topic.name, shards);
@@ -120,6 +125,8 @@ export class RecordChecks {
   }
 
   async compareBounds(isFinal: boolean): Promise<void> {
+    // retention may have deleted records meanwhile
+    await this.waitForCopies(0);
     const boundsOf = await this.#atSource();
     await this.#each(this.partitions, async (one) => {
       const [before, ours, after] = [this.#before.get(one), this.#ours.get(one), boundsOf(one)];
@@ -147,8 +154,10 @@ export class RecordChecks {
     const attempt = async (one: Partition): Promise<void> => {
       signal.throwIfAborted();
       try {
+        if (this.#hung.has(one.topic)) throw new Error('another partition of the topic did not answer');
         await step(one);
       } catch (error) {
+        if (error instanceof NoAnswer) this.#hung.add(one.topic);
         if (this.partitions.delete(one)) this.findings.push(one.failure(error));
       }
     };

@@ -101,7 +101,6 @@ export class SourceComparison {
       this.#check('positions', () => source.comparePositions(topics, { requireStable: this.#purpose !== 'force' })),
       this.#check('records', async () => {
         await records.begin();
-        await records.waitForCopies(0);
         await records.compareBounds(true);
         // a forced promotion lists the transactions that it has aborted
         return records.findings.filter(({ check }) => check !== 'transactions' || this.#purpose !== 'force');
