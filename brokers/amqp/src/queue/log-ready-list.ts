@@ -142,8 +142,12 @@ export class LogReadyList extends ReadyList {
     return this.#countedTo < this.end && canStoreCount(this.shard) && this.shard.isNear(this.#countedTo);
   }
 
-  /** Takes the shard's current offsets, and discards the count if counted messages may have been removed. */
+  /** Takes the shard's current offsets. Drops the ready messages that were removed, and a count that may have some. */
   update({ logStart, lastStable, gaps = [] }: ShardOffsets): void {
+    for (let item = this.first; item !== undefined && item.offset < logStart; item = this.first) {
+      this.shift();
+      this.finish(item);
+    }
     const lost = gaps.reduce((sum, { base, end }) => sum + end - base, 0);
     if (logStart > Math.max(this.#readTo, this.#logStart) || lost > this.#lostOffsets) this.#resetCount();
     this.#logStart = logStart;
@@ -153,7 +157,7 @@ export class LogReadyList extends ReadyList {
 
   /** Whether the count is exact for a shard with these offsets. */
   isCurrent({ logStart, lastStable }: ShardOffsets): boolean {
-    return this.#countedTo >= lastStable && logStart <= this.#readTo;
+    return this.#countedTo >= lastStable && logStart <= (this.first?.offset ?? this.#readTo);
   }
 
   /**

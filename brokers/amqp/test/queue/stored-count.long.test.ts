@@ -79,8 +79,7 @@ test('messages that retention has removed are not counted', async () => {
   const { q, store, shard, restart } = await filled();
   await q.ready();
   await shard.trim(1000);
-  // the first message is in memory, and can still be delivered
-  expect(await q.ready()).toBe(COUNT - 1000 + 1);
+  expect(await q.ready()).toBe(COUNT - 1000);
   await store.close();
   await shard.trim(2000);
   expect(await restart()).toMatchObject({ messages: COUNT - 2000 });
