@@ -79,7 +79,8 @@ export class Lookup {
     // the permission may have been revoked during the search
     callers.requireTopic(caller, 'read', request.topic);
     const { found, foundBytes } = search;
-    if (found.length === 0 && !isComplete)
+    // a response cannot say that it is partial, but one message answers a lookup by id
+    if (!isComplete && (request.by === 'key' || found.length === 0))
       throw new RocketError(
         'BUSY',
         `the search did not finish within ${MAX_SEARCH_MS} ms: try again, or ask for a shorter range of time`,
@@ -211,9 +212,10 @@ class Search {
       const reading = (await readAt(shard, at, { maxBytes: length === 1 ? 1 : READ_BYTES }))?.reading;
       await reading?.take(this.#clock, { max: 1, maxBytes: 1, matches });
       await this.#pace.turn();
-      // retention may have removed the window
-      if (reading === undefined || reading.next <= at) break;
-      at = reading.next;
+      // retention may have removed the start of the window
+      const next = reading?.next ?? (await shard.offsets()).logStart;
+      if (next <= at) break;
+      at = next;
     }
     if (length === queue.window && this.#searchedBytes - before < WINDOW_BYTES)
       queue.window = Math.min(2 * length, MAX_WINDOW_OFFSETS);
