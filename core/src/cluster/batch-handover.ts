@@ -56,7 +56,15 @@ export async function handOverInBatches(
   const until = clock.monotonic() + timeoutMs;
   const mayContinue = (): boolean => !signal.aborted && clock.monotonic() < until && successorsOf(cluster).length > 0;
   const owned = sharedShards(options);
-  if (owned.length <= FEW_BATCHES * batchShards || !mayContinue()) return;
+  const few = FEW_BATCHES * batchShards;
+  if (owned.length <= few || !mayContinue()) {
+    // when the whole cluster stops, the other brokers would hand their shards to this one
+    const mayReceive = cluster
+      .upBrokers()
+      .some(({ node }) => node !== cluster.node && cluster.owned.countOf(node) > few);
+    if (mayReceive && !signal.aborted) await cluster.markDraining();
+    return;
+  }
   const [pinned] = await Promise.all([shardsWithLocalSegments(cluster), cluster.markDraining()]);
   const movable = owned.filter(({ topic, index }) => !pinned.has(shardName(topic.id, index)));
   // Small topics go first, so that few topics are left at the timeout. Within a topic, shards without an open segment
@@ -69,7 +77,7 @@ export async function handOverInBatches(
     if (!mayContinue()) return;
     const handovers = batch.flatMap((shard) => plan(options, placement, shard) ?? []);
     await Promise.allSettled(handovers.map(({ log, to }) => log.drain(notOwner(log.where, to))));
-    for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) await commitOwners(cluster, handovers);
+    for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) if (await commitOwners(cluster, handovers)) return;
   };
   await new Pace(clock).map(batches, run, Math.min(MAX_WORKERS, Math.ceil(batches.length / BATCHES_PER_WORKER)));
   logger.info({ left: cluster.owned.countOf(cluster.node) }, 'handed shards over to other brokers');
@@ -115,8 +123,9 @@ function plan(options: BatchHandoverOptions, placement: Placement, { topic, inde
 /**
  * Changes only the owner rows, as in a failover, so a shard that is not open need not be loaded. Every commit of a
  * shard is guarded by that row, and a shard that is acquired meanwhile changes it, which fails the guard here.
+ * @returns whether all the shards have left this node
  */
-async function commitOwners(cluster: Cluster, handovers: readonly Handover[]): Promise<void> {
+async function commitOwners(cluster: Cluster, handovers: readonly Handover[]): Promise<boolean> {
   const owners = new Map<string, OwnerRow>();
   for (const { log, to } of handovers) {
     const name = shardName(log.topic.id, log.index);
@@ -125,6 +134,7 @@ async function commitOwners(cluster: Cluster, handovers: readonly Handover[]): P
       owners.set(name, { node: to, epoch: Math.max(owner.epoch, log.epoch) + 1 });
   }
   await cluster.changeOwners(owners);
+  return handovers.every(({ log }) => !cluster.owns(log.topic.id, log.index));
 }
 
 /** The drain may have failed, or the topic may have moved to a local engine since the handover began. */

@@ -75,6 +75,21 @@ test('a node keeps its shards if the other broker is stopping too', async () => 
   expect(owned()).toHaveLength(320);
 });
 
+test('a handover ends when the last other broker begins to stop', async () => {
+  const { staying, owned, handOver, beforeBatches } = await startCluster();
+  beforeBatches(() => staying.handOverInBatches(TIMEOUT_MS));
+  await handOver();
+  expect(owned()).toHaveLength(320 - 64);
+});
+
+test('a stopping broker gets no shards, even if it has too few to hand over', async () => {
+  const { clock, nodes, staying, topic, run, handOver } = await startCluster();
+  const { storage: small } = await run(nodes.start(3, { clock }));
+  await run(small.handOverInBatches(TIMEOUT_MS));
+  await handOver();
+  expect(new Set(staying.shards(topic).map(({ owner }) => owner))).toEqual(new Set([1]));
+});
+
 /** Two nodes with 320 shards each. The second one is about to stop. */
 async function startCluster({ engine = 'bucket' } = {}) {
   const clock = new VirtualClock();
