@@ -11,19 +11,22 @@ const never = (): Promise<void> => new Promise(() => {});
 function stop(
   given: Partial<StopSteps> & {
     drainTimeoutMs?: number;
+    closeMeta?(): Promise<void>;
     closeBroker?(): Promise<void>;
     closeStorage?(abandoned: Promise<void>): Promise<void>;
   },
 ) {
-  const { drainTimeoutMs = 10_000, closeStorage = async () => {}, closeBroker, ...steps } = given;
+  const { drainTimeoutMs = 10_000, closeStorage = async () => {}, closeBroker, closeMeta, ...steps } = given;
   const clock = new VirtualClock();
   const start = clock.monotonic();
   const events: string[] = [];
   const note = (event: string): void => void events.push(`${clock.monotonic() - start} ${event}`);
   const abandoned = Promise.withResolvers<void>();
-  const shutdown = new Shutdown({ clock, logger: silentLogger, drainTimeoutMs });
-  shutdown.add('meta', async () => note('meta'));
-  shutdown.add('storage', () => closeStorage(abandoned.promise));
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_, message) => void warnings.push(message) };
+  const shutdown = new Shutdown({ clock, logger, drainTimeoutMs });
+  shutdown.add('meta', closeMeta ?? (async () => note('meta')));
+  shutdown.addStorage(() => closeStorage(abandoned.promise));
   shutdown.addStorageClient('broker', closeBroker ?? (async () => note('broker')));
   const abandon = (): void => {
     note('abandon');
@@ -33,7 +36,7 @@ function stop(
     () => note('stopped'),
     (error) => note(`${error.code}: ${error.message}`),
   );
-  return { clock, events };
+  return { clock, events, warnings };
 }
 
 test('components close in reverse order, even if one fails, and no timer is left', async () => {
@@ -51,6 +54,17 @@ test('without Meta, the shutdown does not wait for the drain timeout', async () 
   });
   await clock.advance(60_000);
   expect(events).toEqual(['1000 abandon', '1000 broker', '1000 meta', '1000 stopped']);
+});
+
+test.each([
+  ['closeStorage', [expect.stringContaining('without sealing segments')]],
+  ['closeMeta', []],
+])('losing Meta causes a warning only while storage is open: %s is slow', async (slow, expected) => {
+  const { clock, events, warnings } = stop({ [slow]: never, isMetaAvailable: () => false });
+  await clock.advance(0);
+  await clock.advance(2000);
+  expect(events).toContain('1000 abandon');
+  expect(warnings).toEqual(expected);
 });
 
 test('a broker that keeps retrying after storage was abandoned does not delay the shutdown', async () => {

@@ -1,3 +1,4 @@
+import { silentLogger } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { advanceUntil } from '../../../core/test/advance-until.ts';
 import { RemoteReplica } from '../src/replica/remote-replica.ts';
@@ -44,6 +45,18 @@ test('a replica that stays away is dropped from 16 segments at a time, and catch
   await world.clock.advance(10_000);
   expect(puts.mostAtOnce).toBe(16);
   expect((await world.rows()).filter((row) => nodesOf(row).length === 3)).toHaveLength(SEGMENTS);
+});
+
+test('a replica that many segments lose together causes one warning', async () => {
+  const warn = vi.spyOn(silentLogger, 'warn');
+  onTestFinished(() => warn.mockRestore());
+  const { world, finish, create } = await startNodes();
+  const writers = await finish(create(10));
+  world.kill(world.machines[2]);
+  await finish(Promise.all(writers.map((writer) => append(writer, 0, 1))));
+  await world.clock.advance(5000);
+  expect(writers.map(({ row }) => nodesOf(row))).toEqual(Array(10).fill([1, 2]));
+  expect(warn.mock.calls.filter(([, message]) => message.startsWith('a replica is unresponsive'))).toHaveLength(1);
 });
 
 test('a burst of new segments waits for a replica that is busy', async () => {

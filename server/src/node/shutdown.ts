@@ -35,6 +35,7 @@ export interface StopSteps {
 
 interface Part {
   readonly name: string;
+  readonly isStorage?: true;
   close(): Promise<void>;
 }
 
@@ -52,6 +53,11 @@ export class Shutdown {
   /** Registers a part that has just been opened. */
   add(name: string, close: () => Promise<void>): void {
     this.#open.push({ name, close });
+  }
+
+  /** Registers the part that seals the segments. Once it has closed, the stop no longer needs Meta. */
+  addStorage(close: () => Promise<void>): void {
+    this.#open.push({ name: 'storage', isStorage: true, close });
   }
 
   /**
@@ -85,7 +91,7 @@ export class Shutdown {
       if (isAbandoned || (leftMs > CLOSE_MS && steps.isMetaAvailable())) return;
       isAbandoned = true;
       const reason = leftMs > CLOSE_MS ? 'Meta is unavailable' : `the stop has taken ${gracefulMs} ms`;
-      if (this.#open.some(({ name }) => name === 'storage'))
+      if (this.#open.some(({ isStorage }) => isStorage))
         this.#options.logger.warn({}, `${reason}: failing the requests in flight and closing without sealing segments`);
       steps.abandon();
       abandoned.resolve();

@@ -144,7 +144,7 @@ export async function startStorage(
   readiness.storage = storage;
   failIfCopy(parts, storage);
   const closeStorage = once(() => storage.close());
-  shutdown.add('storage', closeStorage);
+  shutdown.addStorage(closeStorage);
   // requests still in flight after the drain are aborted
   shutdown.addStorageClient('storage (drain)', () => shutdown.drain(storage.drain(), () => expedite.abort()));
   return { storage, close: closeStorage };
