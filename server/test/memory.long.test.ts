@@ -70,6 +70,11 @@ test('a total lowers the pools, except for the memory engine and explicit settin
   });
 });
 
+test("a total lowers RocketMQ's key index", () =>
+  withNode({ sets: [...SMALL, 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'] }, async (node) => {
+    expect((await limitsOf(node))['brokers.rocketmq.key-index']).toBe(12);
+  }));
+
 test('an instance from the Admin API keeps the limits that it was given', async () => {
   const config = await configIn('.', SMALL);
   const local = config.engines.find(({ name }) => name === 'local');

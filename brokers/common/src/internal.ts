@@ -27,8 +27,11 @@ export { delayedCursorOf } from './delayed/listing.ts';
 export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } from './delayed/when.ts';
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
-export { readSkippingTrimmed } from './log/read-shard.ts';
+export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
+export { shardKey } from './log/shard-key.ts';
+export { type Candidates, MAX_CANDIDATES, type Query } from './log-index/candidates.ts';
+export { LogIndex } from './log-index/log-index.ts';
 export {
   type AmqpSender,
   Bridge,
@@ -38,13 +41,9 @@ export {
 } from './mqtt/bridge.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
-export { type StartEpochs, shardKey, subscriptionWants } from './mqtt/fanout/subscription.ts';
+export { type StartEpochs, subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { BRIDGE_DEAD_LETTER_PREFIX } from './mqtt/mapping/mapping.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
-export { type Candidates, MAX_CANDIDATES, type Query } from './mqtt/name-index/candidates.ts';
-export { HEAD_PREFIX, headCodec } from './mqtt/name-index/rows.ts';
-export { RunStore } from './mqtt/name-index/run-store.ts';
-export { ShardIndex } from './mqtt/name-index/shard-index.ts';
 export { isEnrolled } from './mqtt/retained/enrolled-topics.ts';
 export { certificatesExpireAt } from './net/certificate-expiry.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';

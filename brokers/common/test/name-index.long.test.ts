@@ -5,10 +5,11 @@ import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seed } from '../../../test/support/seeds.ts';
 import { Inbox, LiveFeed, TopicMapping } from '../src/index.ts';
-import { prefixesOf } from '../src/mqtt/name-index/prefixes.ts';
-import { HEAD_PREFIX, headCodec, WANTED_KEY, wantedCodec } from '../src/mqtt/name-index/rows.ts';
-import { RunStore } from '../src/mqtt/name-index/run-store.ts';
-import { ShardIndex } from '../src/mqtt/name-index/shard-index.ts';
+import { HEAD_PREFIX, headCodec } from '../src/log-index/head-row.ts';
+import { RunStore } from '../src/log-index/run-store.ts';
+import { ShardIndex } from '../src/log-index/shard-index.ts';
+import { hashPrefixes, prefixesOf } from '../src/mqtt/name-index/prefixes.ts';
+import { WANTED_KEY, wantedCodec } from '../src/mqtt/name-index/wanted-row.ts';
 import { filterMatches } from '../src/topics/mqtt-names.ts';
 import { FakeStorage } from './fake-storage.ts';
 
@@ -59,7 +60,14 @@ class World {
       ...this.options,
       meta: this.meta,
       random: systemRandom,
-      store: new RunStore({ ...this.options, signal: new AbortController().signal, broker: 'mqtt' }),
+      store: new RunStore({
+        ...this.options,
+        signal: new AbortController().signal,
+        broker: 'mqtt',
+        cacheBytes: 2 ** 25,
+      }),
+      startMargin: 16_384,
+      hashRecord: ({ key }, hashes, all) => hashPrefixes(key, all, hashes),
       merges: new Semaphore(1),
       shapes,
       isPaused,

@@ -3,6 +3,7 @@ import type { JsonSchema } from '@robustmq/core';
 import { CLIENT_HOST_SCHEMA, INSECURE_SCHEMA } from '@robustmq/core/internal';
 
 const DEFAULT_RESPONSE_BYTES = 268_435_456;
+export const DEFAULT_KEY_INDEX_BYTES = 50_331_648;
 
 export interface RocketSettings {
   readonly host: string;
@@ -20,6 +21,7 @@ export interface RocketSettings {
   readonly maxConnections: number;
   readonly maxMessageBytes: number;
   readonly maxResponseBytes?: number;
+  readonly keyIndexBytes?: number;
   readonly autoCreateTopics: boolean;
   readonly transactionCheckMs: number;
   readonly maxTransactionChecks: number;
@@ -75,6 +77,12 @@ export const settingsSchema: JsonSchema = {
       default: DEFAULT_RESPONSE_BYTES,
       description:
         'Memory for responses that clients of both protocols have not read. Above it, a connection must read its responses before it polls again. A gRPC connection may leave a quarter of this unread.',
+    },
+    keyIndexBytes: {
+      type: 'integer',
+      minimum: 1_048_576,
+      default: DEFAULT_KEY_INDEX_BYTES,
+      description: 'Memory for the index of message keys and ids. With less, lookups read more of it from storage.',
     },
     maxMessageBytes: {
       type: 'integer',

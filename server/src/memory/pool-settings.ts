@@ -54,7 +54,10 @@ export const POOL_SETTINGS: Readonly<Record<string, readonly PoolSetting[]>> = {
   azure: OBJECT_STORE,
   hdfs: OBJECT_STORE,
   kafka: [{ name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB }],
-  rocketmq: [{ name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB }],
+  rocketmq: [
+    { name: 'maxResponseBytes', full: 256 * MiB, least: 16 * MiB },
+    { name: 'keyIndexBytes', full: 48 * MiB, least: 12 * MiB },
+  ],
   // for each slow client
   mqtt: [{ name: 'maxQueuedBytes', full: MiB, least: MiB / 4, times: 0 }],
   amqp: [

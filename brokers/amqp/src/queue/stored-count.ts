@@ -1,5 +1,4 @@
-import { batchesIn } from '@robustmq/broker-common';
-import type { BacklogCount } from '@robustmq/broker-common/internal';
+import { type BacklogCount, readHeaderAt } from '@robustmq/broker-common/internal';
 import type { Shard, ShardOffsets } from '@robustmq/core';
 
 /** Compaction removes messages unnoticed, so a count of such a topic is not kept. */
@@ -16,12 +15,7 @@ export async function isCountValid(
 ): Promise<boolean> {
   if (!canStoreCount(shard) || logStart > from || to > lastStable) return false;
   if (gaps.some(({ base, end }) => base < to && end > from)) return false;
-  try {
-    // after a restore, the same offsets may hold other records
-    const [batch] = batchesIn(await shard.read(offset, { maxBytes: 1, isolation: 'stable' }), offset);
-    return batch?.header.baseOffset === offset && batch.header.crc === crc;
-  } catch {
-    // the messages before an unreadable batch must still be delivered
-    return false;
-  }
+  // the messages before an unreadable batch must still be delivered
+  const header = await readHeaderAt(shard, offset, { isolation: 'stable' }).catch(() => undefined);
+  return header?.baseOffset === offset && header.crc === crc;
 }

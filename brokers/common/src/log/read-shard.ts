@@ -1,5 +1,6 @@
 /** Reading a shard for consumers that skip the records that retention has removed. */
-import { isStorageError, type ReadOptions, type Shard, type ShardRead } from '@robustmq/core';
+import { type BatchHeader, isStorageError, type ReadOptions, type Shard, type ShardRead } from '@robustmq/core';
+import { batchesIn } from './records-in.ts';
 
 /** `offsets` is absent if the read began below the start of the log. */
 export type SkippingRead = Pick<ShardRead, 'chunks' | 'aborted' | 'next'> & Partial<Pick<ShardRead, 'offsets'>>;
@@ -13,6 +14,16 @@ export async function readSkippingTrimmed(shard: Shard, from: number, options: R
     if (next === undefined) throw error;
     return { chunks: [], aborted: [], next };
   }
+}
+
+/** State that is derived from a log checks this header, because after a restore an offset may hold another record. */
+export async function readHeaderAt(
+  shard: Shard,
+  offset: number,
+  options: Omit<ReadOptions, 'maxBytes'>,
+): Promise<BatchHeader | undefined> {
+  const [batch] = batchesIn(await readSkippingTrimmed(shard, offset, { ...options, maxBytes: 1 }), offset);
+  return batch?.header;
 }
 
 /** The offset to continue at if a read failed because retention removed its records, otherwise `undefined`. */

@@ -1,4 +1,5 @@
 import type { Shard } from '@robustmq/core';
+import { shardKey } from '../log/shard-key.ts';
 import type { Publication } from './machine.ts';
 import { sizeOf } from './target.ts';
 
@@ -95,10 +96,6 @@ export class PublicationQueue<Out> {
     if (size.publications === 0) this.#sizes.delete(group);
     else this.#sizes.set(group, size);
   }
-}
-
-export function shardKey({ topic, index }: Shard): string {
-  return `${topic.id}/${index}`;
 }
 
 function groupOf(targets: readonly Shard[]): string {

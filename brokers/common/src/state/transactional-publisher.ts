@@ -23,10 +23,11 @@ import {
   sleep,
 } from '@robustmq/core';
 import { Condition, settlesWithin } from '@robustmq/core/internal';
+import { shardKey } from '../log/shard-key.ts';
 import { retryUntil, ShardBackoff } from '../retry-until.ts';
 import { whereOf } from './errors.ts';
 import type { Publication, StateRecord } from './machine.ts';
-import { PublicationQueue, type QueuedPublication, shardKey } from './publication-queue.ts';
+import { PublicationQueue, type QueuedPublication } from './publication-queue.ts';
 import { endNotedTransaction, Target, validateRecord } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 

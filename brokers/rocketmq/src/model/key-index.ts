@@ -1,31 +1,9 @@
-import {
-  type Candidates,
-  HEAD_PREFIX,
-  headCodec,
-  type Query,
-  RunStore,
-  ShardIndex,
-  shardKey,
-  valueService,
-} from '@robustmq/broker-common/internal';
+import { type Candidates, LogIndex, type Query, reachableNodes, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MAX_DECOMPRESSED_BYTES, type Shard, type Topic } from '@robustmq/core';
-import {
-  Loop,
-  loopUtilization,
-  registerPools,
-  rowsOf,
-  Semaphore,
-  type Service,
-  settlesWithin,
-} from '@robustmq/core/internal';
+import { Loop, loopUtilization, registerPools, type Service, settlesWithin } from '@robustmq/core/internal';
+import { DEFAULT_KEY_INDEX_BYTES, type RocketSettings } from '../settings.ts';
 import { hashesFor, hashRecord } from './key-hashes.ts';
 
-/** Beyond this, a lookup closes the index that was used least recently. */
-const MAX_SHARDS = 1024;
-/** Limits on the entries that are not in a run yet. Three merges of 16,384 entries fill the largest run. */
-const MAX_SHARD_ENTRIES = 16_384;
-const MAX_NODE_ENTRIES = 2 ** 20;
-const BYTES_PER_ENTRY = 16;
 /** A topic is indexed once a node's producers have sent it this much. A lookup indexes a smaller one quickly. */
 const MIN_SENT_BYTES = 4 * 1024 * 1024;
 /** The approximate size of a record without its body. */
@@ -50,33 +28,40 @@ interface Request {
  */
 export class KeyIndex {
   readonly #ctx: BrokerContext;
-  readonly #store: RunStore;
+  readonly #index: LogIndex;
   readonly #service: Service<Request, Candidates | null>;
   readonly #stopServing: () => void;
   readonly #stop = new AbortController();
-  readonly #merges = new Semaphore(1);
   readonly #loop: Loop;
-  /** By topic id: the function that stops following its shards. */
-  readonly #followed = new Map<string, () => void>();
-  /** By {@link shardKey}, in order of last use. */
-  readonly #indexes = new Map<string, ShardIndex>();
   readonly #sentBytes = new WeakMap<Topic, number>();
   readonly #utilization = loopUtilization();
   #load = { sampledAt: 0, isPeak: false, hasSent: false };
 
-  constructor(ctx: BrokerContext) {
-    const { storage, clock, logger } = ctx;
+  constructor(ctx: BrokerContext<RocketSettings>) {
+    const { clock, logger, metrics } = ctx;
+    const { keyIndexBytes = DEFAULT_KEY_INDEX_BYTES } = ctx.config;
+    const recentBytes = Math.floor(keyIndexBytes / 3);
     this.#ctx = ctx;
-    this.#store = new RunStore({ storage, clock, signal: this.#stop.signal, broker: ctx.meta && ctx.instance });
+    this.#index = new LogIndex({
+      ...ctx,
+      meta: ctx.meta,
+      signal: this.#stop.signal,
+      cacheBytes: keyIndexBytes - recentBytes,
+      recentBytes,
+      maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
+      startMargin: Number.POSITIVE_INFINITY,
+      hashRecord,
+      isPaused: () => this.#isAtPeak(),
+      shapesOf: () => SHAPES,
+    });
     this.#service = valueService(ctx.nodes, `${ctx.instance}.key-index`);
     this.#stopServing = this.#service.serve((request) => this.#answer(request));
-    const { limit = 0, used } = this.#store.memory;
-    registerPools(ctx.metrics, `brokers.${ctx.instance}`, {
-      'key-index': {
-        limit: limit + MAX_NODE_ENTRIES * BYTES_PER_ENTRY,
-        used: () => [...this.#indexes.values()].reduce((sum, one) => sum + one.recentEntries * BYTES_PER_ENTRY, used()),
-      },
-    });
+    registerPools(metrics, `brokers.${ctx.instance}`, { 'key-index': this.#index.memory });
+    metrics.gauge(
+      'robust_rocketmq_key_index_lag_seconds',
+      "How long the index of keys and ids has been paused, catching up or failing, in the worst of this node's shards",
+      () => this.#index.lagSeconds,
+    );
     const round = (): Promise<void> =>
       this.#sync().catch((err: unknown) => logger.debug({ err }, 'cannot read which topics are indexed by key'));
     this.#loop = new Loop({ name: 'key index', intervalMs: SYNC_INTERVAL_MS, clock, logger, round });
@@ -90,8 +75,8 @@ export class KeyIndex {
     this.#sentBytes.set(topic, bytes % MIN_SENT_BYTES);
     if (bytes < MIN_SENT_BYTES) return;
     const { storage, node } = this.#ctx;
-    this.#follow(topic);
-    const others = (storage.nodes?.() ?? []).flatMap(({ id }) => (id === node.id ? [] : id));
+    this.#index.follow(topic);
+    const others = reachableNodes(storage).flatMap(({ id }) => (id === node.id ? [] : id));
     void this.#service.callAll(others, { topicId: topic.id });
   }
 
@@ -109,74 +94,25 @@ export class KeyIndex {
     this.#stop.abort();
     this.#stopServing();
     void this.#loop.stop();
-    for (const id of this.#followed.keys()) this.#unfollow(id);
   }
 
   async #answer({ topicId, query }: Request): Promise<Candidates | null> {
     const { storage, nodes, node } = this.#ctx;
     const topic = storage.topicById(topicId);
     if (topic === undefined || this.#stop.signal.aborted) return null;
-    this.#follow(topic);
+    this.#index.follow(topic);
     if (query === undefined) return null;
     const shard = storage.shard(topic, query.shard);
-    return nodes === undefined || shard.owner === node.id ? await this.#open(shard).find(query) : null;
+    return nodes === undefined || shard.owner === node.id ? await this.#index.open(shard).find(query) : null;
   }
 
   /** Continues the stored indexes, and deletes those of deleted topics. */
   async #sync(): Promise<void> {
-    const { storage, meta, random } = this.#ctx;
-    for (const id of this.#followed.keys()) if (storage.topicById(id) === undefined) this.#unfollow(id);
-    if (meta === undefined) return;
-    for await (const { key, value, revision } of rowsOf(meta, HEAD_PREFIX)) {
-      const source = key.slice(HEAD_PREFIX.length);
-      const [topicId = ''] = source.split('/');
-      const topic = storage.topicById(topicId);
-      if (topic !== undefined) this.#follow(topic);
-      else if (await storage.isDeleted?.(topicId)) {
-        for (const run of headCodec.decode(value, key).runs) await this.#store.delete(source, run);
-        await meta.commit({ id: random.uuid(), guards: [{ key, revision }], deletes: [key] });
-      }
-    }
-  }
-
-  #follow(topic: Topic): void {
-    if (this.#followed.has(topic.id) || this.#stop.signal.aborted) return;
-    const unfollow = this.#ctx.storage.follow(topic, {
-      gained: (shard) => {
-        if (this.#indexes.size < MAX_SHARDS) this.#open(shard);
-      },
-      lost: (shard) => this.#drop(shardKey(shard)),
+    this.#index.unfollow((id) => this.#ctx.storage.topicById(id) === undefined);
+    await this.#index.sweep((topic) => {
+      this.#index.follow(topic);
+      return true;
     });
-    this.#followed.set(topic.id, unfollow);
-  }
-
-  #unfollow(topicId: string): void {
-    this.#followed.get(topicId)?.();
-    this.#followed.delete(topicId);
-    for (const source of this.#indexes.keys()) if (source.startsWith(`${topicId}/`)) this.#drop(source);
-  }
-
-  #open(shard: Shard): ShardIndex {
-    const source = shardKey(shard);
-    const index =
-      this.#indexes.get(source) ??
-      new ShardIndex(shard, {
-        ...this.#ctx,
-        meta: this.#ctx.meta,
-        store: this.#store,
-        merges: this.#merges,
-        maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
-        startMargin: Number.POSITIVE_INFINITY,
-        hashRecord,
-        isPaused: () => this.#isAtPeak(),
-        shapes: () => SHAPES,
-        maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
-      });
-    this.#indexes.delete(source);
-    this.#indexes.set(source, index);
-    const [oldest = source] = this.#indexes.keys();
-    if (this.#indexes.size > MAX_SHARDS) this.#drop(oldest);
-    return index;
   }
 
   #isAtPeak(): boolean {
@@ -185,10 +121,5 @@ export class KeyIndex {
     if (now - sampledAt >= SAMPLE_MS)
       this.#load = { sampledAt: now, isPeak: this.#utilization() > MAX_UTILIZATION && hasSent, hasSent: false };
     return this.#load.isPeak;
-  }
-
-  #drop(source: string): void {
-    this.#indexes.get(source)?.close();
-    this.#indexes.delete(source);
   }
 }

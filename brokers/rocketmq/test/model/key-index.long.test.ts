@@ -2,7 +2,7 @@ import { encodeBatch, systemClock } from '@robustmq/core';
 import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
-import { HEAD_PREFIX, headCodec } from '../../../common/src/mqtt/name-index/rows.ts';
+import { HEAD_PREFIX, headCodec } from '../../../common/src/log-index/head-row.ts';
 import { countReads } from '../../../common/test/count-reads.ts';
 import { bodyOf, closeTestNodes, expectRefusal, message, modelOn, openTestNode } from './test-node.ts';
 

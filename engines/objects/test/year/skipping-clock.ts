@@ -29,6 +29,10 @@ export class SkippingClock {
     return 1_700_000_000_000 + this.#now;
   }
 
+  get pending(): number {
+    return this.#timers.length;
+  }
+
   timer(delayMs: number, run: () => void) {
     const timer = { at: this.#now + Math.max(0, delayMs), isWork: delayMs < WORK_TIMER_MS, run };
     this.#timers.splice(this.#timers.findLastIndex(({ at }) => at <= timer.at) + 1, 0, timer);

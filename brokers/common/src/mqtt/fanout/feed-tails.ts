@@ -1,8 +1,8 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
+import { shardKey } from '../../log/shard-key.ts';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../../topics/mqtt-names.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
-import { shardKey } from './subscription.ts';
 
 /**
  * Filters that read the same tails share one set of them, up to this size. A shared set is copied before each change,

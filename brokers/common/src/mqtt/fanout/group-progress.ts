@@ -14,8 +14,8 @@ import {
 } from '@robustmq/core';
 import { rowsOf, settlesWithin } from '@robustmq/core/internal';
 import { digestOf } from '../../access/rows.ts';
+import { shardKey } from '../../log/shard-key.ts';
 import { type OffsetRange, OffsetRanges } from './offset-ranges.ts';
-import { shardKey } from './subscription.ts';
 
 const PREFIX = 'shared/';
 /** How long a returning member, or a stopping node, waits for Meta. */

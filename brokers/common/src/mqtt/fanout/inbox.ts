@@ -1,6 +1,7 @@
 import type { Counter, Shard } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
 import { EMPTY_MAP, type LazyMap, withEntry } from '../../lazy-collections.ts';
+import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../../topics/mqtt-names.ts';
 import type { Message } from '../message/message.ts';
@@ -12,7 +13,6 @@ import {
   Match,
   type StartEpochs,
   type Subscription,
-  shardKey,
   subscriptionWants,
 } from './subscription.ts';
 

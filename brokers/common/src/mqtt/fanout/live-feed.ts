@@ -1,5 +1,6 @@
 import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
+import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
@@ -16,7 +17,6 @@ import {
   NO_FIELDS,
   type StartEpochs,
   type Subscription,
-  shardKey,
   subscriptionWants,
 } from './subscription.ts';
 import { SubscriptionStarts } from './subscription-starts.ts';

@@ -1,6 +1,6 @@
 import type { TailReader } from '../../log/tail-reader.ts';
-import type { Candidates } from '../name-index/candidates.ts';
-import { countBelow } from '../name-index/run-store.ts';
+import type { Candidates } from '../../log-index/candidates.ts';
+import { countBelow } from '../../log-index/run-store.ts';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { Inbox } from './inbox.ts';
 

@@ -1,10 +1,11 @@
 import type { Clock, Shard, Timer } from '@robustmq/core';
+import { shardKey } from '../../log/shard-key.ts';
 import type { Queues } from '../../queue/queues.ts';
 import { GroupHistory } from './group-history.ts';
 import type { GroupProgress } from './group-progress.ts';
 import { type DeliverySink, Inbox } from './inbox.ts';
 import type { LiveFeed } from './live-feed.ts';
-import { type Delivery, Match, type StartEpochs, type Subscription, shardKey } from './subscription.ts';
+import { type Delivery, Match, type StartEpochs, type Subscription } from './subscription.ts';
 
 /** How long a group that has moved waits for its members, before their unacknowledged messages go to others. */
 const CLAIM_TIMEOUT_MS = 5000;

@@ -9,10 +9,11 @@ import {
   settlesWithin,
 } from '@robustmq/core/internal';
 import { startOfEpoch } from '../../log/epoch-start.ts';
+import { shardKey } from '../../log/shard-key.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import type { Inbox } from './inbox.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
-import { type HistoryStart, type StartEpochs, shardKey } from './subscription.ts';
+import type { HistoryStart, StartEpochs } from './subscription.ts';
 
 /** Finds where a subscription starts in each shard, without letting one store delay the shards on the others. */
 export class SubscriptionStarts {

@@ -1,4 +1,3 @@
-import type { Shard } from '@robustmq/core';
 import { type Filterable, RecordFilter } from '../../filter/record-filter.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import type { Message, QoS } from '../message/message.ts';
@@ -38,10 +37,6 @@ export interface LateHistory {
  * end of a shard whose tail reader was late.
  */
 export type StartEpochs = Readonly<Record<string, number | { readonly epoch: number; readonly minOffset: number }>>;
-
-export function shardKey({ topic, index }: Shard): string {
-  return `${topic.id}/${index}`;
-}
 
 /** Whether the subscription wants a record whose name it matches. */
 export function subscriptionWants(subscription: Subscription, record: Filterable): boolean {

@@ -1,20 +1,17 @@
-import { type Counter, type Meta, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
-import { Loop, registerPools, rowsOf, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+import { type Counter, type Random, type Shard, sleep, systemRandom, type TopicEvent } from '@robustmq/core';
+import { Loop, registerPools, Semaphore, type Service, settlesWithin } from '@robustmq/core/internal';
+import { shardKey } from '../../log/shard-key.ts';
+import { type Candidates, type Query, unindexed } from '../../log-index/candidates.ts';
+import { LogIndex } from '../../log-index/log-index.ts';
+import { hasShapes, type Shapes } from '../../log-index/shapes.ts';
 import { valueService } from '../../state/values.ts';
 import type { LiveFeedOptions } from '../fanout/live-feed-options.ts';
-import { shardKey } from '../fanout/subscription.ts';
-import { type Candidates, type Query, unindexed } from './candidates.ts';
-import { hasShapes, prefixesOf, type Shapes } from './prefixes.ts';
-import { HEAD_PREFIX, headCodec, WANTED_KEY, type Want, wantedCodec } from './rows.ts';
-import { RunStore } from './run-store.ts';
-import { ShardIndex } from './shard-index.ts';
+import { hashPrefixes, prefixesOf } from './prefixes.ts';
+import { WANTED_KEY, type Want, wantedCodec } from './wanted-row.ts';
 
-/** A node's further shards are not indexed. */
-const MAX_SHARDS = 1024;
-/** Limits on the entries that are not in a run yet, for one shard and for the node. */
-const MAX_SHARD_ENTRIES = 16_384;
-const MAX_NODE_ENTRIES = 2 ** 21;
-const BYTES_PER_ENTRY = 16;
+const MEMORY_BYTES = 64 * 1024 * 1024;
+/** A new index begins this far before the end, because the owner learns of a subscription with a delay. */
+const START_MARGIN = 16_384;
 /** With more filters, reading the log is faster. */
 const MAX_FILTERS = 256;
 /** Each shape costs an entry per record. A topic with this many gets no further shapes that leave out a level. */
@@ -40,43 +37,43 @@ interface Request {
 export class NameIndex {
   readonly #options: LiveFeedOptions;
   readonly #random: Random;
-  readonly #store: RunStore;
+  readonly #index: LogIndex;
   readonly #service: Service<Request, Candidates>;
   readonly #stopServing: () => void;
   readonly #stop = new AbortController();
-  readonly #merges = new Semaphore(1);
   readonly #loop: Loop;
   readonly #covered: Counter;
   /** By topic name and shape. */
   readonly #wants = new Map<string, Want>();
-  /** By topic id: the function that stops following its shards. */
-  readonly #followed = new Map<string, () => void>();
-  /** By {@link shardKey}. */
-  readonly #indexes = new Map<string, ShardIndex>();
   readonly #lookups = new WeakMap<Shard, { readonly limit: Semaphore; pausedUntil: number }>();
 
   constructor(options: LiveFeedOptions) {
-    const { storage, clock, logger, metrics, protocol, broker } = options;
+    const { clock, logger, metrics, protocol, broker } = options;
     this.#options = options;
     this.#random = broker?.random ?? systemRandom;
-    this.#store = new RunStore({ storage, clock, signal: this.#stop.signal, broker: broker?.meta && broker.instance });
+    this.#index = new LogIndex({
+      ...options,
+      instance: broker?.instance,
+      meta: broker?.meta,
+      random: this.#random,
+      signal: this.#stop.signal,
+      cacheBytes: MEMORY_BYTES / 2,
+      recentBytes: MEMORY_BYTES / 2,
+      startMargin: START_MARGIN,
+      hashRecord: ({ key }, hashes, shapes) => key && hashPrefixes(key, shapes, hashes),
+      shapesOf: (topic) => this.#shapesOf(topic),
+    });
     this.#service = valueService(broker?.nodes, `${broker?.instance}.name-index`);
     this.#stopServing = this.#service.serve(({ query }) => {
       if (query !== undefined) return this.#findHere(query.source, query);
       this.#loop.run();
       return { from: 0, to: 0 };
     });
-    const { limit = 0, used } = this.#store.memory;
-    registerPools(metrics, `brokers.${protocol}`, {
-      'name-index': {
-        limit: limit + MAX_NODE_ENTRIES * BYTES_PER_ENTRY,
-        used: () => [...this.#indexes.values()].reduce((sum, one) => sum + one.recentEntries * BYTES_PER_ENTRY, used()),
-      },
-    });
+    registerPools(metrics, `brokers.${protocol}`, { 'name-index': this.#index.memory });
     metrics.gauge(
       'robust_session_index_lag_seconds',
       "How long the index for offline sessions has been catching up or failing, in the worst of this node's shards",
-      () => Math.max(0, ...[...this.#indexes.values()].map(({ lagMs }) => lagMs)) / 1000,
+      () => this.#index.lagSeconds,
       { protocol },
     );
     this.#covered = metrics.counter(
@@ -141,7 +138,6 @@ export class NameIndex {
     this.#stop.abort();
     this.#stopServing();
     void this.#loop.stop();
-    for (const id of this.#followed.keys()) this.#unfollow(id);
   }
 
   /** @throws if the owner is down, or runs a release without the index */
@@ -153,7 +149,7 @@ export class NameIndex {
   }
 
   async #findHere(source: string, query: Query): Promise<Candidates> {
-    return (await this.#indexes.get(source)?.find(query)) ?? unindexed(query);
+    return (await this.#index.get(source)?.find(query)) ?? unindexed(query);
   }
 
   #shapesOf(topic: string, at: number = this.#options.clock.wall()): Shapes {
@@ -189,7 +185,8 @@ export class NameIndex {
     this.#followWanted();
     if (broker?.meta === undefined || this.#stop.signal.aborted) return;
     const wants = [...this.#wants.values()];
-    if (wants.every((want) => stored.includes(want))) return row && (await this.#deleteUnwanted(broker.meta));
+    if (wants.every((want) => stored.includes(want)))
+      return row && (await this.#index.sweep((topic, shard) => storage.ownerOf(topic, shard).node !== broker.node.id));
     const { ok } = await broker.meta.commit({
       id: this.#random.uuid(),
       guards: [{ key: WANTED_KEY, revision: row?.revision ?? 0 }],
@@ -200,59 +197,11 @@ export class NameIndex {
     void this.#service.callAll(others, {});
   }
 
-  async #deleteUnwanted(meta: Meta): Promise<void> {
-    const { storage } = this.#options;
-    for await (const { key, value, revision } of rowsOf(meta, HEAD_PREFIX)) {
-      const source = key.slice(HEAD_PREFIX.length);
-      const [topicId = '', index] = source.split('/');
-      const topic = storage.topicById(topicId);
-      const isUnwanted =
-        topic === undefined
-          ? await storage.isDeleted?.(topicId)
-          : !this.#followed.has(topicId) &&
-            storage.ownerOf(topic, Number(index)).node === this.#options.broker?.node.id;
-      if (!isUnwanted || this.#stop.signal.aborted) continue;
-      for (const run of headCodec.decode(value, key).runs) await this.#store.delete(source, run);
-      await meta.commit({ id: this.#random.uuid(), guards: [{ key, revision }], deletes: [key] });
-    }
-  }
-
   #followWanted(): void {
     if (this.#stop.signal.aborted) return;
     const { storage } = this.#options;
     const topics = [...this.#wants.values()].flatMap(([name]) => storage.topic(name) ?? []);
-    for (const id of this.#followed.keys()) if (!topics.some((topic) => topic.id === id)) this.#unfollow(id);
-    const follower = {
-      gained: (shard: Shard) => this.#open(shard),
-      lost: (shard: Shard) => this.#drop(shardKey(shard)),
-    };
-    for (const topic of topics)
-      if (!this.#followed.has(topic.id)) this.#followed.set(topic.id, storage.follow(topic, follower));
-  }
-
-  #unfollow(topicId: string): void {
-    this.#followed.get(topicId)?.();
-    this.#followed.delete(topicId);
-    for (const source of this.#indexes.keys()) if (source.startsWith(`${topicId}/`)) this.#drop(source);
-  }
-
-  #open(shard: Shard): void {
-    this.#drop(shardKey(shard));
-    if (this.#indexes.size >= MAX_SHARDS) return;
-    const index = new ShardIndex(shard, {
-      ...this.#options,
-      random: this.#random,
-      meta: this.#options.broker?.meta,
-      store: this.#store,
-      merges: this.#merges,
-      shapes: () => this.#shapesOf(shard.topic.name),
-      maxRecentEntries: () => Math.min(MAX_SHARD_ENTRIES, MAX_NODE_ENTRIES / this.#indexes.size),
-    });
-    this.#indexes.set(shardKey(shard), index);
-  }
-
-  #drop(source: string): void {
-    this.#indexes.get(source)?.close();
-    this.#indexes.delete(source);
+    this.#index.unfollow((id) => !topics.some((topic) => topic.id === id));
+    for (const topic of topics) this.#index.follow(topic);
   }
 }

@@ -2,19 +2,13 @@
  * The index holds prefixes of record keys instead of MQTT names, so it stays valid when the mappings change. A prefix
  * may leave levels out. Its shape has a bit for each level that it includes: 0b11 for `dev/7`, 0b101 for `dev/+/7`.
  */
+import type { Query } from '../../log-index/candidates.ts';
+import type { Shapes } from '../../log-index/shapes.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 
 /** Deeper prefixes are cut to this many levels. */
 const MAX_DEPTH = 8;
 const SLASH = 0x2f;
-
-/** Without duplicates. */
-export type Shapes = readonly number[];
-
-export interface Prefixes {
-  readonly shapes: Shapes;
-  readonly hashes: readonly number[];
-}
 
 /**
  * Every record of the topic that matches a filter has one of these prefixes. `undefined` if any key may match.
@@ -25,7 +19,7 @@ export function prefixesOf(
   topic: string,
   filters: Iterable<string>,
   allows: (shape: number) => boolean = () => true,
-): Prefixes | undefined {
+): Pick<Query, 'shapes' | 'hashes'> | undefined {
   const templates = mapping.rules.flatMap((rule) => (rule.topic === topic ? (rule.template ?? '{key}') : []));
   if (topic === mapping.catchAll) templates.push('{key}');
   if (templates.length === 0) return undefined; // all records have the topic's name
@@ -59,14 +53,6 @@ export function hashPrefixes(key: Uint8Array, shapes: Shapes, hashes: number[]):
     }
     if (left <= 1) hashes.push(hash);
   }
-}
-
-export function hasShapes(all: Shapes, some: Shapes): boolean {
-  return some.every((shape) => all.includes(shape));
-}
-
-export function areSameShapes(a: Shapes, b: Shapes): boolean {
-  return a.length === b.length && hasShapes(a, b);
 }
 
 /** The levels that a key may begin with, if its name matches the filter. `+` stands for any level. */

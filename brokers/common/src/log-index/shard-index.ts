@@ -12,13 +12,13 @@ import {
   sleep,
 } from '@robustmq/core';
 import { Backoff, type Semaphore, settlesWithin } from '@robustmq/core/internal';
-import { readSkippingTrimmed } from '../../log/read-shard.ts';
-import { batchesIn, openBatch } from '../../log/records-in.ts';
-import { shardKey } from '../fanout/subscription.ts';
+import { readHeaderAt, readSkippingTrimmed } from '../log/read-shard.ts';
+import { batchesIn, openBatch } from '../log/records-in.ts';
+import { shardKey } from '../log/shard-key.ts';
 import { type Candidates, candidatesOf, MAX_CANDIDATES, type Query, unindexed } from './candidates.ts';
-import { areSameShapes, hashPrefixes, hasShapes, type Shapes } from './prefixes.ts';
-import { HEAD_PREFIX, headCodec, type Run } from './rows.ts';
+import { HEAD_PREFIX, headCodec, type Run } from './head-row.ts';
 import { countBelow, MAX_SPAN, type RunStore } from './run-store.ts';
+import { areSameShapes, hasShapes, type Shapes } from './shapes.ts';
 
 const READ_BYTES = 262_144;
 /** A run is written after this much of the log at the latest, which limits what the next owner reads again. */
@@ -28,10 +28,8 @@ const MAX_MERGED_ENTRIES = 2 ** 21;
 const ENTRIES_PER_CLOCK_CHECK = 16_384;
 /** The oldest runs are dropped first, and their ranges are then read from the log. */
 const MAX_RUNS = 64;
-/** After searching this many runs and prefixes, a lookup answers for the range that it has covered. */
+/** After searching this many runs and hashes, a lookup answers for the range that it has covered. */
 const MAX_SEARCHES = 256;
-/** A new index begins this far before the end, because the owner learns of a subscription with a delay. */
-const START_MARGIN = 16_384;
 /** Records are indexed in rounds, so that an append does not wake the indexer. */
 const ROUND_INTERVAL_MS = 100;
 /** Lookups do not wait for a round that has taken longer than this. */
@@ -51,10 +49,10 @@ export interface ShardIndexOptions {
   readonly maxDecompressedBytes: number;
   /** Limits the node's concurrent merges, which hold their runs in memory. */
   readonly merges: Semaphore;
-  /** Replaces {@link START_MARGIN}. */
-  readonly startMargin?: number;
-  /** Appends the hashes under which a record is indexed, instead of those of its key's prefixes. */
-  hashRecord?(cursor: RecordCursor, hashes: number[]): void;
+  /** A new index begins this many offsets before the end. */
+  readonly startMargin: number;
+  /** Appends the hashes under which a record is indexed. */
+  hashRecord(cursor: RecordCursor, hashes: number[], shapes: Shapes): void;
   /** While this is true, only a lookup starts a round. */
   isPaused?(): boolean;
   shapes(): Shapes;
@@ -71,7 +69,7 @@ interface Recent {
   logBytes: number;
 }
 
-/** Follows a shard on its owner, and indexes its offsets by key prefix. */
+/** Follows a shard on its owner, and indexes its offsets by the hashes of their records. */
 export class ShardIndex {
   readonly #shard: Shard;
   readonly #source: string;
@@ -88,7 +86,7 @@ export class ShardIndex {
   /** The offsets before the index's start that lookups have left to scans, since it was last extended. */
   #scanned = 0;
   #isFailing = false;
-  /** When the first round since the last successful one began. */
+  /** When the first round since the last successful one began or was put off. */
   #behindSince: number | undefined;
 
   constructor(shard: Shard, options: ShardIndexOptions) {
@@ -196,8 +194,11 @@ export class ShardIndex {
         // the next round gets the same error
         await storage.wait([position], { maxWaitMs: IDLE_WAIT_MS, signal }).catch(() => {});
       }
-      do await sleep({ clock, signal }, backoff.next());
-      while (!signal.aborted && this.#options.isPaused?.());
+      await sleep({ clock, signal }, backoff.next());
+      while (!signal.aborted && this.#options.isPaused?.()) {
+        this.#behindSince ??= clock.monotonic();
+        await sleep({ clock, signal }, backoff.next());
+      }
     }
   }
 
@@ -252,18 +253,15 @@ export class ShardIndex {
     }
   }
 
-  /** Keeps the stored runs that describe this log. After a restore, the same offsets may hold other records. */
+  /** Keeps the stored runs that describe this log. */
   async #load(committed: number): Promise<void> {
     const row = await this.#options.meta?.get(HEAD_PREFIX + this.#source);
     const head = row && headCodec.decode(row.value, row.key);
     const runs = head?.runs ?? [];
-    let next = head?.next ?? committed - (this.#options.startMargin ?? START_MARGIN);
+    let next = head?.next ?? committed - this.#options.startMargin;
     for (const { from, to, anchor } of runs.toReversed()) {
-      if (to < committed) {
-        const read = await readSkippingTrimmed(this.#shard, to, { maxBytes: 1, signal: this.#stop.signal });
-        const [batch] = batchesIn(read, to);
-        if (batch !== undefined && anchorOf(batch.header) === anchor) break;
-      }
+      const header = to < committed ? await readHeaderAt(this.#shard, to, { signal: this.#stop.signal }) : undefined;
+      if (header !== undefined && anchorOf(header) === anchor) break;
       next = from;
     }
     this.#saved = runs;
@@ -351,10 +349,9 @@ function isFull({ from, hashes, logBytes }: Recent, offset: number, maxEntries: 
 }
 
 function addRecord(recent: Recent, cursor: RecordCursor, { hashRecord }: ShardIndexOptions): void {
-  const { key, offset } = cursor;
+  const { offset } = cursor;
   const { hashes, offsets } = recent;
-  if (hashRecord !== undefined) hashRecord(cursor, hashes);
-  else if (key !== null) hashPrefixes(key, recent.shapes, hashes);
+  hashRecord(cursor, hashes, recent.shapes);
   while (offsets.length < hashes.length) offsets.push(offset);
   recent.to = offset + 1;
 }

@@ -1,18 +1,20 @@
-import type { Prefixes } from './prefixes.ts';
+import type { Shapes } from './shapes.ts';
 
-/** The limit of one answer. The subscriber asks again when it has passed them. */
+/** The limit of one answer. The reader asks again when it has passed them. */
 export const MAX_CANDIDATES = 256;
 /** If a full answer spans fewer offsets than this, reading everything is cheaper than one read for each. */
 const DENSE_SPAN = 4096;
-/** How far a subscriber reads without an index before it asks again. */
+/** How far a reader scans without an index before it asks again. */
 const UNINDEXED_SPAN = 65_536;
 
-export interface Query extends Prefixes {
+export interface Query {
+  readonly shapes: Shapes;
+  readonly hashes: readonly number[];
   readonly from: number;
   readonly end: number;
 }
 
-/** What a subscriber has to read from `from` up to, but excluding, `to`. */
+/** What a reader has to read from `from` up to, but excluding, `to`. */
 export interface Candidates {
   readonly from: number;
   readonly to: number;

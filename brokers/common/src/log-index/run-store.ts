@@ -18,10 +18,10 @@ import {
   type Shard,
   type StorageAdapter,
 } from '@robustmq/core';
-import { type MemoryPool, NAME_INDEX_TOPIC } from '@robustmq/core/internal';
-import { recordsAt } from '../../log/records-at.ts';
-import { keyOf } from '../../state/record-format.ts';
-import { shardOf } from '../../topics/partitioner.ts';
+import { NAME_INDEX_TOPIC } from '@robustmq/core/internal';
+import { recordsAt } from '../log/records-at.ts';
+import { keyOf } from '../state/record-format.ts';
+import { shardOf } from '../topics/partitioner.ts';
 import { addToFilter, mayContain, newFilter } from './bloom-filter.ts';
 
 /** With a 32-bit hash, an entry has the 53 bits that a double holds exactly. */
@@ -29,7 +29,6 @@ export const MAX_SPAN: number = 2 ** 21;
 const PAGE_ENTRIES = 1024;
 const PAGES_PER_APPEND = 64;
 const ID_BYTES = 36;
-const CACHE_BYTES = 32 * 1024 * 1024;
 /** The approximate cost of a cached page's key and objects. */
 const PAGE_OVERHEAD_BYTES = 256;
 /** How long to wait for a shard of the internal topic that is failing over. */
@@ -47,13 +46,13 @@ export interface RunStoreOptions {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly signal: AbortSignal;
+  readonly cacheBytes: number;
   /** Without a broker's name, pages exist only in the cache. */
   readonly broker: string | undefined;
 }
 
 /** Stores and searches runs. `source` is the key of the indexed shard. A result is `undefined` if a page is gone. */
 export class RunStore {
-  readonly memory: MemoryPool = { limit: CACHE_BYTES, used: () => this.#bytes };
   readonly #options: RunStoreOptions;
   /** In order of last use. */
   readonly #cache = new Map<string, Float64Array>();
@@ -62,6 +61,10 @@ export class RunStore {
 
   constructor(options: RunStoreOptions) {
     this.#options = options;
+  }
+
+  get cachedBytes(): number {
+    return this.#bytes;
   }
 
   async write(source: string, id: string, slot: number, entries: Float64Array, pace: Pace): Promise<StoredRun> {
@@ -169,11 +172,11 @@ export class RunStore {
   #keep(key: string, page: Float64Array): void {
     if (!this.#cache.delete(key)) this.#bytes += page.byteLength + PAGE_OVERHEAD_BYTES;
     this.#cache.set(key, page);
-    if (this.#bytes <= CACHE_BYTES) return;
+    if (this.#bytes <= this.#options.cacheBytes) return;
     for (const [oldest, { byteLength }] of this.#cache) {
       this.#cache.delete(oldest);
       this.#bytes -= byteLength + PAGE_OVERHEAD_BYTES;
-      if (this.#bytes <= CACHE_BYTES) return;
+      if (this.#bytes <= this.#options.cacheBytes) return;
     }
   }
 

@@ -1,15 +1,11 @@
-/** The name index's rows in Meta. Snapshots leave them out (core/src/snapshot/meta-rows.ts). */
+/** The row in Meta that lists a shard's runs. Snapshots leave it out (core/src/snapshot/meta-rows.ts). */
 import type { RowCodec } from '@robustmq/core';
-import { checkedCodec } from '../../state/record-format.ts';
-import type { Shapes } from './prefixes.ts';
+import { checkedCodec } from '../state/record-format.ts';
 import type { StoredRun } from './run-store.ts';
+import type { Shapes } from './shapes.ts';
 
-export const WANTED_KEY = 'name-index/wanted';
 /** Followed by the key of the indexed shard. */
 export const HEAD_PREFIX = 'name-index/shard/';
-
-/** Until this wall time in ms, a session may look up prefixes of this shape in the topic of this name. */
-export type Want = readonly [topic: string, shape: number, until: number];
 
 export interface Run extends StoredRun {
   /** The indexed range: `from` inclusive, `to` exclusive. */
@@ -29,9 +25,6 @@ export interface Head {
   readonly next: number;
 }
 
-export const wantedCodec: RowCodec<{ readonly wants: readonly Want[] }> = checkedCodec('w', ({ wants }) =>
-  Array.isArray(wants),
-);
 export const headCodec: RowCodec<Head> = checkedCodec(
   'h',
   ({ runs, next }) => Array.isArray(runs) && Number.isSafeInteger(next),
