@@ -13,6 +13,7 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { OrderedCalls } from './appends.ts';
 import { clamp, type ModelDependencies } from './dependencies.ts';
@@ -100,6 +101,7 @@ class Search {
   readonly #max: number;
   readonly #pace: Pace;
   readonly #giveUpAt: number;
+  readonly #stop = new AbortController();
   #searchedBytes = 0;
 
   constructor(clock: Clock, index: KeyIndex, request: LookupRequest) {
@@ -117,6 +119,15 @@ class Search {
 
   /** @returns false if the time limit stopped the search */
   async run(shards: readonly Shard[]): Promise<boolean> {
+    // a store that hangs must not hold up the user's other lookups
+    const searched = this.#searchAll(shards);
+    if (await settlesWithin(this.#clock, Math.max(0, this.#giveUpAt - this.#clock.monotonic()), searched))
+      return await searched;
+    this.#stop.abort();
+    return false;
+  }
+
+  async #searchAll(shards: readonly Shard[]): Promise<boolean> {
     const open = async (shard: Shard) => (this.#isOverBudget ? [] : await this.#queueOf(shard));
     let queues = (await this.#pace.map(shards, open, CONCURRENT_QUEUES)).flat();
     if (queues.length < shards.length) return false;
@@ -209,7 +220,8 @@ class Search {
     };
     for (let at = start; at < end; ) {
       if (this.#isOverBudget) return false;
-      const reading = (await readAt(shard, at, { maxBytes: length === 1 ? 1 : READ_BYTES }))?.reading;
+      const options = { maxBytes: length === 1 ? 1 : READ_BYTES, signal: this.#stop.signal };
+      const reading = (await readAt(shard, at, options))?.reading;
       await reading?.take(this.#clock, { max: 1, maxBytes: 1, matches });
       await this.#pace.turn();
       // retention may have removed the start of the window
