@@ -13,6 +13,7 @@ import {
   type ShardOffsets,
   type StoredRecord,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { OrderedCalls } from './appends.ts';
 import { clamp, type ModelDependencies } from './dependencies.ts';
@@ -79,7 +80,8 @@ export class Lookup {
     // the permission may have been revoked during the search
     callers.requireTopic(caller, 'read', request.topic);
     const { found, foundBytes } = search;
-    if (found.length === 0 && !isComplete)
+    // a response cannot say that it is partial, but one message answers a lookup by id
+    if (!isComplete && (request.by === 'key' || found.length === 0))
       throw new RocketError(
         'BUSY',
         `the search did not finish within ${MAX_SEARCH_MS} ms: try again, or ask for a shorter range of time`,
@@ -99,6 +101,7 @@ class Search {
   readonly #max: number;
   readonly #pace: Pace;
   readonly #giveUpAt: number;
+  readonly #stop = new AbortController();
   #searchedBytes = 0;
 
   constructor(clock: Clock, index: KeyIndex, request: LookupRequest) {
@@ -116,6 +119,15 @@ class Search {
 
   /** @returns false if the time limit stopped the search */
   async run(shards: readonly Shard[]): Promise<boolean> {
+    // a store that hangs must not hold up the user's other lookups
+    const searched = this.#searchAll(shards);
+    if (await settlesWithin(this.#clock, Math.max(0, this.#giveUpAt - this.#clock.monotonic()), searched))
+      return await searched;
+    this.#stop.abort();
+    return false;
+  }
+
+  async #searchAll(shards: readonly Shard[]): Promise<boolean> {
     const open = async (shard: Shard) => (this.#isOverBudget ? [] : await this.#queueOf(shard));
     let queues = (await this.#pace.map(shards, open, CONCURRENT_QUEUES)).flat();
     if (queues.length < shards.length) return false;
@@ -208,12 +220,14 @@ class Search {
     };
     for (let at = start; at < end; ) {
       if (this.#isOverBudget) return false;
-      const reading = (await readAt(shard, at, { maxBytes: length === 1 ? 1 : READ_BYTES }))?.reading;
+      const options = { maxBytes: length === 1 ? 1 : READ_BYTES, signal: this.#stop.signal };
+      const reading = (await readAt(shard, at, options))?.reading;
       await reading?.take(this.#clock, { max: 1, maxBytes: 1, matches });
       await this.#pace.turn();
-      // retention may have removed the window
-      if (reading === undefined || reading.next <= at) break;
-      at = reading.next;
+      // retention may have removed the start of the window
+      const next = reading?.next ?? (await shard.offsets()).logStart;
+      if (next <= at) break;
+      at = next;
     }
     if (length === queue.window && this.#searchedBytes - before < WINDOW_BYTES)
       queue.window = Math.min(2 * length, MAX_WINDOW_OFFSETS);
