@@ -24,7 +24,7 @@ export { int32At, int64At } from './batch/fields.ts';
 export { setInt64 } from './batch/header.ts';
 export { convertMessages } from './batch/old-formats.ts';
 export { encodeBatchPaced } from './batch/records.ts';
-export { splitBatch, withSafeTimestamps } from './batch/repack.ts';
+export { splitBatch, withoutProducer, withSafeTimestamps } from './batch/repack.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';

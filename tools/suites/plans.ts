@@ -78,7 +78,7 @@ export const ALL: readonly Step[] = [
   long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp']),
   long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq']),
   long('tables', 'tables', ['brokers/common', 'engines/memory', 'tables']),
-  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash', 'test/released']),
+  long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash', 'test/mirror', 'test/released']),
   long('suite', '{conformance,create-robust-engine}', [...PRODUCT, 'docs']),
   {
     ...long('product', '', [

@@ -11,6 +11,7 @@ import { RecordCursor } from './records-cursor.ts';
 import type { BatchFields } from './records-encode.ts';
 import { sizeOfInt32, sizeOfInt64, VarintReader, writeInt32, writeInt64 } from './varint.ts';
 
+const CODEC_AND_TIMESTAMP_TYPE = 0x0f;
 const DELETE_HORIZON = 0x40;
 /** A record's length, attributes and two deltas. */
 const MAX_PREFIX_BYTES = 21;
@@ -68,6 +69,24 @@ export async function splitBatch(batch: Uint8Array, maxBytes: number, from: numb
     else parts.push(records.slice(records.length >> 1), records.slice(0, records.length >> 1));
   }
   return pieces;
+}
+
+/** The same records as a producer without an id would send them: consecutive, and outside any transaction. */
+export async function withoutProducer(batch: Uint8Array): Promise<Uint8Array> {
+  const header = readHeader(batch);
+  const records = await unpack(batch, BigInt(header.baseTimestamp));
+  return pack(
+    records.map((record, offset) => ({ ...record, offset })),
+    {
+      ...header,
+      attributes: header.attributes & CODEC_AND_TIMESTAMP_TYPE,
+      baseOffset: 0,
+      lastOffsetDelta: records.length - 1,
+      producerId: -1,
+      producerEpoch: -1,
+      baseSequence: -1,
+    },
+  );
 }
 
 export async function pack(

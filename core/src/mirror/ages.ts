@@ -62,13 +62,14 @@ export function retentionDates({ topic, index, rows }: DatedLog): (row: SegmentR
 
 /** Carries the start of the retention through an archive, whose restore makes a mirror an ordinary topic. */
 export function retentionAnnotations(topic: Topic, now: number): Topic['annotations'] {
-  const since = topic.mirror === undefined ? retainedSince(topic) : datedSince(topic.mirror, Math.floor(now));
+  const since =
+    topic.mirror === undefined ? retainedSince(topic) : datedSince(topic.mirror, topic.settings, Math.floor(now));
   return since > 0 ? { [RETAINED_SINCE]: String(since) } : undefined;
 }
 
 /** Copies from before this time may be dated earlier than their source counts, so their retention starts here. */
-export function datedSince(mirror: TopicMirror, now: number): number {
-  return hasOwnRetentionTime(mirror) ? 0 : (mirror.details?.datedSince ?? now);
+export function datedSince(mirror: TopicMirror, settings: Topic['settings'], now: number): number {
+  return hasOwnRetentionTime(mirror, settings) ? 0 : (mirror.details?.datedSince ?? now);
 }
 
 function retainedSince({ promoted, annotations }: Topic): number {

@@ -283,7 +283,7 @@ export class Mirrors {
     const heads = (await this.headsOf(topic)).filter(({ isPromoted }) => isPromoted);
     const at = Math.floor(this.#environment.clock.wall());
     const changed = await this.#changes.changeMirror(topic, (row, _, mirror) =>
-      heads.length < row.shards ? row : promotedRow(row, mirror, heads, at),
+      heads.length < row.shards ? row : promotedRow(row, mirror, topic.settings, heads, at),
     );
     await this.#environment.waitUntilListed(changed);
     return changed.mirror === undefined;

@@ -1,3 +1,4 @@
+import type { TopicSettings } from '../adapter.ts';
 import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import type { TopicRow } from '../topics/table.ts';
@@ -6,7 +7,13 @@ import { hasOwnRetentionTime } from './settings.ts';
 import type { MirrorHead, TopicMirror } from './state.ts';
 
 /** The row of a mirror after its promotion at `at`. The source's settings become its own. */
-export function promotedRow(row: TopicRow, mirror: TopicMirror, heads: readonly MirrorHead[], at: number): TopicRow {
+export function promotedRow(
+  row: TopicRow,
+  mirror: TopicMirror,
+  settings: TopicSettings,
+  heads: readonly MirrorHead[],
+  at: number,
+): TopicRow {
   const { source, clusterId, topicId, taken, details } = mirror;
   const hold = getTopicHold(taken);
   // the source's queue may have advanced past the copied records
@@ -24,8 +31,8 @@ export function promotedRow(row: TopicRow, mirror: TopicMirror, heads: readonly 
       topicId,
       at,
       ends: heads.map(({ end = 0 }) => end),
-      hadOwnRetention: hasOwnRetentionTime(mirror),
-      datedSince: datedSince(mirror, at),
+      hadOwnRetention: hasOwnRetentionTime(mirror, settings),
+      datedSince: datedSince(mirror, settings, at),
       ...(details && { kind: details.kind }),
     },
   };

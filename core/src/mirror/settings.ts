@@ -40,12 +40,15 @@ export function appliedRetention({ settings: { cleanup, retention }, mirror }: T
  */
 export function followsLogStart({ settings, mirror }: Topic): boolean {
   if (mirror === undefined) return false;
-  if (settings.cleanup === 'compact' || hasSourcesLimits(settings.retention, mirror)) return true;
-  return !hasOwnRetentionTime(mirror) && !exceeds(settings.retention.bytes, retentionAtSource(mirror.settings).bytes);
+  if (settings.cleanup === 'compact') return true;
+  return (
+    !hasOwnRetentionTime(mirror, settings) &&
+    !exceeds(settings.retention.bytes, retentionAtSource(mirror.settings).bytes)
+  );
 }
 
-export function hasOwnRetentionTime({ taken }: TopicMirror): boolean {
-  return taken.retention?.ms === undefined;
+export function hasOwnRetentionTime(mirror: TopicMirror, { retention }: TopicSettings): boolean {
+  return mirror.taken.retention?.ms === undefined && !hasSourcesLimits(retention, mirror);
 }
 
 /** False without any limit, since a mirror that is told to keep everything also keeps what the source deletes. */

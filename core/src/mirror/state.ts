@@ -73,7 +73,7 @@ export interface MirrorRow extends MirrorOrigin {
   /** While this is set, nothing is copied, even during a promotion. */
   readonly stop?: MirrorStop | undefined;
   readonly promotion?: MirrorPromotion;
-  /** Set if the source may have removed tombstones before they were copied, until a comparison shows that it has not. */
+  /** Set if the source may have removed tombstones before they were copied, until a comparison disproves it. */
   readonly keyCheck?: 'due' | 'running' | 'failed' | undefined;
   /** By shard: the offset up to which an operator has accepted that the source deleted unread records. */
   readonly acceptedGaps?: Readonly<Record<number, number>> | undefined;

@@ -82,13 +82,17 @@ test.each([1, 2])('a backlog that was copied at once expires piece by piece (off
   expect(await world.keptAfter(2)).toBe('');
 });
 
-test('expired records that the source still had expire with the next ones', async () => {
-  const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
-  await world.copySegments(9, 6, 1);
-  await world.promote();
-  expect(await world.keptAfter()).toBe('0 1 2');
-  expect(await world.keptAfter(2)).toBe('2');
-});
+test.each([{}, { retention: { ms: 7 * DAY } }])(
+  'expired records that the source still had expire with the next ones, with %j',
+  async (own) => {
+    const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } });
+    await world.storage.alterTopic('t', own);
+    await world.copySegments(9, 6, 1);
+    await world.promote();
+    expect(await world.keptAfter()).toBe('0 1 2');
+    expect(await world.keptAfter(2)).toBe('2');
+  },
+);
 
 test('records that an older release copied from a source of ours count from the upgrade', async () => {
   const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } }, {}, null);

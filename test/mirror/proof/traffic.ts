@@ -100,7 +100,7 @@ export class Traffic {
     await until('the marker', async () => (await this.#writer.endOf(topic.name)) > end);
   }
 
-  /** Deletes keys of a compacted topic and waits until their tombstones are gone, or else deletes the oldest records. */
+  /** Deletes keys of a compacted topic and waits until their tombstones are gone, or else the oldest records. */
   async deleteRecords(topic: DrawnTopic, { includingNew = false } = {}): Promise<void> {
     const { name, config } = topic;
     this.history.push(`delete records of ${name}`);

@@ -3,10 +3,14 @@ import { type SourceConfig, selects } from '@robustmq/core/internal';
 import { sourceOffsetOf } from '../groups/copied-offsets.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
+import { reasonOf } from './errors.ts';
+import type { Finding } from './findings.ts';
 import { isOriginOf } from './groups.ts';
 import { LocalGroups, positionKey } from './local-groups.ts';
 import { SourceGroups, type SourcePosition } from './source-groups.ts';
 import type { SourceView } from './source-view.ts';
+
+const ADVICE = 'Move its consumers here, and then delete its positions at the source';
 
 interface Options extends MirrorContext {
   readonly config: SourceConfig;
@@ -37,19 +41,46 @@ export class LateCommits {
     return [...late].map(([id, { partition, offset }]) => [
       id,
       `a group has committed a position at the source that this cluster lacks: offset ${offset} in partition ${partition}. ` +
-        `The log of node ${this.#options.node.id} names the group. Move its consumers here, and then delete its positions at the source`,
+        `robust-server mirror verify names the group. ${ADVICE}`,
     ]);
   }
 
   async round(view: SourceView): Promise<void> {
     const { storage, config, logger } = this.#options;
     const promoted = [...storage.topics()].filter((topic) => topic.promoted?.source === config.name);
-    const topics = promoted.filter((one) => selects(config.topics, one.name) && isOriginOf(one, view, one.promoted));
+    const topics = this.#watchedOf(view, promoted);
     const failed = (err: unknown): void => logger.debug({ err }, 'a source cannot be checked for late commits');
-    if (topics.length > 0 && config.groups.length > 0 && isResponsible(this.#options, promoted))
+    if (topics.length > 0 && isResponsible(this.#options, promoted))
       return await this.#check(topics, failed).catch(failed);
     this.#byGroup.clear();
     this.#topicIds.clear();
+  }
+
+  /** Checks these promoted topics now. Works on any node. */
+  async compare(view: SourceView, promoted: readonly Topic[]): Promise<Finding[]> {
+    const topics = this.#watchedOf(view, promoted);
+    if (topics.length === 0) return [];
+    const findings: Finding[] = [];
+    const source = await SourceGroups.list(this.#options, []);
+    const local = new LocalGroups(this.#options);
+    const known = await local.copiedIn(topics, (error) => source.failures.push({ error }));
+    await source.read(topics, known, async (group, positions) => {
+      if (positions.length === 0) return;
+      for (const { topic, partition, offset } of (await this.#checkGroup(group, positions, local)).late.values()) {
+        const message = `the group ${group} has committed offset ${offset} in partition ${partition} at the source since the promotion. ${ADVICE}`;
+        findings.push({ check: 'positions', kind: 'different', topic: topic.name, group, message });
+      }
+    });
+    for (const { error, ...about } of source.failures)
+      findings.push({ ...about, check: 'positions', kind: 'unknown', message: reasonOf(error) });
+    return findings;
+  }
+
+  #watchedOf(view: SourceView, promoted: readonly Topic[]): Topic[] {
+    const { topics, groups } = this.#options.config;
+    return promoted.filter(
+      (one) => groups.length > 0 && selects(topics, one.name) && isOriginOf(one, view, one.promoted),
+    );
   }
 
   async #check(topics: readonly Topic[], failed: (error: unknown) => void): Promise<void> {
@@ -79,12 +110,6 @@ export class LateCommits {
       accepted.set(key, expected);
       if (offset !== expected) late.set(topic.id, position);
     }
-    for (const [id, { topic }] of late)
-      if (!before?.late.has(id))
-        this.#options.logger.warn(
-          { group, topic: topic.name },
-          'a group has committed at the source of a promoted topic',
-        );
     return { accepted, late };
   }
 }

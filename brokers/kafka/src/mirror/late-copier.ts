@@ -1,16 +1,20 @@
-import { codecOf, StorageError, type Topic } from '@robustmq/core';
-import { decodeRecordsAsync, encodeBatch, readHeader } from '@robustmq/core/batch';
-import { JSON_CODEC, Service } from '@robustmq/core/internal';
-import type { MirrorContext } from './context.ts';
-import { notReady } from './errors.ts';
+import { StorageError, type Topic } from '@robustmq/core';
+import { readHeader } from '@robustmq/core/batch';
+import { JSON_CODEC, Service, splitBatch, withoutProducer } from '@robustmq/core/internal';
+import { inTime, type MirrorContext } from './context.ts';
+import { notReady, reasonOf } from './errors.ts';
 import { lateFrom, readLate, routesOfPromoted } from './late-records.ts';
+import { READ_BYTES } from './read-source.ts';
 import type { Source } from './source.ts';
 import { listOffsets, type Route } from './source-view.ts';
-import type { LateCopy } from './status.ts';
+import type { LateCopy, LateOptions } from './status.ts';
+
+const MAX_REASONS = 10;
 
 interface Step {
   readonly topicId: string;
   readonly route: Route;
+  readonly acceptGap: boolean;
 }
 
 type Progress = LateCopy & { readonly next: number };
@@ -32,7 +36,7 @@ export class LateCopier {
     this.close = this.#service.serve((step) => this.#copyPage(step));
   }
 
-  async copy(topic: Topic, checkMayContinue: () => void): Promise<LateCopy> {
+  async copy(topic: Topic, { acceptGap = false, checkMayContinue }: LateOptions = {}): Promise<LateCopy> {
     const { storage, mirrors, node } = this.#context;
     const source = this.#sourceOf(topic);
     const routes = routesOfPromoted(await source.refresh(), topic);
@@ -46,54 +50,73 @@ export class LateCopier {
     const endOf = await listOffsets(source.client, routes, 'end');
     const stableOf = await listOffsets(source.client, routes, 'stable');
     const heads = await mirrors.headsOf(topic);
-    const total = { records: 0, deleted: 0 };
-    for (const route of routes)
+    const total = { records: 0, deleted: 0, skipped: 0 };
+    const copyPartition = async (route: Route): Promise<void> => {
+      const { partition } = route;
+      const step = { topicId: topic.id, route, acceptGap };
+      const timeoutMs = 2 * source.config.timeoutMs;
       for (
-        let at = lateFrom({ end: topic.promoted?.ends[route.partition] ?? 0, ...heads[route.partition] });
+        let at = lateFrom({ end: topic.promoted?.ends[partition] ?? 0, ...heads[partition] });
         at < stableOf(route);
       ) {
-        checkMayContinue();
-        const owner = storage.ownerOf(topic, route.partition).node;
-        const step = { topicId: topic.id, route };
-        const { records, deleted, next } = await (owner === node.id
-          ? this.#copyPage(step)
-          : this.#service.call(owner, step, { timeoutMs: 2 * source.config.timeoutMs }));
-        if (next <= at)
-          throw notReady(
-            `the source does not deliver offset ${at} of partition ${route.partition}`,
-            'Repeat the command',
-          );
-        total.records += records;
-        total.deleted += deleted;
-        at = next;
+        checkMayContinue?.();
+        const owner = storage.ownerOf(topic, partition).node;
+        const page = await (owner === node.id
+          ? inTime(this.#context.clock, timeoutMs, 'the shard', this.#copyPage(step))
+          : this.#service.call(owner, step, { timeoutMs }));
+        if (page.next <= at) throw new Error(`the source does not deliver offset ${at}`);
+        for (const count of ['records', 'deleted', 'skipped'] as const) total[count] += page[count];
+        at = page.next;
       }
-    const open = routes.find((route) => stableOf(route) < endOf(route));
-    if (open === undefined) return total;
+      if (stableOf(route) < endOf(route)) throw new Error('it has an open transaction at the source');
+    };
+    const failures: string[] = [];
+    for (const route of routes)
+      await copyPartition(route).catch((error: unknown) =>
+        failures.push(`partition ${route.partition} is unfinished: ${reasonOf(error)}`),
+      );
+    if (failures.length === 0) return total;
+    const counts = `${total.records} records were copied, ${total.skipped} skipped and ${total.deleted} already deleted`;
     throw notReady(
-      `${total.records} records were copied, but partition ${open.partition} has an open transaction at the source`,
-      'Repeat the command when it has ended',
+      `${counts}, but ${failures.slice(0, MAX_REASONS).join('; ')}`,
+      'Correct this and repeat the command',
     );
   }
 
-  async #copyPage({ topicId, route }: Step): Promise<Progress> {
+  async #copyPage({ topicId, route, acceptGap }: Step): Promise<Progress> {
     const { storage, mirrors, signal } = this.#context;
     const topic = storage.topicById(topicId);
     if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `there is no topic ${route.topic}`);
     const options = { client: this.#sourceOf(topic).client, signal, isCommitted: true };
     const shard = storage.shard(topic, route.partition);
-    let progress = { records: 0, deleted: 0, next: 0 };
+    const maxBytes = topic.settings.maxMessageBytes;
+    let progress = { records: 0, skipped: 0, deleted: 0, next: 0 };
     await mirrors.copyLate(shard, async (stored) => {
       const head = { end: topic.promoted?.ends[route.partition] ?? 0, ...stored };
       const from = lateFrom(head);
       const { batches, next, deleted } = await readLate(options, route, head, from);
+      progress = { ...progress, deleted, next };
       const copies: Uint8Array[] = [];
-      for (const batch of batches) {
-        const records = (await decodeRecordsAsync(batch)).filter(({ offset }) => offset >= from);
-        if (records.length > 0) copies.push(encodeBatch(records, { codec: codecOf(readHeader(batch)) ?? 'none' }));
+      let bytes = 0;
+      for await (const piece of piecesOf(batches, maxBytes, from)) {
+        const { baseOffset, recordCount } = readHeader(piece);
+        const isTooLarge = piece.length > maxBytes;
+        if (bytes > 0 && (isTooLarge || bytes + piece.length > READ_BYTES)) {
+          progress.next = baseOffset;
+          break;
+        }
+        if (isTooLarge && !acceptGap)
+          throw new StorageError(
+            'BATCH_TOO_LARGE',
+            `the record at offset ${baseOffset} has ${piece.length} bytes, but the topic accepts ${maxBytes}`,
+            { hint: 'Raise its maxMessageBytes, or skip the record with --accept-gap' },
+          );
+        progress[isTooLarge ? 'skipped' : 'records'] += recordCount;
+        bytes += piece.length;
+        if (!isTooLarge) copies.push(await withoutProducer(piece));
       }
-      progress = { records: copies.reduce((sum, copy) => sum + readHeader(copy).recordCount, 0), deleted, next };
       if (copies.length > 0) await shard.append(copies, { signal });
-      return next;
+      return progress.next;
     });
     return progress;
   }
@@ -107,4 +130,8 @@ export class LateCopier {
     if (source !== undefined) return source;
     throw notReady(`the configuration lacks the source ${promoted.source}`, 'Add it to sources on every node');
   }
+}
+
+async function* piecesOf(batches: readonly Uint8Array[], maxBytes: number, from: number): AsyncGenerator<Uint8Array> {
+  for (const batch of batches) yield* await splitBatch(batch, maxBytes, from);
 }

@@ -55,7 +55,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
     verify: async (selection) => summarize(await comparer.compare(selection, 'verify')),
     checkPromotion: async (selection) => summarize(await comparer.compare(selection, 'dry run')),
     promote: (options) => promotion.promote(options),
-    copyLate: async (name, check = () => {}) => await lateCopier.copy(mirroredTopic(context, name), check),
+    copyLate: async (name, how) => await lateCopier.copy(mirroredTopic(context, name), how),
     async resume(name, { acceptGap = false } = {}) {
       if (context.storage.topic(name) === undefined && (await context.mirrors.forgetPromotion(name))) return;
       const { topic, source } = mirrorNamed(name);

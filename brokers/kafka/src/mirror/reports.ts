@@ -1,7 +1,6 @@
 import type { Topic } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
 import { byName, type MirrorContext, otherNodes } from './context.ts';
-import type { Finding } from './findings.ts';
 import type { Followers } from './followers.ts';
 import { keyError } from './hole-watch.ts';
 import type { Source } from './source.ts';
@@ -17,8 +16,6 @@ interface NodeReport {
   readonly groupsErrors: readonly { readonly name: string; readonly groupsError?: string | undefined }[];
   /** By the id of a promotion, or of a promoted topic. */
   readonly errors: readonly (readonly [id: string, error: string])[];
-  /** Those of `errors` that are about positions. Release 0.1.1 does not watch them. */
-  readonly lateCommits?: NodeReport['errors'];
 }
 
 /** Builds the status of this node and of the cluster. */
@@ -44,7 +41,8 @@ export class Reports {
   }
 
   async ofCluster(): Promise<MirrorStatus> {
-    const reports = await this.#all();
+    const { responses } = await this.#service.callAll(otherNodes(this.#context), null, { timeoutMs: TIMEOUT_MS });
+    const reports = [this.#report(), ...responses.map(({ response }) => response)];
     const errorsById = new Map(reports.flatMap((report) => report.errors));
     const { sources, topics } = this.#status(errorsById, (topic) => {
       const reported = Map.groupBy(
@@ -70,27 +68,12 @@ export class Reports {
     return responses.flatMap(({ response }) => response.groupsErrors.map(({ name }) => name));
   }
 
-  /** What the watching node has seen of the source's positions in these promoted topics. */
-  async lateCommitsIn(topics: readonly Topic[]): Promise<Finding[]> {
-    const byId = new Map((await this.#all()).flatMap(({ lateCommits = [] }) => lateCommits));
-    return topics.flatMap(({ id, name: topic }) => {
-      const message = byId.get(id);
-      return message === undefined ? [] : { check: 'positions', kind: 'different', topic, message };
-    });
-  }
-
-  async #all(): Promise<NodeReport[]> {
-    const { responses } = await this.#service.callAll(otherNodes(this.#context), null, { timeoutMs: TIMEOUT_MS });
-    return [this.#report(), ...responses.map(({ response }) => response)];
-  }
-
   #report(): NodeReport {
     const mirrored = [...this.#context.storage.topics()].filter(({ mirror }) => mirror !== undefined);
     return {
       shards: Object.fromEntries(mirrored.map((topic) => [topic.id, this.#followers.statusOf(topic)])),
       groupsErrors: [...this.#sources].map(([name, source]) => ({ name, groupsError: source.status().groupsError })),
       errors: this.#errors(),
-      lateCommits: [...this.#sources.values()].flatMap(({ lateCommits }) => lateCommits.errors()),
     };
   }
 

@@ -117,6 +117,14 @@ export interface LateCopy {
   readonly records: number;
   /** Offsets that the source deleted before they were copied. */
   readonly deleted: number;
+  readonly skipped: number;
+}
+
+export interface LateOptions {
+  /** Skips the records that are too large for the topic. */
+  readonly acceptGap?: boolean | undefined;
+  /** Throws to end the copy. */
+  readonly checkMayContinue?: () => void;
 }
 
 export interface PromoteOptions extends Selection {
@@ -156,7 +164,7 @@ export interface MirrorControl {
    */
   promote(options: PromoteOptions): Promise<PromotionResult>;
   /** Appends the committed records that the source of a promoted topic has and the topic lacks. */
-  copyLate(topic: string, checkMayContinue?: () => void): Promise<LateCopy>;
+  copyLate(topic: string, options?: LateOptions): Promise<LateCopy>;
   /**
    * Lets a stopped mirror, or a promoted and deleted one, follow again. It stops again if the cause remains.
    * @throws TOPIC_UNKNOWN, INVALID_ARGUMENT, SEGMENT_LOST, MIRROR_NOT_READY

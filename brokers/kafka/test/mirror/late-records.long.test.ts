@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { committedOf } from '../../../../core/test/mirror/source-log.ts';
-import { following, startMirror, transactional } from './sides.ts';
+import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
+import { following, sourceAt, startMirror, transactional } from './sides.ts';
 
 const end = (side, name, producerId, outcome) =>
   side.shard(name).endTransaction({ producerId, producerEpoch: 0, outcome });
@@ -25,7 +26,7 @@ test('a commit after a forced promotion is reported, and its records are copied 
     await target.start();
     const next = startMirror(source, target);
     if (records > 0) await next.reaches('t', { error: expect.stringContaining('copy-late t') });
-    expect(await next.copyLate('t')).toEqual({ records, deleted: 0 });
+    expect(await next.copyLate('t')).toEqual({ records, deleted: 0, skipped: 0 });
     expect(await valuesOf(target)).toBe('a b c d ours committed late');
     await next.reaches('t', { error: undefined });
     await next.close();
@@ -40,7 +41,7 @@ test('late records are reported if the source has deleted them, or has them in a
   await source.shard('t').trim(4);
   const next = startMirror(source, target);
   await next.reaches('t', { error: expect.stringContaining('partition 0 from offset 3') });
-  expect(await next.copyLate('t')).toEqual({ records: 1, deleted: 1 });
+  expect(await next.copyLate('t')).toEqual({ records: 1, deleted: 1, skipped: 0 });
   await source.storage.alterTopic('t', { shards: 2 });
   await source.write('t', ['new'], 1);
   await next.reaches('t', { error: expect.stringContaining('partition 1 from offset 0') });
@@ -64,4 +65,31 @@ test('force lists the transactions that it aborts and splits, without the source
     expect.stringMatching(/producer 1 from offset 3.*split.* u\/0$/),
     expect.stringMatching(/producer 2 from offset 4$/),
   ]);
+});
+
+test('a late batch is split, and a record that is too large holds back only its partition until it is skipped', async () => {
+  const { source, target, mirror } = await following();
+  await source.storage.alterTopic('t', { shards: 2 });
+  await mirror.promote(['t']);
+  await target.storage.alterTopic('t', { maxMessageBytes: 2000 });
+  await source.write('t', ['d'.repeat(1500), 'e'.repeat(1500), 'X'.repeat(3000), 'f']);
+  await source.write('t', ['g'], 1);
+  const letters = async () => (await target.records('t')).map((shard) => shard.map((one) => one[2]).join(''));
+  await expect(mirror.copyLate('t')).rejects.toThrow('partition 0 is unfinished: the record at offset 5');
+  expect(await letters()).toEqual(['abcde', 'g']);
+  expect(await mirror.copyLate('t', { acceptGap: true })).toEqual({ records: 1, skipped: 1, deleted: 0 });
+  expect(await letters()).toEqual(['abcdef', 'g']);
+});
+
+test('verify finds a late offset commit without waiting for the watch', async () => {
+  const { source, target, mirror } = await following();
+  await source.write('u', ['a']);
+  await mirror.promote(['t']);
+  await mirror.close();
+  const { control } = startMirror(source, target, {
+    sources: [sourceAt(source.port, { refreshIntervalMs: 3_600_000 })],
+  });
+  expect((await control.verify({})).answer).toBe('equal');
+  await commitOffsets(source.port, 't', { g: 1 });
+  expect((await control.verify({})).topics.at(-1)).toMatchObject({ answer: 'different', findings: [{ group: 'g' }] });
 });

@@ -18,7 +18,7 @@ interface LazyMirror {
 
 type Named = { Params: { name: string } };
 
-const RESUME_BODY: JsonSchema = {
+const GAP_BODY: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: { acceptGap: { type: 'boolean', description: 'Skip the records that stopped the mirror' } },
@@ -42,7 +42,7 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
         allow(request, 'alter');
         allow(request, 'alter', request.params.name);
       },
-      body: RESUME_BODY,
+      body: GAP_BODY,
       isBodyOptional: true,
       responses: { 204: 'resumed' },
     }),
@@ -53,7 +53,7 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
     },
   );
 
-  app.post<Named>(
+  app.post<Named & { Body: { acceptGap?: boolean } | undefined }>(
     `${MIRROR}/topics/:name/copy-late`,
     documented({
       summary: 'Appends the committed records that reached the source of a promoted topic too late',
@@ -61,15 +61,18 @@ export function mirrorRoutes(app: FastifyInstance, context: AdminContext, { open
         allow(request, 'alter');
         allow(request, 'write', request.params.name);
       },
+      body: GAP_BODY,
+      isBodyOptional: true,
       responses: { 200: 'the number of records' },
     }),
     async (request, reply): Promise<LateCopy> => {
       const gone = clientGoneSignal(reply, context.clock);
-      return (await open()).topics.copyLate(request.params.name, () => {
+      const checkMayContinue = (): void => {
         gone.throwIfAborted();
         const revoked = revocationError(request);
         if (revoked) throw revoked;
-      });
+      };
+      return (await open()).topics.copyLate(request.params.name, { ...request.body, checkMayContinue });
     },
   );
 }

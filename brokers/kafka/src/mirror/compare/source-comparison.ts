@@ -143,7 +143,7 @@ export class SourceComparison {
     const promoted = here.filter((topic) => topic.promoted?.source === this.name);
     if (this.#purpose === 'verify' && promoted.length > 0) {
       await this.#check('records', () => source.lateWrites.compare(view, promoted));
-      await this.#check('positions', () => this.#reports.lateCommitsIn(promoted));
+      await this.#check('positions', () => source.lateCommits.compare(view, promoted));
     }
     const comparable: Topic[] = [];
     for (const name of this.topics) {

@@ -21,7 +21,7 @@ export function topicsOfSource({ storage }: MirrorContext, name: string, source:
   return [...new Set([...selected, ...copied.map((topic) => topic.name)])].sort();
 }
 
-/** Kafka lists only the topics that a user may describe, but refuses a request by name even if there is no such topic. */
+/** Kafka lists only the topics that a user may describe, but refuses a request by name even for an absent one. */
 export async function checkPatterns({ client, config }: Source, view: SourceView): Promise<Finding[]> {
   const patterns = config.topics.filter((pattern) => !pattern.startsWith('!'));
   const exampleOf = (pattern: string): string => pattern.replaceAll('*', 'any-name').replaceAll('?', '_');

@@ -97,13 +97,16 @@ const mirrorCopyLate: Command = {
   name: 'mirror copy-late',
   summary: 'Append the committed records that reached the source of a promoted topic too late',
   operands: 'TOPIC',
-  flags: FLAGS,
+  flags: { ...FLAGS, 'accept-gap': { help: 'Skip the records that are too large for the topic' } },
   notes: ['They get new offsets at the end of their partitions, so in a compacted topic they replace newer values.'],
   async run(call) {
     const [topic = ''] = call.operands;
-    const result = await new AdminClient(call).json<LateCopy>('POST', topicPath(topic, 'copy-late'));
+    const result = await new AdminClient(call).json<LateCopy>('POST', topicPath(topic, 'copy-late'), {
+      acceptGap: call.flags.has('accept-gap'),
+    });
     const lost = result.deleted > 0 ? `The source had already deleted ${result.deleted} late offsets.\n` : '';
-    printResult(call, result, () => `Late records appended to ${topic}: ${result.records}.\n${lost}`);
+    const skipped = result.skipped > 0 ? `Skipped as too large: ${result.skipped}.\n` : '';
+    printResult(call, result, () => `Late records appended to ${topic}: ${result.records}.\n${skipped}${lost}`);
     return lost ? EXIT.failed : EXIT.ok;
   },
 };
