@@ -144,7 +144,7 @@ export type {
   SourceDetails,
   SourceSettings,
 } from './mirror/state.ts';
-export { ALL_UNCOPIED_STATE } from './mirror/uncopied-state.ts';
+export { ALL_UNCOPIED_STATE, UNCOPIED_DATA } from './mirror/uncopied-state.ts';
 export { unmarkedAborts } from './mirror/unmarked-aborts.ts';
 export { builtInUse, isReservedName, type PluginKind } from './plugin/names.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';

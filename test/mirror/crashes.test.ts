@@ -55,6 +55,7 @@ async function runWithCrashes(nodes: ClusterNodes, all: readonly Logs[]): Promis
   expect((await nodes.command(1, 'mirror', 'verify')).match(/: equal/g)).toHaveLength(topics.length);
 
   for (const logs of all) await logs.write();
+  for (const logs of all) await logs.abortOpen();
   const [even, odd] = [0, 1].map((rest) => topics.filter((_, i) => i % 2 === rest));
   await interruptPromotion(nodes, even, async () => {
     await nodes.node(1).kill();
@@ -65,8 +66,7 @@ async function runWithCrashes(nodes: ClusterNodes, all: readonly Logs[]): Promis
   using source = await Writer.open(kafka.port);
   for (const topic of topics) {
     using copy = await Writer.open(await nodes.portOf(topic, 0));
-    const abortMarkers = topic.endsWith('.open') ? 1 : 0;
-    expect(await copy.send(topic, ['new']), topic).toBe((await source.endOf(topic)) + abortMarkers);
+    expect(await copy.send(topic, ['new']), topic).toBe(await source.endOf(topic));
   }
 }
 

@@ -40,11 +40,12 @@ test('logs and positions equal those of Apache Kafka, and continue at its offset
   await logs.expectCopyAt(port);
 
   await logs.write();
+  await expect(nodes.command(1, 'mirror', 'promote', '--source', 'old')).rejects.toThrow('open transaction');
+  await logs.abortOpen();
   await nodes.command(1, 'mirror', 'promote', '--source', 'old');
   await logs.expectPromotedAt(port);
   for (const topic of logs.topics) {
-    const abortMarkers = topic === 'shop.open' ? 1 : 0;
-    expect(await copy.send(topic, ['new']), topic).toBe((await source.endOf(topic)) + abortMarkers);
+    expect(await copy.send(topic, ['new']), topic).toBe(await source.endOf(topic));
   }
   const read = await new Clients(nodes.portsOf(1)).kcatGroup('shop', 'shop.trimmed', '%o\n');
   const end = await source.endOf('shop.trimmed');

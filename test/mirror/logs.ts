@@ -80,13 +80,24 @@ export class Logs {
     await untilEqual(`the group ${this.name}`, this.#port, port, (side) => positionsOf(side, this.name));
   }
 
-  /** A promotion leaves nothing to wait for. Its only change is that it aborts the open transaction. */
+  /** A promotion refuses while the transaction is open. */
+  async abortOpen(): Promise<void> {
+    using writer = await Writer.open(this.#port);
+    const topic = `${this.name}.open`;
+    const end = await writer.endOf(topic);
+    await writer.call(
+      'InitProducerId',
+      { transactionalId: `${topic}-stuck`, transactionTimeoutMs: 60_000 },
+      { version: 2 },
+    );
+    await until('the abort marker', async () => (await writer.endOf(topic)) > end);
+  }
+
+  /** A promotion leaves nothing to wait for. */
   async expectPromotedAt(port: number): Promise<void> {
     for (const topic of this.topics) {
       const all = await contentOf(this.#port, topic, 'uncommitted');
-      const committed = topic.endsWith('.open')
-        ? all.filter((line) => !line.includes('undecided'))
-        : await contentOf(this.#port, topic, 'committed');
+      const committed = await contentOf(this.#port, topic, 'committed');
       expect(committed, topic).not.toEqual([]);
       expect(await contentOf(port, topic, 'uncommitted'), topic).toEqual(all);
       expect(await contentOf(port, topic, 'committed'), topic).toEqual(committed);

@@ -32,6 +32,7 @@ test('the recipes "From Kafka" and "A standby cluster" move topics twice, with t
   expect(checked.match(/^orders\S+ +old +following +0 /gm)).toHaveLength(logs.topics.length);
   expect(checked.match(/: equal/g)).toHaveLength(logs.topics.length);
   await logs.write();
+  await logs.abortOpen();
   await promote();
   await logs.expectPromotedAt(ports.kafka);
 

@@ -3,7 +3,7 @@ import type { Shard, StorageAdapter, Topic } from '../adapter.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { headCodec, headKey } from '../shard/chain.ts';
+import { CHAINS, headCodec, headKey } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { heldFrom, rowsPastRetention, trimTo } from '../shard/retention.ts';
@@ -11,10 +11,11 @@ import type { Shards } from '../shard/shards.ts';
 import { servicesOf } from '../shared-services.ts';
 import type { TopicChanges } from '../topics/changes.ts';
 import { getTopicHold } from '../topics/hold.ts';
+import { resolveSettings, valueAt } from '../topics/settings.ts';
 import { retiredKey, type TopicTable, topicCodec } from '../topics/table.ts';
 import { maxBatchBytesOf } from '../topics/tiers.ts';
 import { promotedRow } from './promoted-row.ts';
-import { followsLogStart } from './settings.ts';
+import { followsLogStart, rememberCompaction } from './settings.ts';
 import type {
   CopyOptions,
   MirrorHead,
@@ -145,7 +146,7 @@ export class Mirrors {
     // older releases dated all copies by their timestamps
     const datedSince = details?.kind === 'robustmq' ? Math.floor(this.#environment.clock.wall()) : 0;
     const updated = (mirror: MirrorRow): MirrorRow => ({
-      ...mirror,
+      ...rememberCompaction(mirror, topic),
       settings: settings ?? mirror.settings,
       // during a rolling upgrade, only some nodes of the source tell everything
       ...(details &&
@@ -159,6 +160,11 @@ export class Mirrors {
       ...(shards > row.shards && { shards, overrides: { ...row.overrides, shards } }),
       mirror: updated(mirror),
     }));
+  }
+
+  async setDiffered(topic: Topic, hasDiffered: boolean): Promise<void> {
+    if (hasDiffered !== (topic.mirror?.hasDiffered ?? false))
+      await this.#change(topic, () => ({ hasDiffered: hasDiffered || undefined }));
   }
 
   /** Changes nothing unless the check is in one of the states `from`. */
@@ -289,9 +295,24 @@ export class Mirrors {
     return changed.mirror === undefined;
   }
 
+  /** By path: the values that a rule would give the topic, if it did not have others. */
+  overriddenRule({ name, origins }: Topic): Record<string, unknown> {
+    const ruled = resolveSettings(name, {}, this.#table.policy);
+    const paths = Object.keys(origins).filter(
+      (path) => ruled.origins[path]?.startsWith('rule ') && origins[path] !== ruled.origins[path],
+    );
+    return Object.fromEntries(paths.map((path) => [path, valueAt(ruled.settings, path)]));
+  }
+
   /** What a mirror of this cluster would lack. @throws META_UNAVAILABLE */
   uncopiedState(): Promise<string[]> {
-    return uncopiedState(this.#environment.meta, (name) => this.#table.get(name) !== undefined);
+    return uncopiedState(this.#environment.meta, async (name) => {
+      const id = this.#table.get(name)?.topic.id;
+      return (
+        id !== undefined &&
+        (await this.#environment.meta.list({ prefix: `${CHAINS}${id}/`, limit: 1 })).entries.length > 0
+      );
+    });
   }
 
   #change(topic: Topic, change: (mirror: MirrorRow) => Partial<MirrorRow>): Promise<Topic> {

@@ -1,7 +1,7 @@
 /** Combines a source's settings with a mirror's own. No default of this cluster removes a mirrored record. */
 import type { Topic, TopicSettings } from '../adapter.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
-import { mergeOverrides, overridesOf, type ResolvedSettings } from '../topics/settings.ts';
+import { mergeOverrides, overridesOf, type ResolvedSettings, valueAt } from '../topics/settings.ts';
 import { instancesOf } from '../topics/tiers.ts';
 import type { MirrorRow, SourceSettings, TopicMirror } from './state.ts';
 
@@ -11,8 +11,9 @@ const UNLIMITED: Retention = { ms: -1, bytes: -1 };
 /** Belongs to `deadLetterTopic`: dead letters are written with this user's rights. */
 const DEAD_LETTER_AUTHOR = 'queue.dead-letter-author';
 
-/** @param own the topic's settings without the source's */
-export function resolveMirror(row: MirrorRow, own: ResolvedSettings, policy: TopicPolicy): TopicMirror {
+/** @param local the topic's settings without the source's */
+export function resolveMirror(row: MirrorRow, local: ResolvedSettings, policy: TopicPolicy): TopicMirror {
+  const own = withoutOverriddenRule(local, row);
   const theirs = merged(merged(againstDefaults(row, own.settings), row.settings), row.details?.settings ?? {});
   const ownPaths = Object.keys(own.origins).filter((path) => isOwn(own, path));
   const taken = merged(adjusted(theirs, own, policy), {
@@ -47,6 +48,12 @@ export function followsLogStart({ settings, mirror }: Topic): boolean {
   );
 }
 
+/** Pass the topic as it was before the row's change. */
+export function rememberCompaction(row: MirrorRow, { settings }: Topic): MirrorRow {
+  const isCompacted = settings.cleanup !== 'delete' || (row.settings.cleanup ?? 'delete') !== 'delete';
+  return isCompacted ? { ...row, wasCompacted: true } : row;
+}
+
 export function hasOwnRetentionTime(mirror: TopicMirror, { retention }: TopicSettings): boolean {
   return mirror.taken.retention?.ms === undefined && !hasSourcesLimits(retention, mirror);
 }
@@ -55,6 +62,17 @@ export function hasOwnRetentionTime(mirror: TopicMirror, { retention }: TopicSet
 function hasSourcesLimits({ ms, bytes }: Retention, mirror: TopicMirror): boolean {
   const theirs = retentionAtSource(mirror.settings);
   return ms === theirs.ms && bytes === theirs.bytes && Math.max(ms, bytes) >= 0;
+}
+
+/** A topic that overrides a rule at a source of ours overrides the same rule here. */
+function withoutOverriddenRule({ settings, origins }: ResolvedSettings, { details }: MirrorRow): ResolvedSettings {
+  const overridden = Object.entries(details?.overriddenRule ?? {}).filter(
+    ([path, json]) =>
+      Object.hasOwn(origins, path) &&
+      origins[path]?.startsWith('rule ') &&
+      JSON.stringify(valueAt(settings, path)) === json,
+  );
+  return { settings, origins: { ...origins, ...Object.fromEntries(overridden.map(([path]) => [path, 'default'])) } };
 }
 
 function merged(...[before, changes]: Parameters<typeof mergeOverrides>): SourceSettings {

@@ -34,6 +34,8 @@ export interface SourceDetails {
   readonly kind: 'kafka' | 'robustmq';
   /** The source has told all of its settings, which only a recent release of ours does. */
   readonly isComplete: boolean;
+  /** By path, as JSON: the values of the source's rule that its topic overrides. */
+  readonly overriddenRule?: Readonly<Record<string, string>>;
   readonly settings: SourceSettings;
 }
 
@@ -73,6 +75,10 @@ export interface MirrorRow extends MirrorOrigin {
   /** While this is set, nothing is copied, even during a promotion. */
   readonly stop?: MirrorStop | undefined;
   readonly promotion?: MirrorPromotion;
+  /** Either side has been compacted, which a later change of the settings does not undo. */
+  readonly wasCompacted?: true;
+  /** The last comparison that read the records found a difference. */
+  readonly hasDiffered?: true | undefined;
   /** Set if the source may have removed tombstones before they were copied, until a comparison disproves it. */
   readonly keyCheck?: 'due' | 'running' | 'failed' | undefined;
   /** By shard: the offset up to which an operator has accepted that the source deleted unread records. */

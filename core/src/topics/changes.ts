@@ -6,6 +6,7 @@ import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { requireFeature } from '../cluster/used-features.ts';
 import { isStorageError, messageWithHint, StorageError } from '../errors.ts';
 import { checkMirrorChanges, checkMirrorEngines } from '../mirror/refusal.ts';
+import { rememberCompaction } from '../mirror/settings.ts';
 import type { MirrorRow, TopicMirror } from '../mirror/state.ts';
 import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
@@ -209,7 +210,10 @@ export class TopicChanges {
       });
     for (const feature of featuresOfSettings(changes)) await requireFeature(this.#environment, feature, options);
     if (options.validateOnly) return changed;
-    return this.#replace(row, known.revision);
+    return this.#replace(
+      { ...row, ...(row.mirror && { mirror: rememberCompaction(row.mirror, known.topic) }) },
+      known.revision,
+    );
   }
 
   /** Changes a mirror's row as it is in Meta now. Any other topic is left as it is. @throws TOPIC_UNKNOWN */

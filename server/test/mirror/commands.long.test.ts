@@ -96,7 +96,7 @@ test('a standby of all topics leaves out the internal ones, and takes over when 
   await standby.run('mirror promote --source old --force');
   await standby.run('schema mode --set readwrite');
   await standby.run('pub orders two');
-  expect(await standby.http('POST', '/subjects/orders-value/versions', { schema: '"long"' })).toEqual({ id: 2 });
+  expect(await standby.http('POST', '/subjects/orders-value/versions', { schema: '"long"' })).toEqual({ id: 10_002 });
 });
 
 test('a description tells the settings of the source from those of the topic', async () => {

@@ -49,3 +49,46 @@ test('a standby refuses what the primary refused, and lists the state that the p
   await expect(standby.run('pub orders junk')).rejects.toThrow(/schema/i);
   await standby.run('pub orders {}');
 });
+
+test("a topic that overrides the primary's rule overrides the same rule of a standby, but no other", async () => {
+  const rule = (ms) => `topics=${JSON.stringify([{ match: '*', retention: { ms } }])}`;
+  const primary = await startSite([rule('1h')]);
+  await primary.run('topic create orders --retention 30d');
+  const standby = await startSite([rule('2h'), ...following(primary)]);
+  await copied(standby, [0]);
+  const hours = () => standby.node.storage.topic('orders').settings.retention.ms / 3_600_000;
+  expect(hours()).toBe(2);
+  await standby.restart([rule('1h'), ...following(primary)]);
+  expect(hours()).toBe(720);
+  await standby.run('mirror promote orders');
+  expect(hours()).toBe(720);
+});
+
+test('a planned switch is refused for share groups and delayed messages, until the operator leaves them out', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  await primary.http('POST', '/api/v1/queues/workers/receive', { topic: 'orders', waitMs: 0 });
+  await primary.run('later add orders two --delay 1h');
+  const standby = await startSite(following(primary));
+  expect(await standby.run('mirror verify')).toContain('delayed messages');
+  await expect(standby.run('mirror promote orders')).rejects.toThrow('share group workers');
+  await standby.restart(following(primary, 'groups=["*", "!workers"]'));
+  await expect(standby.run('mirror promote --source old')).rejects.toThrow('has used delayed messages,');
+  await standby.run('mirror promote orders');
+});
+
+test('the id of a schema that a failover left behind is not reused, and late records wait for it', async () => {
+  const primary = await startSite();
+  await primary.run('pub orders one');
+  const standby = await startSite(following(primary, `schemaRegistry.url=${urlOf(primary.node)}`));
+  await copied(standby, [1]);
+  await standby.run('mirror promote orders --force');
+  await standby.run('schema mode --set readwrite');
+  const { id } = await primary.http('POST', '/subjects/orders-value/versions', { schema: '"int"' });
+  await primary.run('pub orders late');
+  await standby.http('POST', '/subjects/other/versions', { schema: '"string"' });
+  await expect(standby.run('mirror copy-late orders')).rejects.toThrow('schemas that are not here');
+  await standby.run('schema mode --set import --force');
+  expect(await standby.run('mirror copy-late orders')).toContain(': 1.');
+  expect(await standby.http('GET', `/schemas/ids/${id}`)).toMatchObject({ schema: '"int"' });
+});

@@ -18,6 +18,7 @@ export interface InternalRegistry extends SchemaRegistry {
   catalog(id?: number | string): Promise<InternalCatalog>;
   import(name: string, schema: Schema, as: ImportedVersion, client?: SchemaClient): Promise<SubjectVersion>;
   setMode(name: string | undefined, mode: RegistryMode, isForced?: boolean): Promise<void>;
+  skipIds(count: number): Promise<void>;
   normalOf(schema: Schema): Promise<string>;
   setSameAt(stored: StoredSchema, source: string, isSame: boolean): Promise<void>;
 }

@@ -147,6 +147,14 @@ export class SchemaRegistry {
     });
   }
 
+  /** @internal Leaves ids unused that another registry may have given out. */
+  skipIds(count: number): Promise<void> {
+    return this.#change(() => {
+      const { head } = this.#store;
+      return { result: undefined, change: { head: { ...head, lastId: head.lastId + count } } };
+    });
+  }
+
   /**
    * @internal Sets the mode of a subject, or the default mode.
    * @throws SCHEMA_IMPORT_REFUSED if `IMPORT` would begin where versions exist, unless forced

@@ -9,6 +9,7 @@ import { type ShownConfig, SOURCES } from './topic-configs.ts';
 
 /** Followed by the path of a setting. The value is JSON. */
 export const SETTING_PREFIX = 'robustmq.setting.';
+export const RULE_PREFIX = 'robustmq.overridden-rule.';
 export const ANNOTATION_PREFIX = 'robustmq.annotation.';
 /** The name of a broker resource. Each of its configs names state that no mirror copies. */
 export const UNCOPIED_STATE = 'robustmq.uncopied-state';
@@ -47,7 +48,10 @@ export function standbyConfigs(topic: Topic, context: RequestContext): ShownConf
     return config(SETTING_PREFIX + path, JSON.stringify(value));
   });
   const annotations = Object.entries(annotationsOf(topic));
-  return [...settings, ...annotations.map(([name, value]) => config(ANNOTATION_PREFIX + name, String(value)))];
+  const rule = Object.entries(mirrorsOf(context.services.storage).overriddenRule(topic)).flatMap(([path, value]) =>
+    value === undefined || STORAGE.test(path) ? [] : config(RULE_PREFIX + path, JSON.stringify(value)),
+  );
+  return [...settings, ...rule, ...annotations.map(([name, value]) => config(ANNOTATION_PREFIX + name, String(value)))];
 }
 
 export async function uncopiedStateConfigs(context: RequestContext): Promise<ShownConfig[] | KafkaFailure> {

@@ -5,6 +5,7 @@ import { checkErrorCode } from './client/errors.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';
+import { shareGroupsOf } from './share-groups.ts';
 import { type GroupsOptions, type SourceGroup, SourceGroups } from './source-groups.ts';
 
 const GROUPS_PER_REQUEST = 100;
@@ -63,7 +64,7 @@ export async function activeConsumers(options: GroupsOptions, topics: readonly T
     return inspectAll(groups).catch((error: unknown) => fail(error, matters));
   });
   await Promise.all(calls);
-  return findings;
+  return findings.concat(await shareGroupsOf(options, source.listed.values(), topics));
 }
 
 /** By group type, which brokers before Kafka 3.8 do not report. */

@@ -1,6 +1,6 @@
 /** What a comparison of a source with its mirrors reports. All of it is plain JSON. */
 
-export type Check = 'topics' | 'records' | 'transactions' | 'positions' | 'schemas' | 'settings' | 'clients';
+export type Check = 'topics' | 'records' | 'transactions' | 'positions' | 'schemas' | 'settings' | 'clients' | 'state';
 
 export type Answer = 'equal' | 'different' | 'unknown';
 

@@ -3,7 +3,8 @@ import { readHeader } from '@robustmq/core/batch';
 import { JSON_CODEC, Service, splitBatch, withoutProducer } from '@robustmq/core/internal';
 import { inTime, type MirrorContext } from './context.ts';
 import { notReady, reasonOf } from './errors.ts';
-import { lateFrom, readLate, routesOfPromoted } from './late-records.ts';
+import { isProblem } from './findings.ts';
+import { completeHead, lateFrom, readLate, routesOfPromoted } from './late-records.ts';
 import { READ_BYTES } from './read-source.ts';
 import type { Source } from './source.ts';
 import { listOffsets, type Route } from './source-view.ts';
@@ -49,16 +50,21 @@ export class LateCopier {
       );
     const endOf = await listOffsets(source.client, routes, 'end');
     const stableOf = await listOffsets(source.client, routes, 'stable');
+    const how = { isWholeSource: false, signal: this.#context.signal };
+    const schemas = acceptGap ? [] : await this.#context.compareSchemas?.(source.config.name, [topic.name], how);
+    if (schemas?.some(isProblem))
+      throw notReady(
+        "the source's registry has schemas that are not here, or does not answer",
+        'Late records may need them. Copy them with schema mode --set import --force, and repeat the command. --accept-gap continues without them',
+      );
     const heads = await mirrors.headsOf(topic);
     const total = { records: 0, deleted: 0, skipped: 0 };
     const copyPartition = async (route: Route): Promise<void> => {
       const { partition } = route;
+      const head = await completeHead(this.#context, topic, partition, heads[partition]);
       const step = { topicId: topic.id, route, acceptGap };
       const timeoutMs = 2 * source.config.timeoutMs;
-      for (
-        let at = lateFrom({ end: topic.promoted?.ends[partition] ?? 0, ...heads[partition] });
-        at < stableOf(route);
-      ) {
+      for (let at = lateFrom(head); at < stableOf(route); ) {
         checkMayContinue?.();
         const owner = storage.ownerOf(topic, partition).node;
         const page = await (owner === node.id
@@ -92,7 +98,7 @@ export class LateCopier {
     const maxBytes = topic.settings.maxMessageBytes;
     let progress = { records: 0, skipped: 0, deleted: 0, next: 0 };
     await mirrors.copyLate(shard, async (stored) => {
-      const head = { end: topic.promoted?.ends[route.partition] ?? 0, ...stored };
+      const head = await completeHead(this.#context, topic, route.partition, stored);
       const from = lateFrom(head);
       const { batches, next, deleted } = await readLate(options, route, head, from);
       progress = { ...progress, deleted, next };

@@ -1,11 +1,15 @@
 /** Reads what the source of a promoted topic has and the topic lacks. */
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import type { Topic } from '@robustmq/core';
 import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/core/batch';
 import type { MirrorHead } from '@robustmq/core/internal';
 import type { SourceClient } from './client/source-client.ts';
+import { inTime, type MirrorContext } from './context.ts';
 import { hiddenBatches } from './hidden-batches.ts';
 import { readSource } from './read-source.ts';
 import type { Route, SourceView } from './source-view.ts';
+
+const READ_TIMEOUT_MS = 10_000;
 
 export interface LatePage {
   /** Written after the promotion, or aborted by it. */
@@ -28,6 +32,24 @@ export function routesOfPromoted(view: SourceView, { name: topic, promoted }: To
     leader,
     leaderEpoch,
   }));
+}
+
+export type PromotedHead = MirrorHead & { readonly end: number };
+
+/** Release 0.1.1 does not store the aborted transactions, and a restore drops the head. The log then tells them. */
+export async function completeHead(
+  { storage, clock, signal }: MirrorContext,
+  topic: Topic,
+  index: number,
+  head: MirrorHead = {},
+): Promise<PromotedHead> {
+  const { end = topic.promoted?.ends[index] ?? 0 } = head;
+  if (head.aborted !== undefined || end === 0) return { ...head, end };
+  const reading = readSkippingTrimmed(storage.shard(topic, index), end, { maxBytes: 1, isolation: 'stable', signal });
+  const aborted = (await inTime(clock, READ_TIMEOUT_MS, 'the shard', reading)).aborted.filter(
+    ({ first, last }) => first < end && last >= end,
+  );
+  return { ...head, end, aborted: aborted.sort((a, b) => a.first - b.first) };
 }
 
 /** The first offset at the source that may be late, and has not been copied. */

@@ -4,7 +4,7 @@ import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';
-import { lateFrom, readLate, routesOfPromoted } from './late-records.ts';
+import { completeHead, lateFrom, type PromotedHead, readLate, routesOfPromoted } from './late-records.ts';
 import { offsetAtSource } from './read-source.ts';
 import { listOffsets, type Route, type SourceView } from './source-view.ts';
 
@@ -64,7 +64,7 @@ export class LateWrites {
           if (end <= (watched.checked[partition] ?? 0) || partition !== (watched.late?.partition ?? partition))
             continue;
           heads ??= await this.#context.mirrors.headsOf(topic);
-          const head = { end: topic.promoted?.ends[partition] ?? 0, ...heads[partition] };
+          const head = await completeHead(this.#context, topic, partition, heads[partition]);
           if (watched.late?.from !== lateFrom(head)) watched.late = await this.#findLate(route, head, end);
           if (watched.late === undefined) watched.checked[partition] = end;
         } catch (error) {
@@ -83,7 +83,7 @@ export class LateWrites {
     return selects(this.#config.topics, topic.name) ? (routesOfPromoted(view, topic) ?? []) : [];
   }
 
-  async #findLate(route: Route, head: MirrorHead & { readonly end: number }, end: number): Promise<Watched['late']> {
+  async #findLate(route: Route, head: PromotedHead, end: number): Promise<Watched['late']> {
     const { topic, partition } = route;
     const stable = await offsetAtSource(this.#client, route, 'stable');
     for (let at = lateFrom(head); at < end; ) {

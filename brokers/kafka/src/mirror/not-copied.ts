@@ -1,9 +1,10 @@
-import { ALL_UNCOPIED_STATE, type SourceConfig } from '@robustmq/core/internal';
+import { ALL_UNCOPIED_STATE, type SourceConfig, UNCOPIED_DATA } from '@robustmq/core/internal';
 import { RESOURCE_TYPES } from '../admin/config-resource.ts';
 import { UNCOPIED_STATE } from '../admin/standby-configs.ts';
 import { ERRORS } from '../error-codes.ts';
 import type { SourceClient } from './client/source-client.ts';
 import type { MirrorContext } from './context.ts';
+import type { Finding } from './findings.ts';
 import type { SourceView } from './source-view.ts';
 
 const OF_KAFKA = ['users', 'ACLs', 'quotas', 'schemas', 'transactional ids', 'share groups'];
@@ -28,6 +29,17 @@ export class NotCopied {
     const kind = this.#kind();
     if (kind === undefined) return [];
     return lacking(kind === 'kafka' ? OF_KAFKA : ALL_UNCOPIED_STATE).map((what) => `any ${what}`);
+  }
+
+  /** @param isLeftBehind the whole source is promoted, so it may be switched off next */
+  async compare(view: SourceView, isLeftBehind: boolean): Promise<Finding[]> {
+    await this.round(view);
+    const all = this.list();
+    const data = isLeftBehind ? all.filter((what) => UNCOPIED_DATA.includes(what)) : [];
+    const findings: Finding[] =
+      all.length > 0 ? [{ check: 'state', kind: 'note', message: `not copied: ${all.join('; ')}` }] : [];
+    const message = `the source has used ${data.join(', ')}, which are not copied. If you no longer need them, name the topics instead of the source`;
+    return data.length > 0 ? [...findings, { check: 'state', kind: 'unknown', message }] : findings;
   }
 
   /** Keeps the last answer while the source gives none. */

@@ -12,6 +12,9 @@ import type { PromoteOptions, PromotionResult } from './status.ts';
 
 const RESUME_INTERVAL_MS = 5000;
 const MAX_REASONS = 10;
+const HOW_TO_BEGIN = 'Correct this and repeat the command, or add --force to give it up. --dry-run shows all checks';
+const HOW_TO_FINISH =
+  'Run robust-server mirror promote again. If the source has been written since, add --force, and then fetch those records with mirror copy-late';
 
 /**
  * Makes mirrors writable. Any node can run the steps, also at the same time as another, and one node repeats them after
@@ -62,14 +65,15 @@ export class Promotion {
         givenUp = await this.#run({ ...options, force, topics: options.topics && wanted.map(({ name }) => name) });
     } catch (error) {
       if (isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
-      const hint = force
-        ? 'Repeat the command'
-        : 'Correct this and repeat the command, or add --force to give it up. --dry-run shows all checks';
+      const left = stillMirrored(this.#context, wanted);
+      const hint = force ? 'Repeat the command' : left.some(promotionOf) ? HOW_TO_FINISH : HOW_TO_BEGIN;
       // another node may have finished meanwhile
-      if (wanted.length === 0 || stillMirrored(this.#context, wanted).length > 0) throw notReady(reasonOf(error), hint);
+      if (wanted.length === 0 || left.length > 0) throw notReady(reasonOf(error), hint);
     } finally {
       this.#commands--;
     }
+    // also for topics that are promoted already, since an interrupted command has shown nothing
+    if (force) givenUp = givenUp.concat(await abortedTransactions(this.#context, named()).catch(notListed));
     const groupsError = givenUp.find(({ check }) => check === 'positions')?.message;
     const topics = named().map(({ name, promoted }) => {
       if (promoted === undefined) throw notReady(`${name} became a mirror during the promotion`, 'Repeat the command');
@@ -104,6 +108,7 @@ export class Promotion {
     options.signal?.throwIfAborted();
     if (wanted.some(({ name }) => options.isAllowed?.(name) === false))
       throw new Error('you may no longer alter all topics');
+    for (const one of compared) if (force && !one.mirrors.every(isForced)) await this.#context.beforeForce?.(one.name);
     // topics are marked one by one, so the id says how many belong together
     const id = resumedId ?? `${wanted.length}/${random.uuid()}`;
     for (const topic of topics()) await mirrors.beginPromotion(topic, { id, isForced: force });
@@ -116,7 +121,7 @@ export class Promotion {
       if (!(await mirrors.finishPromotion(topic))) throw new Error(`${topic.name} has new partitions`);
       logger.info({ topic: topic.name, isForced: force }, 'promoted a mirror');
     }
-    const givenUp = [...before, ...after, ...(force ? await abortedTransactions(this.#context, wanted) : [])];
+    const givenUp = [...before, ...after];
     if (givenUp.length > 0) logger.warn({ givenUp: reasonsOf(givenUp) }, 'a promotion was forced');
     return givenUp;
   }
@@ -129,7 +134,7 @@ export class Promotion {
     for (const [id, topics] of begun)
       if (earlier.has(id) && this.#commands === 0 && isResponsible(this.#context, topics))
         await this.#resume(id, topics).catch((error: unknown) => {
-          errors.set(id, `the promotion is unfinished: ${reasonOf(error)}. Run robust-server mirror promote again`);
+          errors.set(id, `the promotion is unfinished: ${reasonOf(error)}. ${HOW_TO_FINISH}`);
         });
     this.#reports.promotionErrors = errors;
   }
@@ -153,6 +158,14 @@ export class Promotion {
 
 function promotionOf({ mirror }: Topic): string {
   return mirror?.promotion?.id ?? '';
+}
+
+function notListed(error: unknown): Finding {
+  return {
+    check: 'transactions',
+    kind: 'unknown',
+    message: `the aborted transactions cannot be listed: ${reasonOf(error)}`,
+  };
 }
 
 function isForced({ mirror }: Topic): boolean {

@@ -1,6 +1,6 @@
 /** Reads what a source of ours tells beyond Kafka's configs. See admin/standby-configs.ts. */
 import { holdOn, type SourceDetails, type SourceSettings } from '@robustmq/core/internal';
-import { ANNOTATION_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
+import { ANNOTATION_PREFIX, RULE_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
 
 /** `isDefault`: the topic inherits the value at the source. */
 export type TopicConfigs = readonly { readonly name: string; readonly value: string; readonly isDefault?: true }[];
@@ -18,7 +18,8 @@ export function kindOf(configs: TopicConfigs): Omit<SourceDetails, 'settings'> {
 /** @throws if a value is malformed */
 export function detailsOf(configs: TopicConfigs): SourceDetails {
   const { kind, isComplete } = kindOf(configs);
-  return { kind, isComplete, settings: isComplete ? toldSettings(configs) : inferredSettings(configs) };
+  const overriddenRule = Object.fromEntries(withPrefix(configs, RULE_PREFIX));
+  return { kind, isComplete, overriddenRule, settings: isComplete ? toldSettings(configs) : inferredSettings(configs) };
 }
 
 function toldSettings(configs: TopicConfigs): SourceSettings {

@@ -25,10 +25,10 @@ export class Source {
   readonly client: SourceClient;
   readonly discovery: Discovery;
   readonly lateWrites: LateWrites;
+  readonly notCopied: NotCopied;
   readonly lateCommits: LateCommits;
   readonly #positions: PositionsOptions;
   readonly #context: MirrorContext;
-  readonly #notCopied: NotCopied;
   readonly #loops: readonly Loop[];
   /** By the source's broker and our engine instance. */
   readonly #fetchers = new Map<string, Fetcher>();
@@ -45,11 +45,11 @@ export class Source {
     this.client = new SourceClient(config, context);
     this.discovery = new Discovery(context, config, this.client);
     this.lateWrites = new LateWrites(context, config, this.client);
-    this.#notCopied = new NotCopied(context, config, this.client);
+    this.notCopied = new NotCopied(context, config, this.client);
     this.#positions = { ...context, client: this.client, config, locks: new KeyedLock() };
     this.lateCommits = new LateCommits({ ...context, client: this.client, config });
     const rounds = {
-      'uncopied state': async () => this.#view && this.#notCopied.round(this.#view),
+      'uncopied state': async () => this.#view && this.notCopied.round(this.#view),
       topics: () => this.#discover(),
       groups: () => this.#followGroups(),
       'late commits': async () => this.#view && this.lateCommits.round(this.#view),
@@ -126,7 +126,7 @@ export class Source {
       groupsError: this.#groupsError,
       skipped: skipped.sort((a, b) => (a.topic < b.topic ? -1 : 1)),
       unmatched: this.discovery.unmatchedPatterns,
-      notCopied: this.#notCopied.list(),
+      notCopied: this.notCopied.list(),
     };
   }
 

@@ -2,7 +2,7 @@
 import type { Topic } from '@robustmq/core';
 import { BATCH_LOG_OVERHEAD } from '@robustmq/core/batch';
 import { type SourceSettings, valueAt } from '@robustmq/core/internal';
-import { ANNOTATION_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
+import { ANNOTATION_PREFIX, RULE_PREFIX, SETTING_PREFIX, STANDBY_SETTINGS } from '../admin/standby-configs.ts';
 import { isSetting, TOPIC_CONFIGS } from '../admin/topic-config-table.ts';
 import { overridesOf, SOURCES, shownValue, topicConfig } from '../admin/topic-configs.ts';
 import type { SourceResponse } from './client/apis.ts';
@@ -71,10 +71,16 @@ export function settingsNotTaken(configs: TopicConfigs, topic: Topic): SettingNo
   const told = new Set(configs.map(({ name }) => name));
   const listed = configs.flatMap((config) => {
     if (config.name.startsWith(SETTING_PREFIX)) return settingNotTaken(config, topic);
+    if (config.name.startsWith(RULE_PREFIX)) return [];
     if (config.name.startsWith(ANNOTATION_PREFIX) || (config.name === 'robustmq.engine' && config.isDefault)) return [];
     return told.has(SETTING_PREFIX + pathOf(config.name)) ? [] : configNotTaken(config, topic);
   });
-  return kind === 'robustmq' && !isComplete ? [...listed, UNTOLD] : listed;
+  // nobody chose a default size limit for this topic, and a record above ours would have stopped the mirror
+  const inheritsSize = configs.some(({ name, isDefault }) => name === 'max.message.bytes' && isDefault);
+  const judged = listed.map(({ isDifference, ...one }) =>
+    isDifference && !(inheritsSize && one.name === 'max.message.bytes') ? { ...one, isDifference } : one,
+  );
+  return kind === 'robustmq' && !isComplete ? [...judged, UNTOLD] : judged;
 }
 
 function settingNotTaken({ name, value: json }: Config, topic: Topic): SettingNotTaken[] {

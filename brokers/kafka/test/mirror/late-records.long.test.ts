@@ -93,3 +93,17 @@ test('verify finds a late offset commit without waiting for the watch', async ()
   await commitOffsets(source.port, 't', { g: 1 });
   expect((await control.verify({})).topics.at(-1)).toMatchObject({ answer: 'different', findings: [{ group: 'g' }] });
 });
+
+test('transactions that an owner of the last release aborted are listed and copied too', async () => {
+  const { source, target, mirror } = await following();
+  for (const id of [1, 2]) await source.shard('t').append([transactional(id, `v${id}`)]);
+  await mirror.promote(['t'], { force: true });
+  await target.shard('t').log.store.commit({ head: { mirror: { end: 5, isPromoted: true } } });
+  expect((await mirror.control.promote({ topics: ['t'], force: true })).givenUp).toMatchObject([
+    { at: { offset: 3 } },
+    { at: { offset: 4 } },
+  ]);
+  for (const id of [1, 2]) await end(source, 't', id, 'commit');
+  await mirror.copyLate('t');
+  expect(await valuesOf(target)).toBe('a b c v1 v2');
+});

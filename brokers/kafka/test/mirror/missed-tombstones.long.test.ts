@@ -50,3 +50,42 @@ test('compaction without a deletion raises no alarm', async () => {
   await expect.poll(() => target.storage.topic('t').mirror.keyCheck).toBeUndefined();
   expect((await mirror.control.verify({})).answer).toBe('equal');
 });
+
+test.each(['source', 'target'])('a promotion finds what the %s compacted before that was turned off', async (name) => {
+  const open = (side) => Side.open({ tuning: { maintenanceIntervalMs: side === name ? 20 : 3_600_000 } });
+  const sides = { source: await open('source'), target: await open('target') };
+  const { source, target } = sides;
+  await source.storage.createTopic('t', { overrides: { ...COMPACTED, cleanup: 'delete' } });
+  for (const value of ['old', 'new']) await put(source, 'key', value);
+  const mirror = startMirror(source, target);
+  await mirror.caughtUp('t');
+  if (name === 'source') await target.storage.alterTopic('t', { cleanup: 'delete' });
+  for (const _ of [1, 2]) {
+    await target.shard('t').log.rollNow();
+    await put(source, 'busy', 'busy');
+    await mirror.caughtUp('t');
+  }
+  await sides[name].storage.alterTopic('t', { cleanup: 'compact' });
+  await mirror.reaches('t', {
+    settingsNotTaken: expect.arrayContaining([expect.objectContaining({ name: 'cleanup.policy' })]),
+  });
+  await expect
+    .poll(() => put(source, 'busy', 'busy').then(async () => (await sides[name].records('t'))[0][0]))
+    .toBe('1:new');
+  await sides[name].storage.alterTopic('t', { cleanup: 'delete' });
+  await expect(mirror.promote(['t'])).rejects.toThrow('differs at offset 0');
+});
+
+test.each([0, 3_600_000])('an expired record equals its tombstone, which lasts %i ms', async (deleteRetentionMs) => {
+  const source = await Side.open({ tuning: { maintenanceIntervalMs: 20 } });
+  const target = await Side.open({ tuning: { maintenanceIntervalMs: 3_600_000 } });
+  await source.storage.createTopic('t', { overrides: { ...COMPACTED, deleteRetentionMs } });
+  await put(source, 'key', 'old');
+  const mirror = startMirror(source, target);
+  await mirror.caughtUp('t');
+  await source.storage.alterTopic('t', { messageTtlMs: 1 });
+  const first = () => put(source, 'busy', 'busy').then(async () => (await source.records('t'))[0][0]);
+  await expect.poll(first).not.toMatch(deleteRetentionMs ? /old/ : /^0:/);
+  expect((await target.records('t'))[0][0]).toBe('0:old');
+  expect(await mirror.control.verify({})).toMatchObject({ answer: 'equal' });
+});

@@ -133,8 +133,11 @@ test('an interrupted promotion needs force if the source was written meanwhile',
     state: 'promoting',
     error: expect.stringContaining('t: partition 0 ends at offset 3 here'),
   });
+  await expect(mirror.promote(['t'])).rejects.toMatchObject({ hint: expect.stringMatching(/--force.*copy-late/) });
   await mirror.promote(['t'], { force: true });
   expect(await mirror.statusOf('u')).toMatchObject({ state: 'promoted' });
+  await mirror.copyLate('t');
+  expect(await target.records('t')).toEqual(await source.records('t'));
 });
 
 test('a promoted topic that is deleted is copied again only on request', async () => {

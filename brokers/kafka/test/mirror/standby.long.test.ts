@@ -118,6 +118,11 @@ test.each([
   const topic = await mirrorsOf(storage).create('t', { source: 'old', clusterId: 'c', topicId: '' }, described);
   const differences = (of) => settingsNotTaken(configs, of).filter(({ isDifference }) => isDifference);
   expect(differences(topic)).toMatchObject([{ name }]);
+  const inherited = settingsNotTaken(
+    configs.map((one) => ({ ...one, isDefault: true })),
+    topic,
+  );
+  expect(inherited.some(({ isDifference }) => isDifference)).toBe(name !== 'max.message.bytes');
   expect(differences(await storage.alterTopic('t', own))).toEqual([]);
 });
 

@@ -81,7 +81,7 @@ test('reports a source that is shorter, and one that has another record', async 
     offset: 3,
     message: 'the two sides have different records',
   });
-  await expect(mirror.promote(['t'])).rejects.toMatchObject({ code: 'MIRROR_NOT_READY' });
+  await expect(mirror.promote(['t'])).rejects.toThrow('different records');
 });
 
 test('each topic of the source gets its own answer, and force lists those that fail', async () => {

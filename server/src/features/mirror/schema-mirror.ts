@@ -28,6 +28,7 @@ const MAX_ID_LOOKUPS = 32;
 const MAX_LISTED_IDS = 20;
 /** Applications are stopped during a promotion's comparison, and the rules of other subjects keep following anyway. */
 const MAX_OTHER_RULES = 50;
+const SKIPPED_IDS = 10_000;
 const NODE_TIMEOUT_MS = 3000;
 
 /**
@@ -111,6 +112,11 @@ export class SchemaMirror {
     const { source, registry } = this.#options;
     const copier = new SchemaCopier(source.name, this.#remote(signal), registry);
     return findingsOf(await copier.copyAll(subjectsOf(topics), MAX_OTHER_RULES), topics, isWholeSource);
+  }
+
+  /** The source may have given out ids that were never copied. Its producers and late records still use them. */
+  skipIds(): Promise<void> {
+    return this.#options.registry.skipIds(SKIPPED_IDS);
   }
 
   /** For readers of a record that has arrived before its schema. @throws SOURCE_UNAVAILABLE, BACKPRESSURE */

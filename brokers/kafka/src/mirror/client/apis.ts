@@ -14,6 +14,7 @@ import { metadataSchema } from '../../schema/metadata.ts';
 import { offsetFetchSchema } from '../../schema/offset-fetch.ts';
 import { saslAuthenticateSchema } from '../../schema/sasl-authenticate.ts';
 import { saslHandshakeSchema } from '../../schema/sasl-handshake.ts';
+import { describeShareGroupOffsetsSchema } from '../../schema/share-group-offsets.ts';
 import type { ApiSchema, Decoded, Encodable, MessageTable } from '../../schema/table.ts';
 import { Reader } from '../../wire/reader.ts';
 import { Writer } from '../../wire/writer.ts';
@@ -30,6 +31,7 @@ interface Schemas {
   ListGroups: typeof listGroupsSchema;
   DescribeGroups: typeof describeGroupsSchema;
   ConsumerGroupDescribe: typeof consumerGroupDescribeSchema;
+  DescribeShareGroupOffsets: typeof describeShareGroupOffsetsSchema;
   OffsetFetch: typeof offsetFetchSchema;
 }
 
@@ -62,8 +64,9 @@ export const SOURCE_APIS: { readonly [A in ApiName]: SourceApi<Schemas[A]> } = {
   DescribeConfigs: sourceApi(describeConfigsSchema, 0, 4),
   ListGroups: sourceApi(listGroupsSchema, 0, 5),
   DescribeGroups: sourceApi(describeGroupsSchema, 0, 5),
-  // sent only to a broker that lists a group of this protocol
+  // sent only to a broker that lists a group of their protocol
   ConsumerGroupDescribe: sourceApi(consumerGroupDescribeSchema, 0, 1),
+  DescribeShareGroupOffsets: sourceApi(describeShareGroupOffsetsSchema, 0, 1),
   OffsetFetch: sourceApi(offsetFetchSchema, 2, 7),
 };
 

@@ -3,6 +3,7 @@ import { isControl, readHeader } from '@robustmq/core/batch';
 import { endingOf, settlesWithin } from '@robustmq/core/internal';
 import type { MirrorContext } from '../context.ts';
 import type { Finding } from '../findings.ts';
+import { completeHead } from '../late-records.ts';
 import { type ComparedLog, Cursor } from './log-cursor.ts';
 import { logOf } from './partition.ts';
 
@@ -30,7 +31,8 @@ export async function abortedTransactions(context: MirrorContext, topics: readon
   const all: Aborted[] = [];
   const ends: { readonly topic: Topic; readonly index: number; readonly end: number }[] = [];
   for (const topic of topics)
-    for (const [index, { aborted = [], end = 0 }] of (await context.mirrors.headsOf(topic)).entries()) {
+    for (const [index, head] of (await context.mirrors.headsOf(topic)).entries()) {
+      const { aborted = [], end } = await completeHead(context, topic, index, head);
       ends.push({ topic, index, end });
       for (const one of aborted) all.push({ ...one, topic, index, timestamp: 0, commits: new Set() });
     }

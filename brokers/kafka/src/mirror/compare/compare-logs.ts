@@ -81,10 +81,13 @@ function paired(theirs: readonly Entry[], ours: readonly Entry[]): Pair[] {
   return [...pairs.values()].sort((a, b) => a.entry.offset - b.entry.offset);
 }
 
-function differenceOf({ source, copy }: ComparedLogs, original?: Entry, copied?: Entry): string | undefined {
+function differenceOf({ source, copy, isExpired }: ComparedLogs, original?: Entry, copied?: Entry): string | undefined {
   if (original === undefined) return source.isCompacted ? undefined : 'only the copy has this record';
   if (copied === undefined)
     return source.isCompacted && copy.isCompacted ? undefined : 'only the source has this record';
+  const [tombstone, other] = original.value === null ? [original, copied] : [copied, original];
+  if (source.isCompacted && tombstone.value === null && isSameBytes(tombstone.key, other.key) && isExpired?.(other))
+    return undefined;
   if (!isSame(original, copied)) return 'the two sides have different records';
   if (original.isAborted === copied.isAborted) return undefined;
   return `only the ${original.isAborted ? 'source' : 'copy'} has aborted this record's transaction`;

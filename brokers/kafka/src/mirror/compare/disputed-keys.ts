@@ -1,13 +1,6 @@
 import { hash } from 'node:crypto';
 import type { Pace } from '@robustmq/core';
-import {
-  type ComparedLog,
-  type ComparedLogs,
-  type ComparedRange,
-  type Difference,
-  type Entry,
-  entriesIn,
-} from './log-cursor.ts';
+import { type ComparedLogs, type ComparedRange, type Difference, type Entry, entriesIn } from './log-cursor.ts';
 
 const HASH_DIGITS = 13;
 const HASH_END = 16 ** HASH_DIGITS;
@@ -48,8 +41,8 @@ export class DisputedKeys {
   /** Reads both sides again for the latest values of these keys, since either may have compacted meanwhile. */
   async settle(logs: ComparedLogs, range: ComparedRange, pace: Pace): Promise<Difference | undefined> {
     if (this.isEmpty) return undefined;
-    const theirs = await this.#latestIn(logs.source, range, pace);
-    const ours = await this.#latestIn(logs.copy, range, pace);
+    const theirs = await this.#latestIn(logs, 'source', range, pace);
+    const ours = await this.#latestIn(logs, 'copy', range, pace);
     const starts = await Promise.all([logs.source, logs.copy].map((log) => log.read(range.from, false)));
     const logStart = Math.max(...starts.map((page) => page.logStart ?? 0));
     const differing = [...this.#offsets].filter(
@@ -73,7 +66,13 @@ export class DisputedKeys {
   }
 
   /** The offset of each key's value. A key that was written again after the range is no longer disputed. */
-  async #latestIn(log: ComparedLog, range: ComparedRange, pace: Pace): Promise<Map<number, number>> {
+  async #latestIn(
+    logs: ComparedLogs,
+    side: 'source' | 'copy',
+    range: ComparedRange,
+    pace: Pace,
+  ): Promise<Map<number, number>> {
+    const log = logs[side];
     const latest = new Map<number, number>();
     let { from } = range;
     // the second round finds the records that compacted others away during the first
@@ -85,7 +84,7 @@ export class DisputedKeys {
           const disputed = this.#offsets.get(key);
           if (disputed === undefined) continue;
           if (entry.offset >= range.stable && entry.offset > disputed) this.#offsets.delete(key);
-          else latest.set(key, entry.value === null ? NO_VALUE : entry.offset);
+          else latest.set(key, entry.value === null || logs.isExpired?.(entry) ? NO_VALUE : entry.offset);
         }
         await pace.step(entries.length);
       }

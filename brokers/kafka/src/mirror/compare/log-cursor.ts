@@ -21,6 +21,8 @@ export interface Page {
 export interface ComparedLogs {
   readonly source: ComparedLog;
   readonly copy: ComparedLog;
+  /** Compaction turns an expired record into a tombstone, on each side in its own time. */
+  isExpired?(entry: Entry): boolean;
 }
 
 export interface ComparedRange {

@@ -1,6 +1,7 @@
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 import {
   type Clock,
+  expiresAt,
   isVisibleToReaders,
   Pace,
   readHeader,
@@ -61,7 +62,7 @@ export class Partition {
   }
 
   /** Offsets alone do not tell whether a range has records, because of markers and compaction. */
-  async firstRecord(side: keyof ComparedLogs, from: number, to: number): Promise<number | undefined> {
+  async firstRecord(side: 'source' | 'copy', from: number, to: number): Promise<number | undefined> {
     for await (const [first] of entriesIn(this.#logs[side], { from, stable: 0, to })) if (first) return first.offset;
     return undefined;
   }
@@ -91,7 +92,12 @@ export class Partition {
         return { ...read, hidden: hiddenBatches(read) };
       },
     };
-    return { source, copy: logOf(this.#shard, { clock, signal, timeoutMs: config.timeoutMs }) };
+    const expiry = { messageTtlMs: ttlAtSource(this.topic) };
+    return {
+      isExpired: (entry) => expiresAt(entry, expiry) <= clock.wall(),
+      source,
+      copy: logOf(this.#shard, { clock, signal, timeoutMs: config.timeoutMs }),
+    };
   }
 
   async #atSource(which: 'start' | 'stable' | 'end'): Promise<number> {
@@ -101,6 +107,10 @@ export class Partition {
 
 export function isCompactedAtSource({ mirror, settings }: Topic): boolean {
   return (mirror?.settings.cleanup ?? settings.cleanup) !== 'delete';
+}
+
+export function ttlAtSource({ mirror }: Topic): number {
+  return mirror?.details?.settings.messageTtlMs ?? -1;
 }
 
 export function logOf(

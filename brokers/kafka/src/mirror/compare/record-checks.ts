@@ -1,6 +1,6 @@
 import { Pace, sleep, type Topic } from '@robustmq/core';
 import type { MirrorHead } from '@robustmq/core/internal';
-import type { MirrorContext } from '../context.ts';
+import { type MirrorContext, stillMirrored } from '../context.ts';
 import { NoAnswer } from '../errors.ts';
 import type { Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
@@ -122,6 +122,17 @@ export class RecordChecks {
         );
     };
     await this.#each(this.partitions, read, 1);
+    // a promotion must not pass over what was found here
+    for (const topic of stillMirrored(this.#context, this.#topics)) {
+      const shards = this.shards.get(topic.name) ?? [];
+      const differs = shards.some(({ difference }) => difference);
+      if (differs || shards.length === topic.shards)
+        await this.#context.mirrors
+          .setDiffered(topic, differs)
+          .catch((err: unknown) =>
+            this.#context.logger.warn({ err, topic: topic.name }, 'the result of a comparison cannot be stored'),
+          );
+    }
   }
 
   async compareBounds(isFinal: boolean): Promise<void> {

@@ -6,7 +6,7 @@ import type { Check, Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { Selection, VerifiedShard } from '../status.ts';
-import { isCompactedAtSource } from './partition.ts';
+import { isCompactedAtSource, ttlAtSource } from './partition.ts';
 import { recentProducers, recentWrites } from './producers.ts';
 import { RecordChecks } from './record-checks.ts';
 import { checkPatterns, compareSettings, compareTopic, topicsOfSource } from './topics.ts';
@@ -51,7 +51,8 @@ export class SourceComparison {
   }
 
   get findings(): Finding[] {
-    return this.#findings.map((one) => this.#selection.censor?.(one) ?? one);
+    const all = this.#findings.map((one) => this.#selection.censor?.(one) ?? one);
+    return [...new Map(all.map((one) => [`${one.check} ${one.kind} ${one.topic} ${one.message}`, one])).values()];
   }
 
   async run(): Promise<void> {
@@ -78,6 +79,7 @@ export class SourceComparison {
     if (purpose !== 'keys')
       await this.#check('positions', () => source.comparePositions(topics, { requireStable: isFinal }));
     if (isFinal) await this.#check('clients', () => source.activeConsumers(topics));
+    if (purpose !== 'keys') await this.#listUncopied(source);
     if (purpose === 'dry run') await this.#listProducers(source, records);
     if (isFinal) await this.#check('topics', () => this.#changedTopics(source, topics));
     await records.compareBounds(isFinal);
@@ -172,6 +174,7 @@ export class SourceComparison {
         return records.findings;
       }),
       this.#compareSchemas(topics, signal),
+      this.#listUncopied(source),
       this.#check('clients', () => source.activeConsumers(topics)),
     ]);
     for (const topic of topics) {
@@ -184,8 +187,12 @@ export class SourceComparison {
   #doubtAbout({ id }: Topic): string | undefined {
     const topic = this.#context.storage.topicById(id);
     if (topic?.mirror === undefined) return undefined;
-    if (isCompactedAtSource(topic)) return topic.mirror.keyCheck && 'it may have keys that the source has deleted';
-    return topic.settings.cleanup === 'delete' ? undefined : 'it is compacted here, but not at the source';
+    if (topic.mirror.hasDiffered) return 'its records differed when they were last compared';
+    if (isCompactedAtSource(topic) && (topic.settings.messageTtlMs ?? -1) === ttlAtSource(topic))
+      return topic.mirror.keyCheck && 'it may have keys that the source has deleted';
+    return topic.settings.cleanup === 'delete' && !topic.mirror.wasCompacted
+      ? undefined
+      : 'compaction may have removed records on only one side';
   }
 
   #compareSchemas(topics: readonly Topic[], signal: AbortSignal): Promise<void> {
@@ -197,6 +204,11 @@ export class SourceComparison {
       async () =>
         this.#context.compareSchemas?.(this.name, names, options) ?? [{ check: 'schemas', kind: 'note', message }],
     );
+  }
+
+  #listUncopied({ notCopied, view }: Source): Promise<void> {
+    const isLeftBehind = this.#purpose !== 'verify' && this.#selection.topics === undefined;
+    return this.#check('state', async () => (view ? notCopied.compare(view, isLeftBehind) : []));
   }
 
   async #listProducers({ client }: Source, records: RecordChecks): Promise<void> {

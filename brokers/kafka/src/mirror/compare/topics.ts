@@ -84,6 +84,6 @@ export function compareSettings({ discovery }: Source, topic: Topic): Finding[] 
   return settingsNotTaken(discovered.configs, topic).map(({ name, value, reason, isDifference }) => ({
     ...about,
     kind: isDifference ? 'different' : 'note',
-    message: `${name}=${value} is not taken over: ${reason}`,
+    message: `${name}=${value} is not taken over: ${reason}${isDifference ? '. To accept that, set it here with topic alter or a topic rule' : ''}`,
   }));
 }

@@ -18,7 +18,7 @@ const failureOf = (call) =>
 const sasl = (mechanism) => ({ sasl: { mechanism, user: 'u', password: 'p' } });
 
 test('knows only requests that change nothing, and turns off the creation of topics', async () => {
-  expect(Object.values(SOURCE_APIS).map(({ key }) => key)).toEqual([18, 17, 36, 3, 1, 2, 61, 32, 16, 15, 69, 9]);
+  expect(Object.values(SOURCE_APIS).map(({ key }) => key)).toEqual([18, 17, 36, 3, 1, 2, 61, 32, 16, 15, 69, 90, 9]);
   const { client, requests } = scriptedSource({}, { versions: { Metadata: [0, 4] } });
   await client.metadata(['t']);
   expect(requests.at(-1)).toMatchObject({ version: 4, allowAutoTopicCreation: false });

@@ -97,7 +97,10 @@ const mirrorCopyLate: Command = {
   name: 'mirror copy-late',
   summary: 'Append the committed records that reached the source of a promoted topic too late',
   operands: 'TOPIC',
-  flags: { ...FLAGS, 'accept-gap': { help: 'Skip the records that are too large for the topic' } },
+  flags: {
+    ...FLAGS,
+    'accept-gap': { help: 'Skip the records that are too large for the topic, and accept missing schemas' },
+  },
   notes: ['They get new offsets at the end of their partitions, so in a compacted topic they replace newer values.'],
   async run(call) {
     const [topic = ''] = call.operands;
