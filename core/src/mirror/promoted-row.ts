@@ -33,6 +33,7 @@ export function promotedRow(
       ends: heads.map(({ end = 0 }) => end),
       hadOwnRetention: hasOwnRetentionTime(mirror, settings),
       datedSince: datedSince(mirror, settings, at),
+      ...(mirror.promotion?.isForced && { wasForced: true as const }),
       ...(details && { kind: details.kind }),
     },
   };

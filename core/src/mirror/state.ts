@@ -104,6 +104,8 @@ export interface Promoted extends MirrorOrigin {
   readonly ends: readonly number[];
   /** The retention time was not the source's. */
   readonly hadOwnRetention: boolean;
+  /** The source may have other records at the copied offsets. */
+  readonly wasForced?: true;
   /** See {@link MirrorRow.details}. */
   readonly datedSince?: number;
   readonly kind?: SourceDetails['kind'];

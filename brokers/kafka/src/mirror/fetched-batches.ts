@@ -5,6 +5,7 @@ import {
   BATCH_MAGIC,
   decodeRecordsAsync,
   forEachBatch,
+  hasDeleteHorizon,
   int32At,
   int64At,
   isControl,
@@ -115,6 +116,14 @@ export async function contradicts(ours: Uint8Array, theirs: Uint8Array): Promise
   const byOffset = new Map((await decodeRecordsAsync(ours)).map((record) => [record.offset, record]));
   return (await decodeRecordsAsync(theirs)).some((record) => {
     const own = byOffset.get(record.offset);
+    // compaction turns an expired record into a tombstone
+    if (
+      own?.key &&
+      record.key &&
+      (own.value === null) !== (record.value === null) &&
+      hasDeleteHorizon(readHeader(own.value === null ? ours : theirs))
+    )
+      return Buffer.compare(own.key, record.key) !== 0;
     return own !== undefined && !(isSameKind && isDeepStrictEqual(contentOf(own), contentOf(record)));
   });
 }

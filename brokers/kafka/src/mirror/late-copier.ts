@@ -4,7 +4,7 @@ import { JSON_CODEC, Service, splitBatch, withoutProducer } from '@robustmq/core
 import { inTime, type MirrorContext } from './context.ts';
 import { notReady, reasonOf } from './errors.ts';
 import { isProblem } from './findings.ts';
-import { completeHead, lateFrom, readLate, routesOfPromoted } from './late-records.ts';
+import { completeHead, findDivergence, lateFrom, readLate, routesOfPromoted } from './late-records.ts';
 import { READ_BYTES } from './read-source.ts';
 import type { Source } from './source.ts';
 import { listOffsets, type Route } from './source-view.ts';
@@ -62,6 +62,14 @@ export class LateCopier {
     const copyPartition = async (route: Route): Promise<void> => {
       const { partition } = route;
       const head = await completeHead(this.#context, topic, partition, heads[partition]);
+      const diverged = await findDivergence(
+        this.#context,
+        source.client,
+        topic,
+        route,
+        Math.min(endOf(route), head.end),
+      );
+      if (diverged !== undefined) throw new Error(diverged);
       const step = { topicId: topic.id, route, acceptGap };
       const timeoutMs = 2 * source.config.timeoutMs;
       for (let at = lateFrom(head); at < stableOf(route); ) {

@@ -5,6 +5,7 @@ import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/co
 import type { MirrorHead } from '@robustmq/core/internal';
 import type { SourceClient } from './client/source-client.ts';
 import { inTime, type MirrorContext } from './context.ts';
+import { contradicts, lastBatchOf } from './fetched-batches.ts';
 import { hiddenBatches } from './hidden-batches.ts';
 import { readSource } from './read-source.ts';
 import type { Route, SourceView } from './source-view.ts';
@@ -50,6 +51,33 @@ export async function completeHead(
     ({ first, last }) => first < end && last >= end,
   );
   return { ...head, end, aborted: aborted.sort((a, b) => a.first - b.first) };
+}
+
+/** Why offsets no longer tell which records are late, if the last one below `end` differs between the two sides. */
+export async function findDivergence(
+  { storage, clock, signal }: MirrorContext,
+  client: SourceClient,
+  topic: Topic,
+  route: Route,
+  end: number,
+): Promise<string | undefined> {
+  if (end === 0) return undefined;
+  const ours = await inTime(
+    clock,
+    READ_TIMEOUT_MS,
+    'the shard',
+    lastBatchOf(storage.shard(topic, route.partition), end),
+  );
+  const theirs = ours && (await readSource({ client, signal, mayOmit: () => true }, route, end - 1)).batches[0];
+  // after `end`, each side has its own records
+  if (
+    ours === undefined ||
+    theirs === undefined ||
+    readHeader(ours).baseOffset >= end ||
+    !(await contradicts(ours, theirs))
+  )
+    return undefined;
+  return `the source has replaced copied records below offset ${end} of partition ${route.partition}, so its late records cannot be found. Read and resend them yourself`;
 }
 
 /** The first offset at the source that may be late, and has not been copied. */

@@ -4,7 +4,14 @@ import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
 import type { Finding } from './findings.ts';
-import { completeHead, lateFrom, type PromotedHead, readLate, routesOfPromoted } from './late-records.ts';
+import {
+  completeHead,
+  findDivergence,
+  lateFrom,
+  type PromotedHead,
+  readLate,
+  routesOfPromoted,
+} from './late-records.ts';
 import { offsetAtSource } from './read-source.ts';
 import { listOffsets, type Route, type SourceView } from './source-view.ts';
 
@@ -61,11 +68,11 @@ export class LateWrites {
         try {
           const { partition } = route;
           const end = endOf(route);
-          if (end <= (watched.checked[partition] ?? 0) || partition !== (watched.late?.partition ?? partition))
+          if (end === (watched.checked[partition] ?? 0) || partition !== (watched.late?.partition ?? partition))
             continue;
           heads ??= await this.#context.mirrors.headsOf(topic);
           const head = await completeHead(this.#context, topic, partition, heads[partition]);
-          if (watched.late?.from !== lateFrom(head)) watched.late = await this.#findLate(route, head, end);
+          if (watched.late?.from !== lateFrom(head)) watched.late = await this.#findLate(topic, route, head, end);
           if (watched.late === undefined) watched.checked[partition] = end;
         } catch (error) {
           found('unknown', `its source cannot be checked for late records: ${reasonOf(error)}`);
@@ -76,15 +83,17 @@ export class LateWrites {
   }
 
   #watched({ id, promoted }: Topic): Watched {
-    return this.#byTopicId.get(id) ?? { checked: [...(promoted?.ends ?? [])] };
+    return this.#byTopicId.get(id) ?? { checked: promoted?.wasForced ? [] : [...(promoted?.ends ?? [])] };
   }
 
   #routesOf(view: SourceView, topic: Topic): Route[] {
     return selects(this.#config.topics, topic.name) ? (routesOfPromoted(view, topic) ?? []) : [];
   }
 
-  async #findLate(route: Route, head: PromotedHead, end: number): Promise<Watched['late']> {
+  async #findLate(promoted: Topic, route: Route, head: PromotedHead, end: number): Promise<Watched['late']> {
     const { topic, partition } = route;
+    const diverged = await findDivergence(this.#context, this.#client, promoted, route, Math.min(end, head.end));
+    if (diverged !== undefined) return { partition, from: lateFrom(head), error: diverged };
     const stable = await offsetAtSource(this.#client, route, 'stable');
     for (let at = lateFrom(head); at < end; ) {
       const isCommitted = at < stable;

@@ -16,7 +16,7 @@ export async function shareGroupsOf(
   const findings: Finding[] = [];
   for (const { groupId: group, protocolType, broker } of listed) {
     if (protocolType !== 'share' || !selects(config.groups, group)) continue;
-    const advice = `To promote without them, add "!${group}" to the source's groups`;
+    const advice = `To promote without them, add "!${group}" to the source's groups, and set its start here before its consumers move`;
     try {
       const request = { groups: [{ groupId: group, topics: null }] };
       for (const described of (await client.request(broker, 'DescribeShareGroupOffsets', request)).groups) {

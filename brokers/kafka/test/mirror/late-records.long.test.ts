@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { committedOf } from '../../../../core/test/mirror/source-log.ts';
+import { at, committedOf } from '../../../../core/test/mirror/source-log.ts';
 import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
 import { following, sourceAt, startMirror, transactional } from './sides.ts';
 
@@ -106,4 +106,15 @@ test('transactions that an owner of the last release aborted are listed and copi
   for (const id of [1, 2]) await end(source, 't', id, 'commit');
   await mirror.copyLate('t');
   expect(await valuesOf(target)).toBe('a b c v1 v2');
+});
+
+test('a source that has other records at copied offsets is reported, although its end is the same', async () => {
+  const { source, target, mirror } = await following();
+  await mirror.close();
+  await target.shard('t').copy([at(3, 'truncated')], { from: 3 });
+  await source.write('t', ['other']);
+  const next = startMirror(source, target);
+  await next.promote(['t'], { force: true });
+  await next.reaches('t', { error: expect.stringContaining('has replaced copied records') });
+  await expect(next.copyLate('t')).rejects.toThrow('has replaced copied records');
 });

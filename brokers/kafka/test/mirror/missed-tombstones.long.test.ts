@@ -1,4 +1,4 @@
-import { encodeBatch } from '@robustmq/core';
+import { encodeBatch, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { Side, startMirror } from './sides.ts';
 
@@ -52,7 +52,13 @@ test('compaction without a deletion raises no alarm', async () => {
 });
 
 test.each(['source', 'target'])('a promotion finds what the %s compacted before that was turned off', async (name) => {
-  const open = (side) => Side.open({ tuning: { maintenanceIntervalMs: side === name ? 20 : 3_600_000 } });
+  // a mirror compacts only records that are an hour old
+  const clock = { ...systemClock, wall: () => systemClock.wall() - 7_200_000 };
+  const open = (side) =>
+    Side.open({
+      ...(side === 'source' && { clock }),
+      tuning: { maintenanceIntervalMs: side === name ? 20 : 3_600_000 },
+    });
   const sides = { source: await open('source'), target: await open('target') };
   const { source, target } = sides;
   await source.storage.createTopic('t', { overrides: { ...COMPACTED, cleanup: 'delete' } });
@@ -60,11 +66,6 @@ test.each(['source', 'target'])('a promotion finds what the %s compacted before 
   const mirror = startMirror(source, target);
   await mirror.caughtUp('t');
   if (name === 'source') await target.storage.alterTopic('t', { cleanup: 'delete' });
-  for (const _ of [1, 2]) {
-    await target.shard('t').log.rollNow();
-    await put(source, 'busy', 'busy');
-    await mirror.caughtUp('t');
-  }
   await sides[name].storage.alterTopic('t', { cleanup: 'compact' });
   await mirror.reaches('t', {
     settingsNotTaken: expect.arrayContaining([expect.objectContaining({ name: 'cleanup.policy' })]),
@@ -83,9 +84,10 @@ test.each([0, 3_600_000])('an expired record equals its tombstone, which lasts %
   await put(source, 'key', 'old');
   const mirror = startMirror(source, target);
   await mirror.caughtUp('t');
+  await mirror.close();
   await source.storage.alterTopic('t', { messageTtlMs: 1 });
   const first = () => put(source, 'busy', 'busy').then(async () => (await source.records('t'))[0][0]);
   await expect.poll(first).not.toMatch(deleteRetentionMs ? /old/ : /^0:/);
   expect((await target.records('t'))[0][0]).toBe('0:old');
-  expect(await mirror.control.verify({})).toMatchObject({ answer: 'equal' });
+  expect(await startMirror(source, target).control.verify({})).toMatchObject({ answer: 'equal' });
 });
