@@ -44,7 +44,11 @@ test('follows Apache Kafka over TLS with PLAIN and SCRAM, and reports the groups
   await untilEqual('the visible group', kafka.port, port, (side) => positionsOf(side, 'shown'));
   const status = () => nodes.command(1, 'mirror', 'status');
   const promote = (topic: string) => nodes.command(1, 'mirror', 'promote', topic);
-  await expect.poll(status).toMatch(/plain: .*may hide groups.*\nsha512: .*group hidden.*\nwrong: the login of mirror/);
+  await expect
+    .poll(status)
+    .toMatch(
+      /plain: .*may hide groups.*\n(.*not copied.*\n)*sha512: .*group hidden.*\n(.*not copied.*\n)*wrong: the login of mirror/,
+    );
   await expect(promote('plain')).rejects.toThrow('may hide groups');
   await promote('sha256');
 

@@ -171,3 +171,17 @@ test("without schemaRegistry, no new schema gets an id of the source's records, 
   const { decodedValue } = await copy.http('POST', '/api/v1/decode', { topic: 'orders', value });
   expect(decodedValue).toEqual({ error: expect.stringContaining('the source old') });
 });
+
+test('polls read the rules in turn, and a comparison of the whole source reads them all', async () => {
+  const { source, mirror, compare } = await sides(Array.from({ length: 52 }, (_, at) => `s${at}`));
+  const rules = () => source.requests.flatMap(({ url }) => /^\/config\/s(\d+)/.exec(url)?.[1] ?? []).map(Number);
+  await compare();
+  source.requests.length = 0;
+  expect([await compare({ isWholeSource: true }), rules().length]).toEqual([[], 52]);
+  source.requests.length = 0;
+  await mirror.start();
+  await poll(rules).toContain(19);
+  expect(rules().slice(0, 20)).toEqual([...Array(20).keys()]);
+  const urls = source.requests.map(({ url }) => url);
+  expect(urls[urls.indexOf('/config/s9') + 1]).toBe('/subjects?deleted=true');
+});

@@ -20,6 +20,7 @@ test('a commit after a forced promotion is reported, and its records are copied 
   await mirror.reaches('t', { error: expect.stringContaining('committed a transaction that the promotion aborted') });
   await source.write('t', ['late']);
   expect((await mirror.control.verify({})).answer).toBe('different');
+  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow('copy-late t');
   await mirror.close();
   for (const records of [2, 0]) {
     await target.stop();

@@ -45,8 +45,13 @@ export class SchemaCopier {
    * Never rejects.
    * @param named subjects that are asked for even if the source does not list them
    * @param maxRules how many of the other, unchanged subjects have their rule read, which takes a request each
+   * @param firstRule how many of them are passed over first
    */
-  async copyAll(named: readonly string[] = [], maxRules: number = Number.POSITIVE_INFINITY): Promise<Outcome> {
+  async copyAll(
+    named: readonly string[] = [],
+    maxRules: number = Number.POSITIVE_INFINITY,
+    firstRule = 0,
+  ): Promise<Outcome> {
     const outcome: Outcome = { refused: new Map(), failed: new Map(), otherRules: [], skippedRules: 0 };
     try {
       const catalog = await this.#registry.catalog();
@@ -56,13 +61,14 @@ export class SchemaCopier {
       await this.#copyRule(undefined);
       const [wanted, unlisted] = [new Set(named), new Set<string>()];
       let rules = 0;
+      const skipsRule = (): boolean => ++rules <= firstRule || rules > firstRule + maxRules;
       for (const subject of new Set([...named, ...listed]))
         try {
           const { exists, refusal } = unchanged.has(subject) ? { exists: true } : await this.copySubject(subject);
           if (!exists) continue;
           if (!listed.has(subject)) unlisted.add(subject);
           if (refusal !== undefined) outcome.refused.set(subject, refusal);
-          else if (unchanged.has(subject) && !wanted.has(subject) && rules++ >= maxRules) outcome.skippedRules++;
+          else if (unchanged.has(subject) && !wanted.has(subject) && skipsRule()) outcome.skippedRules++;
           else if (catalog.has(subject) && !(await this.#copyRule(subject))) outcome.otherRules.push(subject);
         } catch (error) {
           if (this.#source.unanswered >= MAX_UNANSWERED) throw error;

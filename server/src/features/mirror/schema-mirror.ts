@@ -21,13 +21,15 @@ export interface SchemaMirrorOptions {
 
 type Polled = Pick<SchemasJson, 'state' | 'error' | 'refused'>;
 
-/** A full copy is followed by a pause of this multiple of its duration, so a large registry is read less often. */
+/** A pass is followed by a pause of this multiple of its duration, so a large registry is read less often. */
 const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 600_000;
 const MAX_ID_LOOKUPS = 32;
 const MAX_LISTED_IDS = 20;
-/** Applications are stopped during a promotion's comparison, and the rules of other subjects keep following anyway. */
+/** Applications are stopped during a promotion's comparison, and other topics' rules keep following anyway. */
 const MAX_OTHER_RULES = 50;
+/** Rules take turns, since a request for each would delay new schemas by minutes. */
+const RULES_PER_POLL = 10;
 const SKIPPED_IDS = 10_000;
 const NODE_TIMEOUT_MS = 3000;
 
@@ -46,6 +48,8 @@ export class SchemaMirror {
   /** Answers null unless the node polls the registry, and reaches it. */
   readonly #service: Service<null, Polled | null>;
   #isPolling = true;
+  #lastPassMs = 0;
+  #nextRule = 0;
   #last: Polled = { state: 'copying', refused: [] };
 
   constructor(options: SchemaMirrorOptions) {
@@ -111,7 +115,11 @@ export class SchemaMirror {
   ): Promise<Finding[]> {
     const { source, registry } = this.#options;
     const copier = new SchemaCopier(source.name, this.#remote(signal), registry);
-    return findingsOf(await copier.copyAll(subjectsOf(topics), MAX_OTHER_RULES), topics, isWholeSource);
+    return findingsOf(
+      await copier.copyAll(subjectsOf(topics), isWholeSource ? undefined : MAX_OTHER_RULES),
+      topics,
+      isWholeSource,
+    );
   }
 
   /** The source may have given out ids that were never copied. Its producers and late records still use them. */
@@ -162,7 +170,8 @@ export class SchemaMirror {
     let { refused } = this.#last;
     try {
       if (this.#isOn) {
-        const outcome = await copier.copyAll();
+        const outcome = await copier.copyAll([], RULES_PER_POLL, this.#nextRule);
+        this.#nextRule = outcome.skippedRules > this.#nextRule ? this.#nextRule + RULES_PER_POLL : 0;
         if (outcome.error !== undefined) throw outcome.error;
         refused = [...outcome.refused].map(([subject, reason]) => ({ subject, reason }));
         if (outcome.failed.size > 0) throw [...outcome.failed.values()][0];
@@ -174,7 +183,10 @@ export class SchemaMirror {
       this.#last = { state: 'failing', error: errorMessage(error), refused };
     }
     this.#isPolling = remote.answered > 0 || this.#last.error === undefined;
-    const pauseMs = this.#isPolling ? Math.min(PAUSE_FACTOR * (clock.monotonic() - began), MAX_PAUSE_MS) : 0;
+    // one long pass, such as the first, says nothing about the next
+    const passMs = clock.monotonic() - began;
+    const pauseMs = this.#isPolling ? Math.min(PAUSE_FACTOR * Math.min(passMs, this.#lastPassMs), MAX_PAUSE_MS) : 0;
+    this.#lastPassMs = passMs;
     this.#pausedUntil = clock.monotonic() + pauseMs;
   }
 

@@ -122,7 +122,7 @@ export class SourceComparison {
       (await inTime(clock, contactMs, 'it', source.refresh()).catch((error: unknown) =>
         this.#unknown(
           'topics',
-          `the source ${this.name} cannot be reached, and may have more than was copied: ${reasonOf(error)}`,
+          `the source ${this.name} cannot be reached, and may have records and schemas that were not copied: ${reasonOf(error)}`,
         ),
       ));
     const all = this.#selection.topics ?? topicsOfSource(this.#context, this.name, source);
@@ -143,7 +143,7 @@ export class SourceComparison {
     if (source === undefined || view === undefined) return this.#listLastLags();
     if (all.length === 0) this.#unknown('topics', `the source ${this.name} has no topic that its patterns select`);
     const promoted = here.filter((topic) => topic.promoted?.source === this.name);
-    if (this.#purpose === 'verify' && promoted.length > 0) {
+    if (this.#selection.topics === undefined && promoted.length > 0) {
       await this.#check('records', () => source.lateWrites.compare(view, promoted));
       await this.#check('positions', () => source.lateCommits.compare(view, promoted));
     }
