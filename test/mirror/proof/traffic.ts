@@ -125,6 +125,11 @@ export class Traffic {
       await admin.deleteTopics({ topics: [topic.name], timeout: 60_000 });
       await until('the deletion', async () => !(await admin.listTopics()).includes(topic.name));
     });
+    // with ZooKeeper, the name is taken for a little longer
+    const request = { topics: [{ name: topic.name, numPartitions: 1, replicationFactor: 1 }], validateOnly: true };
+    await until('a free name', () =>
+      this.#writer.call('CreateTopics', { ...request, timeoutMs: 60_000 }).then(() => true),
+    );
   }
 }
 
