@@ -60,6 +60,17 @@ export function retentionDates({ topic, index, rows }: DatedLog): (row: SegmentR
   return (row) => (isCopied(row) ? Math.max(dateOf(row), earliest) : row.appendMaxTs);
 }
 
+/** A source keeps up to a segment more than its size limit. Its copies may too, until new records fill the limit. */
+export function allowedExcess(
+  { topic: { promoted }, index, rows }: DatedLog,
+  limit: number,
+  openBytes: number,
+): number {
+  if (promoted?.sizeLimit?.bytes !== limit) return 0;
+  const written = rows.reduce((sum, row) => sum + (row.base >= (promoted.ends[index] ?? 0) ? row.bytes : 0), openBytes);
+  return written <= limit ? promoted.sizeLimit.excess : 0;
+}
+
 /** Carries the start of the retention through an archive, whose restore makes a mirror an ordinary topic. */
 export function retentionAnnotations(topic: Topic, now: number): Topic['annotations'] {
   const since =

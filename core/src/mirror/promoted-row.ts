@@ -3,8 +3,11 @@ import { getTopicHold, holdAnnotations } from '../topics/hold.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import type { TopicRow } from '../topics/table.ts';
 import { datedSince } from './ages.ts';
-import { hasOwnRetentionTime } from './settings.ts';
+import { appliedRetention, hasOwnRetentionTime } from './settings.ts';
 import type { MirrorHead, TopicMirror } from './state.ts';
+
+/** Kafka's default. */
+const SOURCE_SEGMENT_BYTES = 2 ** 30;
 
 /** The row of a mirror after its promotion at `at`. The source's settings become its own. */
 export function promotedRow(
@@ -20,6 +23,8 @@ export function promotedRow(
   const from = heads.map(({ end = 0, sourceStart = 0 }, shard) =>
     Math.min(end, Math.max(sourceStart, hold?.from?.[shard] ?? 0)),
   );
+  const { bytes } = settings.retention;
+  const excess = mirror.settings.segment?.bytes ?? SOURCE_SEGMENT_BYTES;
   const overrides = mergeOverrides(taken, row.overrides);
   return {
     ...row,
@@ -34,6 +39,7 @@ export function promotedRow(
       hadOwnRetention: hasOwnRetentionTime(mirror, settings),
       datedSince: datedSince(mirror, settings, at),
       ...(mirror.promotion?.isForced && { wasForced: true as const }),
+      ...(bytes !== appliedRetention({ settings, mirror }).bytes && { sizeLimit: { bytes, excess } }),
       ...(details && { kind: details.kind }),
     },
   };

@@ -26,7 +26,10 @@ export function resolveMirror(row: MirrorRow, local: ResolvedSettings, policy: T
 }
 
 /** The limits by which the topic deletes records. Those of a mirror's source apply only to what the source deleted. */
-export function appliedRetention({ settings: { cleanup, retention }, mirror }: Topic): Retention {
+export function appliedRetention({
+  settings: { cleanup, retention },
+  mirror,
+}: Pick<Topic, 'settings' | 'mirror'>): Retention {
   if (cleanup === 'compact') return UNLIMITED;
   if (mirror === undefined) return retention;
   const { ms, bytes } = mirror.taken.retention ?? {};
@@ -64,15 +67,21 @@ function hasSourcesLimits({ ms, bytes }: Retention, mirror: TopicMirror): boolea
   return ms === theirs.ms && bytes === theirs.bytes && Math.max(ms, bytes) >= 0;
 }
 
-/** A topic that overrides a rule at a source of ours overrides the same rule here. */
-function withoutOverriddenRule({ settings, origins }: ResolvedSettings, { details }: MirrorRow): ResolvedSettings {
-  const overridden = Object.entries(details?.overriddenRule ?? {}).filter(
-    ([path, json]) =>
-      Object.hasOwn(origins, path) &&
-      origins[path]?.startsWith('rule ') &&
-      JSON.stringify(valueAt(settings, path)) === json,
-  );
-  return { settings, origins: { ...origins, ...Object.fromEntries(overridden.map(([path]) => [path, 'default'])) } };
+/**
+ * A topic that overrides a rule at a source of ours overrides the same rule here. Its retention also overrides any
+ * shorter rule, because the two clusters' rules differ while an operator changes them.
+ */
+function withoutOverriddenRule({ settings, origins }: ResolvedSettings, row: MirrorRow): ResolvedSettings {
+  if (row.details?.kind !== 'robustmq') return { settings, origins };
+  const { overriddenRule = {}, ownLimits = [] } = row.details;
+  const theirs = retentionAtSource(row.settings);
+  const longer = ownLimits
+    .filter((one) => exceeds(theirs[one], settings.retention[one]))
+    .map((one) => `retention.${one}`);
+  const isOverridden = (path: string): boolean =>
+    longer.includes(path) || overriddenRule[path] === JSON.stringify(valueAt(settings, path) ?? null);
+  const kept = Object.entries(origins).filter(([path, origin]) => origin === 'topic' || !isOverridden(path));
+  return { settings, origins: Object.fromEntries(kept) };
 }
 
 function merged(...[before, changes]: Parameters<typeof mergeOverrides>): SourceSettings {

@@ -34,6 +34,8 @@ export interface SourceDetails {
   readonly kind: 'kafka' | 'robustmq';
   /** The source has told all of its settings, which only a recent release of ours does. */
   readonly isComplete: boolean;
+  /** The limits of the retention that the topic itself sets at a source of ours. */
+  readonly ownLimits?: readonly ('ms' | 'bytes')[];
   /** By path, as JSON: the values of the source's rule that its topic overrides. */
   readonly overriddenRule?: Readonly<Record<string, string>>;
   readonly settings: SourceSettings;
@@ -106,6 +108,8 @@ export interface Promoted extends MirrorOrigin {
   readonly hadOwnRetention: boolean;
   /** The source may have other records at the copied offsets. */
   readonly wasForced?: true;
+  /** The source's size limit, if only the source applied it, and by how much its last segment could exceed that. */
+  readonly sizeLimit?: { readonly bytes: number; readonly excess: number };
   /** See {@link MirrorRow.details}. */
   readonly datedSince?: number;
   readonly kind?: SourceDetails['kind'];

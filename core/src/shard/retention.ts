@@ -4,7 +4,7 @@ import { Pace } from '../async/pace.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
-import { retentionDates } from '../mirror/ages.ts';
+import { allowedExcess, retentionDates } from '../mirror/ages.ts';
 import { appliedRetention } from '../mirror/settings.ts';
 import { ShardState } from '../producer-state/shard-state.ts';
 import type { TopicHold } from '../topics/hold.ts';
@@ -64,11 +64,12 @@ export function rowsPastRetention(log: LogView, retention: TopicSettings['retent
   const open = log.open?.stats.bytes ?? 0;
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const dateOf = retentionDates(log);
+  const excess = allowedExcess(log, retention.bytes, open);
   const expired: SegmentRow[] = [];
   for (const row of log.rows) {
     const isExpired = retention.ms >= 0 && dateOf(row) + retention.ms < wall;
     // the remaining data must still be at least `retention.bytes`
-    const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
+    const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes + excess;
     if ((!isExpired && !isOverSize && row.end > log.logStart) || !log.isDecided(row)) break;
     expired.push(row);
     bytes -= row.bytes;

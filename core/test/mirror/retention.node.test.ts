@@ -94,6 +94,15 @@ test.each([{}, { retention: { ms: 7 * DAY } }])(
   },
 );
 
+test("copies above the source's size limit outlast the promotion, until new records fill the limit", async () => {
+  const world = await openMirror({ retention: { ms: -1, bytes: 100 } });
+  await world.copySegments(0, 0, 0, 0);
+  await world.promote();
+  expect(await world.keptAfter()).toBe('0 1 2 3');
+  for (const _ of [4, 5]) await world.shard.append([aged(0, 0)]);
+  expect(await world.keptAfter()).toBe('4 5');
+});
+
 test('records that an older release copied from a source of ours count from the upgrade', async () => {
   const world = await openMirror({ retention: { ms: 7 * DAY, bytes: -1 } }, {}, null);
   await world.copySegments(30);

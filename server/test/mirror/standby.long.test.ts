@@ -18,6 +18,7 @@ test('queues deliver their waiting messages after a failover', async () => {
   for (const text of ['a', 'b']) await send(before, '', 'orders', text);
   const standby = await startSite([AMQP, ...following(primary)]);
   await copied(standby, [2, 1]);
+  await expect(standby.run('mirror promote orders')).rejects.toThrow('a queue reads it');
   await primary.node.stop();
   await standby.restart();
   expect(await standby.run('mirror status')).toContain('any MQTT sessions');
@@ -50,16 +51,20 @@ test('a standby refuses what the primary refused, and lists the state that the p
   await standby.run('pub orders {}');
 });
 
-test("a topic that overrides the primary's rule overrides the same rule of a standby, but no other", async () => {
+test("a topic that overrides the primary's rule overrides the same rule of a standby, and a shorter one", async () => {
   const rule = (ms) => `topics=${JSON.stringify([{ match: '*', retention: { ms } }])}`;
-  const primary = await startSite([rule('1h')]);
+  const primary = await startSite([rule('40d')]);
   await primary.run('topic create orders --retention 30d');
+  const longer = await startSite([rule('50d'), ...following(primary)]);
+  await copied(longer, [0]);
   const standby = await startSite([rule('2h'), ...following(primary)]);
   await copied(standby, [0]);
-  const hours = () => standby.node.storage.topic('orders').settings.retention.ms / 3_600_000;
-  expect(hours()).toBe(2);
-  await standby.restart([rule('1h'), ...following(primary)]);
-  expect(hours()).toBe(720);
+  const hours = ({ node } = standby) => node.storage.topic('orders').settings.retention.ms / 3_600_000;
+  expect(hours(longer)).toBe(1200);
+  for (const ms of ['1h', '40d']) {
+    await standby.restart([rule(ms), ...following(primary)]);
+    expect(hours()).toBe(720);
+  }
   await standby.run('mirror promote orders');
   expect(hours()).toBe(720);
 });
@@ -77,7 +82,7 @@ test('a planned switch is refused for share groups and delayed messages, until t
   await standby.run('mirror promote orders');
 });
 
-test('the id of a schema that a failover left behind is not reused, and late records wait for it', async () => {
+test('the id of a schema that a failover left behind is not reused, and late records bring it along', async () => {
   const primary = await startSite();
   await primary.run('pub orders one');
   const standby = await startSite(following(primary, `schemaRegistry.url=${urlOf(primary.node)}`));
@@ -86,9 +91,8 @@ test('the id of a schema that a failover left behind is not reused, and late rec
   await standby.run('schema mode --set readwrite');
   const { id } = await primary.http('POST', '/subjects/orders-value/versions', { schema: '"int"' });
   await primary.run('pub orders late');
-  await standby.http('POST', '/subjects/other/versions', { schema: '"string"' });
-  await expect(standby.run('mirror copy-late orders')).rejects.toThrow('schemas that are not here');
-  await standby.run('schema mode --set import --force');
-  expect(await standby.run('mirror copy-late orders')).toContain(': 1.');
+  await standby.http('POST', '/subjects/orders-value/versions', { schema: '"string"' });
+  for (const count of [1, 0]) expect(await standby.run('mirror copy-late orders')).toContain(`: ${count}.`);
+  expect(await standby.http('GET', '/subjects/orders-value/versions/latest')).toMatchObject({ schema: '"string"' });
   expect(await standby.http('GET', `/schemas/ids/${id}`)).toMatchObject({ schema: '"int"' });
 });

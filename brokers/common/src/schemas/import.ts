@@ -13,6 +13,8 @@ export interface ImportedVersion {
   readonly deleted?: boolean;
   /** The mirror's source that it is copied from. */
   readonly source?: string;
+  /** Late records of a promoted topic need it, so the mode does not matter. */
+  readonly isLate?: boolean;
 }
 
 /** Clients read ids and versions as signed 32-bit integers. */

@@ -123,7 +123,7 @@ export class SchemaRegistry {
     const catalog = await this.catalog();
     const candidate = await Candidate.of(schema, { catalog, thread: this.#thread, client, scope: { deleted: true } });
     return await this.#change(() => {
-      if (catalog.registryMode(name) !== 'IMPORT')
+      if (!as.isLate && catalog.registryMode(name) !== 'IMPORT')
         throw importRefused(`subject ${name} is not in import mode`, 'Omit id and version, or set the mode to IMPORT');
       if (!candidate.isCurrent) throw schemaInvalid('a version that it refers to has been deleted');
       return planImport(this.#store, this.#subject(name), candidate.content, as);

@@ -31,7 +31,7 @@ export interface MirrorContext {
   compareSchemas?(
     source: string,
     topics: readonly string[],
-    options: { readonly isWholeSource: boolean; readonly signal: AbortSignal },
+    options: { readonly isWholeSource: boolean; readonly isLate?: boolean; readonly signal: AbortSignal },
   ): Promise<Finding[]> | undefined;
   /** Copies what else is stored under a source's old name. It may be called again. */
   beforeRename?(from: string, to: string): Promise<void>;
@@ -63,12 +63,6 @@ export function notMirrored({ storage }: MirrorContext, name: string): StorageEr
   if (storage.topic(name) === undefined)
     return new StorageError('TOPIC_UNKNOWN', `there is no topic ${name}`, { hint });
   return new StorageError('INVALID_ARGUMENT', `the topic ${name} is not a mirror`, { hint });
-}
-
-export function alreadyPromoted(name: string): StorageError {
-  return new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`, {
-    hint: 'It is no longer a mirror. To see whether its source has records that were not copied, run: robust-server mirror status',
-  });
 }
 
 /** The topics that are still mirrors, as they are now. */

@@ -67,7 +67,7 @@ export class LateCommits {
     await source.read(topics, known, async (group, positions) => {
       if (positions.length === 0) return;
       for (const { topic, partition, offset } of (await this.#checkGroup(group, positions, local)).late.values()) {
-        const message = `the group ${group} has committed offset ${offset} in partition ${partition} at the source since the promotion. ${ADVICE}`;
+        const message = `the group ${group} has offset ${offset} in partition ${partition} at the source, which was committed after the promotion, or deleted here. ${ADVICE}`;
         findings.push({ check: 'positions', kind: 'different', topic: topic.name, group, message });
       }
     });

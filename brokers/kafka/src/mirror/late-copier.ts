@@ -50,12 +50,12 @@ export class LateCopier {
       );
     const endOf = await listOffsets(source.client, routes, 'end');
     const stableOf = await listOffsets(source.client, routes, 'stable');
-    const how = { isWholeSource: false, signal: this.#context.signal };
-    const schemas = acceptGap ? [] : await this.#context.compareSchemas?.(source.config.name, [topic.name], how);
-    if (schemas?.some(isProblem))
+    const how = { isWholeSource: false, isLate: true, signal: this.#context.signal };
+    const schemas = await this.#context.compareSchemas?.(source.config.name, [topic.name], how);
+    if (!acceptGap && schemas?.some(isProblem))
       throw notReady(
-        "the source's registry has schemas that are not here, or does not answer",
-        'Late records may need them. Copy them with schema mode --set import --force, and repeat the command. --accept-gap continues without them',
+        'some schemas of the source cannot be copied, or its registry does not answer',
+        'Late records may need them. Repeat the command, or add --accept-gap to continue without them',
       );
     const heads = await mirrors.headsOf(topic);
     const total = { records: 0, deleted: 0, skipped: 0 };

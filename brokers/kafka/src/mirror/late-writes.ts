@@ -1,5 +1,6 @@
 import { readHeader, type Topic } from '@robustmq/core';
 import { type MirrorHead, type SourceConfig, selects } from '@robustmq/core/internal';
+import { ERRORS } from '../error-codes.ts';
 import type { SourceClient } from './client/source-client.ts';
 import { isResponsible, type MirrorContext } from './context.ts';
 import { reasonOf } from './errors.ts';
@@ -18,7 +19,7 @@ import { listOffsets, type Route, type SourceView } from './source-view.ts';
 interface Watched {
   /** By partition: the source's end when it last had nothing late. */
   readonly checked: number[];
-  /** Late records stay late until they are copied, which moves `from`. */
+  /** Late records stay late until they are copied, which moves `from`. It is -1 if they may yet be aborted. */
   late?: { readonly partition: number; readonly from: number; readonly error: string } | undefined;
 }
 
@@ -56,6 +57,13 @@ export class LateWrites {
       topics.flatMap((topic) => this.#routesOf(view, topic)),
       'end',
     );
+    const unlisted = topics
+      .map(({ name }) => name)
+      .filter((name) => !view.topics.has(name) && selects(this.#config.topics, name));
+    const asked = unlisted.length > 0 ? (await this.#client.metadata(unlisted)).topics : [];
+    const hidden = new Set(
+      asked.flatMap(({ name, errorCode }) => (errorCode === ERRORS.UNKNOWN_TOPIC_OR_PARTITION ? [] : name)),
+    );
     const findings: Finding[] = [];
     for (const topic of topics) {
       const watched = this.#watched(topic);
@@ -63,6 +71,8 @@ export class LateWrites {
         findings.push({ check: 'records', kind, topic: topic.name, message });
       if (view.topics.has(topic.name) && selects(this.#config.topics, topic.name) && !routesOfPromoted(view, topic))
         found('different', 'the source has another topic of this name than the one that was promoted');
+      if (hidden.has(topic.name))
+        found('unknown', "the source hides it from the mirror's user, so late changes cannot be seen");
       let heads: MirrorHead[] | undefined;
       for (const route of this.#routesOf(view, topic))
         try {
@@ -108,7 +118,7 @@ export class LateWrites {
             ? 'committed a transaction that the promotion aborted'
             : 'records that were not copied before the promotion';
         const error = `the source has ${what}, in partition ${partition} from offset ${offset}. Move the producer here, then run: robust-server mirror copy-late ${topic}`;
-        return { partition, from: lateFrom(head), error };
+        return { partition, from: isCommitted ? lateFrom(head) : -1, error };
       }
       at = next > at ? next : end;
     }

@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
-import type { Metrics, Topic } from '@robustmq/core';
+import { type Metrics, StorageError, type Topic } from '@robustmq/core';
 import { mirrorsOf, registerPools, type SourceConfig } from '@robustmq/core/internal';
 import { Comparer } from './compare/comparer.ts';
 import { summarize } from './compare/summary.ts';
-import { alreadyPromoted, type MirrorContext, mirroredTopic } from './context.ts';
+import { type MirrorContext, mirroredTopic } from './context.ts';
 import { EngineBudgets } from './engine-budgets.ts';
 import { notReady, reasonOf } from './errors.ts';
 import { Followers } from './followers.ts';
@@ -43,7 +43,10 @@ export function openMirror(options: MirrorOptions): MirrorControl {
 
   function mirrorNamed(name: string): { readonly topic: Topic; readonly source: Source } {
     const topic = mirroredTopic(context, name);
-    if (topic.mirror === undefined) throw alreadyPromoted(name);
+    if (topic.mirror === undefined)
+      throw new StorageError('INVALID_ARGUMENT', `the topic ${name} has been promoted`, {
+        hint: 'It is no longer a mirror. To see whether its source has records that were not copied, run: robust-server mirror status',
+      });
     const source = sources.get(topic.mirror.source);
     if (source !== undefined) return { topic, source };
     throw notReady(`the configuration lacks the source ${topic.mirror.source}`, 'Add it to sources on every node');
@@ -53,7 +56,7 @@ export function openMirror(options: MirrorOptions): MirrorControl {
     status: () => reports.ofCluster(),
     localStatus: () => reports.ofNode(),
     verify: async (selection) => summarize(await comparer.compare(selection, 'verify')),
-    checkPromotion: async (selection) => summarize(await comparer.compare(selection, 'dry run')),
+    checkPromotion: async (selection) => summarize(await comparer.compare(selection, 'dry run'), { mayBeEmpty: true }),
     promote: (options) => promotion.promote(options),
     copyLate: async (name, how) => await lateCopier.copy(mirroredTopic(context, name), how),
     async resume(name, { acceptGap = false } = {}) {

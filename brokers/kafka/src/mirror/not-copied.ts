@@ -35,10 +35,10 @@ export class NotCopied {
   async compare(view: SourceView, isLeftBehind: boolean): Promise<Finding[]> {
     await this.round(view);
     const all = this.list();
-    const data = isLeftBehind ? all.filter((what) => UNCOPIED_DATA.includes(what)) : [];
+    const data = isLeftBehind ? all.filter((what) => UNCOPIED_DATA.includes(what.replace(/^any /, ''))) : [];
     const findings: Finding[] =
       all.length > 0 ? [{ check: 'state', kind: 'note', message: `not copied: ${all.join('; ')}` }] : [];
-    const message = `the source has used ${data.join(', ')}, which are not copied. If you no longer need them, name the topics instead of the source`;
+    const message = `the source ${this.#told ? 'has used' : 'does not tell whether it has'} ${data.join(', ')}, which are not copied. If you no longer need them, name the topics instead of the source`;
     return data.length > 0 ? [...findings, { check: 'state', kind: 'unknown', message }] : findings;
   }
 

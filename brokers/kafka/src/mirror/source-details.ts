@@ -19,7 +19,17 @@ export function kindOf(configs: TopicConfigs): Omit<SourceDetails, 'settings'> {
 export function detailsOf(configs: TopicConfigs): SourceDetails {
   const { kind, isComplete } = kindOf(configs);
   const overriddenRule = Object.fromEntries(withPrefix(configs, RULE_PREFIX));
-  return { kind, isComplete, overriddenRule, settings: isComplete ? toldSettings(configs) : inferredSettings(configs) };
+  const ownLimits = (['ms', 'bytes'] as const).filter(
+    (limit) =>
+      kind === 'robustmq' && configs.some(({ name, isDefault }) => name === `retention.${limit}` && !isDefault),
+  );
+  return {
+    kind,
+    isComplete,
+    overriddenRule,
+    ownLimits,
+    settings: isComplete ? toldSettings(configs) : inferredSettings(configs),
+  };
 }
 
 function toldSettings(configs: TopicConfigs): SourceSettings {

@@ -121,7 +121,7 @@ export interface LateCopy {
 }
 
 export interface LateOptions {
-  /** Skips the records that are too large for the topic, and does not check the schemas. */
+  /** Skips the records that are too large for the topic, and the schemas that cannot be copied. */
   readonly acceptGap?: boolean | undefined;
   /** Throws to end the copy. */
   readonly checkMayContinue?: () => void;

@@ -119,3 +119,21 @@ test('a source that has other records at copied offsets is reported, although it
   await next.reaches('t', { error: expect.stringContaining('has replaced copied records') });
   await expect(next.copyLate('t')).rejects.toThrow('has replaced copied records');
 });
+
+test('a promoted source passes a dry run unless it has an undecided late record, or hides the topic', async () => {
+  let isHidden = false;
+  const authorizer = { authorize: (_, __, { name }) => !isHidden || name !== 't' };
+  const { source, mirror } = await following({ context: { authorizer } });
+  await mirror.promote(['t']);
+  await source.shard('t').append([transactional(1, 'late')]);
+  await mirror.reaches('t', { error: expect.stringContaining('offset 3') });
+  await end(source, 't', 1, 'abort');
+  expect((await mirror.checkPromotion({})).answer).toBe('equal');
+  await source.write('u', ['a']);
+  expect((await mirror.control.verify({ topics: ['t', 'u'] })).topics).toMatchObject([
+    { topic: 'u', answer: 'equal' },
+    { topic: 't', answer: 'unknown' },
+  ]);
+  isHidden = true;
+  expect((await mirror.checkPromotion({})).answer).toBe('unknown');
+});

@@ -98,6 +98,7 @@ test('a source that does not tell its settings is named, and its queues are infe
   await expect.poll(() => holdOn(target.storage.topic('t'))?.isRestored).toBe(true);
   await mirror.reaches('t', { settingsNotTaken: [{ name: expect.stringContaining('deadLetterTopic') }] });
   expect((await mirror.status()).sources[0].notCopied).toContain('any users');
+  await expect(mirror.control.promote({ source: 'old' })).rejects.toThrow('does not tell whether');
 });
 
 test.each([

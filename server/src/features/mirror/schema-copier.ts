@@ -34,8 +34,11 @@ export class SchemaCopier {
   readonly #source: SourceRegistry;
   readonly #registry: InternalRegistry;
   readonly #name: string;
+  readonly #isLate: boolean;
 
-  constructor(name: string, source: SourceRegistry, registry: InternalRegistry) {
+  /** @param isLate outside import mode, it adds the missing ids as soft-deleted versions, which only readers use */
+  constructor(name: string, source: SourceRegistry, registry: InternalRegistry, isLate = false) {
+    this.#isLate = isLate;
     this.#name = name;
     this.#source = source;
     this.#registry = registry;
@@ -172,14 +175,20 @@ export class SchemaCopier {
     if (this.#copiedId(subject, version, deleted) === imported.id) return;
     if (this.#registry.ids.isSameAt(imported.id, this.#name) === false)
       throw invalid(`the id ${imported.id} belongs to another schema here`);
-    if (!this.#isImporting)
+    const isLate = this.#isLate && !this.#isImporting;
+    const isTaken = (catalog.findVersion(subject, version)?.id ?? imported.id) !== imported.id;
+    if (isLate && isTaken && depth > 0)
+      throw invalid(`it refers to version ${version} of ${subject}, which is another schema here`);
+    if (isLate && this.#registry.ids.isSameAt(imported.id, this.#name)) return;
+    if (!this.#isImporting && !isLate)
       throw invalid('schemas are copied only in import mode: robust-server schema mode --set import');
     const schema = schemaIn(checkSchemaBody(body));
     for (const one of schema.references) {
       const isDeleted = catalog.findVersion(one.subject, one.version)?.deleted ?? false;
-      await this.#copyVersion(one.subject, one.version, isDeleted, { depth: depth + 1 });
+      await this.#copyVersion(one.subject, one.version, isDeleted, { depth: depth + 1, mustRead: isLate });
     }
-    await this.#registry.import(subject, schema, { ...imported, version, deleted, source: this.#name });
+    const place = isLate ? { version: isTaken ? undefined : version, deleted: true, isLate } : { version, deleted };
+    await this.#registry.import(subject, schema, { ...imported, ...place, source: this.#name });
   }
 
   async #compareWith(id: number, found: unknown): Promise<void> {

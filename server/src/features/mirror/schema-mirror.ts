@@ -111,10 +111,14 @@ export class SchemaMirror {
   /** Copies what the mode allows, and reports what the source's registry has and ours lacks. Never rejects. */
   async compareFor(
     topics: readonly string[],
-    { isWholeSource, signal }: { readonly isWholeSource: boolean; readonly signal?: AbortSignal | undefined },
+    {
+      isWholeSource,
+      isLate,
+      signal,
+    }: { readonly isWholeSource: boolean; readonly isLate?: boolean; readonly signal?: AbortSignal | undefined },
   ): Promise<Finding[]> {
     const { source, registry } = this.#options;
-    const copier = new SchemaCopier(source.name, this.#remote(signal), registry);
+    const copier = new SchemaCopier(source.name, this.#remote(signal), registry, isLate);
     return findingsOf(
       await copier.copyAll(subjectsOf(topics), isWholeSource ? undefined : MAX_OTHER_RULES),
       topics,

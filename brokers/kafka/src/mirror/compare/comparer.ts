@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
 import { selects } from '@robustmq/core/internal';
-import { alreadyPromoted, type MirrorContext, notMirrored } from '../context.ts';
+import { type MirrorContext, notMirrored } from '../context.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { Selection } from '../status.ts';
@@ -20,8 +20,7 @@ export class Comparer {
 
   /** @throws TOPIC_UNKNOWN, INVALID_ARGUMENT if a name belongs to no source; the signal's reason */
   async compare(selection: Selection, purpose: Purpose): Promise<SourceComparison[]> {
-    const bySource =
-      selection.topics && Map.groupBy(new Set(selection.topics), (name) => this.#sourceOf(name, purpose));
+    const bySource = selection.topics && Map.groupBy(new Set(selection.topics), (name) => this.#sourceOf(name));
     const comparisons = [...(bySource?.keys() ?? this.#sourcesNamed(selection.source))].map((name) => {
       const own = { ...selection, topics: bySource?.get(name) };
       return new SourceComparison(this.#context, this.#reports, name, this.#sources.get(name), own, purpose);
@@ -30,9 +29,8 @@ export class Comparer {
     return comparisons;
   }
 
-  #sourceOf(name: string, purpose: Purpose): string {
+  #sourceOf(name: string): string {
     const { mirror, promoted } = this.#context.storage.topic(name) ?? {};
-    if (promoted !== undefined && purpose === 'verify') throw alreadyPromoted(name);
     const selecting = [...this.#sources.values()].filter(({ config }) => selects(config.topics, name));
     const source =
       (mirror ?? promoted)?.source ??

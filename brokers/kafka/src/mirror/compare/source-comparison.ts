@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { errorMessage } from '@robustmq/core/internal';
+import { errorMessage, holdOn } from '@robustmq/core/internal';
 import { inTime, type MirrorContext, stillMirrored } from '../context.ts';
 import { reasonOf } from '../errors.ts';
 import type { Check, Finding } from '../findings.ts';
@@ -143,7 +143,10 @@ export class SourceComparison {
     if (source === undefined || view === undefined) return this.#listLastLags();
     if (all.length === 0) this.#unknown('topics', `the source ${this.name} has no topic that its patterns select`);
     const promoted = here.filter((topic) => topic.promoted?.source === this.name);
-    if (this.#selection.topics === undefined && promoted.length > 0) {
+    const isNamed = this.#selection.topics !== undefined;
+    for (const { name } of isNamed && this.#purpose === 'verify' ? promoted : [])
+      this.#unknown('records', 'it has been promoted, so only late changes at the source are checked', name);
+    if ((!isNamed || this.#purpose === 'verify') && promoted.length > 0) {
       await this.#check('records', () => source.lateWrites.compare(view, promoted));
       await this.#check('positions', () => source.lateCommits.compare(view, promoted));
     }
@@ -207,6 +210,13 @@ export class SourceComparison {
   }
 
   #listUncopied({ notCopied, view }: Source): Promise<void> {
+    for (const topic of this.#purpose === 'verify' ? [] : this.mirrors)
+      if (holdOn(topic) !== undefined)
+        this.#unknown(
+          'positions',
+          "a queue reads it at the source, and may repeat acknowledged messages here. Stop the queue's consumers, and promote it by force",
+          topic.name,
+        );
     const isLeftBehind = this.#purpose !== 'verify' && this.#selection.topics === undefined;
     return this.#check('state', async () => (view ? notCopied.compare(view, isLeftBehind) : []));
   }

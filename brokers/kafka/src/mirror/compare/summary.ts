@@ -9,10 +9,13 @@ const NOTHING: Finding = {
 };
 
 /** Sorts the findings by topic, and gives each topic and the whole an answer. */
-export function summarize(sources: readonly SourceComparison[]): Comparison {
+export function summarize(
+  sources: readonly SourceComparison[],
+  { mayBeEmpty = false }: { mayBeEmpty?: boolean } = {},
+): Comparison {
   const all = sources.flatMap(({ findings }) => findings);
   const topics = sources.flatMap(topicsOf);
-  if (topics.length === 0 && !all.some(isProblem)) all.push(NOTHING);
+  if (!mayBeEmpty && topics.length === 0 && !all.some(isProblem)) all.push(NOTHING);
   return { answer: answerOf(all), findings: all.filter(({ topic }) => topic === undefined), topics };
 }
 
