@@ -54,7 +54,11 @@ export function followsLogStart({ settings, mirror }: Topic): boolean {
 /** Pass the topic as it was before the row's change. */
 export function rememberCompaction(row: MirrorRow, { settings }: Topic): MirrorRow {
   const isCompacted = settings.cleanup !== 'delete' || (row.settings.cleanup ?? 'delete') !== 'delete';
-  return isCompacted ? { ...row, wasCompacted: true } : row;
+  if (!isCompacted) return row;
+  const ttls = [row.shortestTtlMs, settings.messageTtlMs, row.details?.settings.messageTtlMs].flatMap((ms = -1) =>
+    ms < 0 ? [] : ms,
+  );
+  return { ...row, wasCompacted: true, ...(ttls.length > 0 && { shortestTtlMs: Math.min(...ttls) }) };
 }
 
 export function hasOwnRetentionTime(mirror: TopicMirror, { retention }: TopicSettings): boolean {

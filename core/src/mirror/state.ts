@@ -79,6 +79,8 @@ export interface MirrorRow extends MirrorOrigin {
   readonly promotion?: MirrorPromotion;
   /** Either side has been compacted, which a later change of the settings does not undo. */
   readonly wasCompacted?: true;
+  /** The lowest `messageTtlMs` by which that compaction may have removed records. */
+  readonly shortestTtlMs?: number;
   /** The last comparison that read the records found a difference. */
   readonly hasDiffered?: true | undefined;
   /** Set if the source may have removed tombstones before they were copied, until a comparison disproves it. */

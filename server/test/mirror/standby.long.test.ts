@@ -38,6 +38,8 @@ test('a standby refuses what the primary refused, and lists the state that the p
   const primary = await startSite([AMQP]);
   await primary.http('POST', '/subjects/s/versions', { schemaType: 'JSON', schema: '{"type": "object"}' });
   await primary.http('POST', '/api/v1/topics', { name: 'orders', settings: { valueSchema: 's' } });
+  const withoutSchemas = await startSite(following(primary));
+  await expect(withoutSchemas.run('mirror promote --source old')).rejects.toThrow('the subject s is not here');
   const standby = await startSite(following(primary, `schemaRegistry.url=${urlOf(primary.node)}`));
   await copied(standby, [0]);
   const notCopied = async () => (await standby.http('GET', '/api/v1/mirror')).sources[0].notCopied;

@@ -25,6 +25,8 @@ export interface MirrorContext {
   readonly signal: AbortSignal;
   /** Throws to keep a topic of the source from being mirrored for now. */
   beforeCreate?(source: string): void;
+  /** For a source without a registry: finds the topics whose subjects are not here. */
+  checkSubjects?(topics: readonly Topic[]): Promise<Finding[]>;
   /** Called before topics of the source are promoted by force. */
   beforeForce?(source: string): Promise<void> | undefined;
   /** Returns undefined if the source has no registry. */

@@ -89,5 +89,10 @@ test.each([0, 3_600_000])('an expired record equals its tombstone, which lasts %
   const first = () => put(source, 'busy', 'busy').then(async () => (await source.records('t'))[0][0]);
   await expect.poll(first).not.toMatch(deleteRetentionMs ? /old/ : /^0:/);
   expect((await target.records('t'))[0][0]).toBe('0:old');
-  expect(await startMirror(source, target).control.verify({})).toMatchObject({ answer: 'equal' });
+  const next = startMirror(source, target);
+  expect(await next.control.verify({})).toMatchObject({ answer: 'equal' });
+  await expect.poll(() => target.storage.topic('t').mirror.keyCheck).toBeUndefined();
+  // without the expiry, the copy's record has a value again
+  await source.storage.alterTopic('t', { messageTtlMs: -1 });
+  await expect(next.promote(['t'])).rejects.toThrow('differs at offset 0');
 });

@@ -9,6 +9,7 @@ import type { NodeFeature } from '../../node/node-parts.ts';
 import { comparisonRoutes } from './comparison-routes.ts';
 import type { TopicMirrorJson } from './mirror-json.ts';
 import { mirrorRoutes } from './mirror-routes.ts';
+import { missingSubjects } from './missing-subjects.ts';
 import type { NodeMirror } from './node-mirror.ts';
 import { copyIdComparisons } from './renamed-source.ts';
 import { reserveNames } from './reserved-names.ts';
@@ -31,8 +32,9 @@ export const feature: NodeFeature = (app, context, parts) => {
     ]);
     const waitingBytes = parts.memoryPlan.mirrorBytes;
     const beforeRename = (from: string, to: string) => copyIdComparisons(parts.services.get(Schemas), from, to);
+    const checkSubjects = (topics: readonly Topic[]) => missingSubjects(parts.services.get(Schemas), topics);
     const mirror = new NodeMirror(
-      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes, beforeRename },
+      { ...common, sources, storage, node, nodes: parts.links?.nodes, waitingBytes, beforeRename, checkSubjects },
       schemas,
     );
     addMirrorMetrics(context.metrics, () => mirror.localStatus());

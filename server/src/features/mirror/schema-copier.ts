@@ -36,7 +36,7 @@ export class SchemaCopier {
   readonly #name: string;
   readonly #isLate: boolean;
 
-  /** @param isLate outside import mode, it adds the missing ids as soft-deleted versions, which only readers use */
+  /** @param isLate it adds the ids that cannot be imported as soft-deleted versions, which only readers use */
   constructor(name: string, source: SourceRegistry, registry: InternalRegistry, isLate = false) {
     this.#isLate = isLate;
     this.#name = name;
@@ -175,8 +175,8 @@ export class SchemaCopier {
     if (this.#copiedId(subject, version, deleted) === imported.id) return;
     if (this.#registry.ids.isSameAt(imported.id, this.#name) === false)
       throw invalid(`the id ${imported.id} belongs to another schema here`);
-    const isLate = this.#isLate && !this.#isImporting;
     const isTaken = (catalog.findVersion(subject, version)?.id ?? imported.id) !== imported.id;
+    const isLate = this.#isLate && (isTaken || !this.#isImporting);
     if (isLate && isTaken && depth > 0)
       throw invalid(`it refers to version ${version} of ${subject}, which is another schema here`);
     if (isLate && this.#registry.ids.isSameAt(imported.id, this.#name)) return;

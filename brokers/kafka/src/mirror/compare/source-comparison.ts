@@ -191,7 +191,9 @@ export class SourceComparison {
     const topic = this.#context.storage.topicById(id);
     if (topic?.mirror === undefined) return undefined;
     if (topic.mirror.hasDiffered) return 'its records differed when they were last compared';
-    if (isCompactedAtSource(topic) && (topic.settings.messageTtlMs ?? -1) === ttlAtSource(topic))
+    const { messageTtlMs = -1 } = topic.settings;
+    const { shortestTtlMs = messageTtlMs } = topic.mirror;
+    if (isCompactedAtSource(topic) && messageTtlMs === ttlAtSource(topic) && messageTtlMs === shortestTtlMs)
       return topic.mirror.keyCheck && 'it may have keys that the source has deleted';
     return topic.settings.cleanup === 'delete' && !topic.mirror.wasCompacted
       ? undefined
@@ -205,7 +207,10 @@ export class SourceComparison {
     return this.#check(
       'schemas',
       async () =>
-        this.#context.compareSchemas?.(this.name, names, options) ?? [{ check: 'schemas', kind: 'note', message }],
+        this.#context.compareSchemas?.(this.name, names, options) ?? [
+          { check: 'schemas', kind: 'note', message },
+          ...((await this.#context.checkSubjects?.(topics)) ?? []),
+        ],
     );
   }
 
