@@ -58,11 +58,17 @@ export class Promotion {
     const related = [...new Set(named().map(promotionOf))].flatMap((id) => begun.get(id) ?? []);
     const wanted = stillMirrored(this.#context, [...new Set([...named(), ...related])]);
     const force = options.force === true || (wanted.length > 0 && wanted.every(isForced));
+    // an earlier command's force does not extend to new topics of the source
+    const isWholeSource = options.topics === undefined && (options.force === true || !force);
     let givenUp: Finding[] = [];
     this.#commands++;
     try {
-      if (options.topics === undefined || wanted.length > 0)
-        givenUp = await this.#run({ ...options, force, topics: options.topics && wanted.map(({ name }) => name) });
+      if (isWholeSource || wanted.length > 0)
+        givenUp = await this.#run({
+          ...options,
+          force,
+          topics: isWholeSource ? undefined : wanted.map(({ name }) => name),
+        });
     } catch (error) {
       if (isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
       const left = stillMirrored(this.#context, wanted);

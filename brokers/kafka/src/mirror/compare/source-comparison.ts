@@ -6,7 +6,7 @@ import type { Check, Finding } from '../findings.ts';
 import type { Reports } from '../reports.ts';
 import type { Source } from '../source.ts';
 import type { Selection, VerifiedShard } from '../status.ts';
-import { isCompactedAtSource, ttlAtSource } from './partition.ts';
+import { doubtAbout } from './doubt.ts';
 import { recentProducers, recentWrites } from './producers.ts';
 import { RecordChecks } from './record-checks.ts';
 import { checkPatterns, compareSettings, compareTopic, topicsOfSource } from './topics.ts';
@@ -74,7 +74,8 @@ export class SourceComparison {
     ]);
     if (purpose === 'keys' && !isCaughtUp) return this.#unknown('records', 'the mirror is still behind');
     await records.readRecords(
-      (topic) => this.#isAllowed(topic.name) && (purpose === 'verify' || this.#doubtAbout(topic) !== undefined),
+      (topic) =>
+        this.#isAllowed(topic.name) && (purpose === 'verify' || doubtAbout(this.#context, topic) !== undefined),
     );
     if (purpose !== 'keys')
       await this.#check('positions', () => source.comparePositions(topics, { requireStable: isFinal }));
@@ -181,23 +182,9 @@ export class SourceComparison {
       this.#check('clients', () => source.activeConsumers(topics)),
     ]);
     for (const topic of topics) {
-      const doubt = this.#doubtAbout(topic);
+      const doubt = doubtAbout(this.#context, topic);
       if (doubt !== undefined) this.#unknown('records', doubt, topic.name);
     }
-  }
-
-  /** Why equal bounds do not show that the topic has the source's records. */
-  #doubtAbout({ id }: Topic): string | undefined {
-    const topic = this.#context.storage.topicById(id);
-    if (topic?.mirror === undefined) return undefined;
-    if (topic.mirror.hasDiffered) return 'its records differed when they were last compared';
-    const { messageTtlMs = -1 } = topic.settings;
-    const { shortestTtlMs = messageTtlMs } = topic.mirror;
-    if (isCompactedAtSource(topic) && messageTtlMs === ttlAtSource(topic) && messageTtlMs === shortestTtlMs)
-      return topic.mirror.keyCheck && 'it may have keys that the source has deleted';
-    return topic.settings.cleanup === 'delete' && !topic.mirror.wasCompacted
-      ? undefined
-      : 'compaction may have removed records on only one side';
   }
 
   #compareSchemas(topics: readonly Topic[], signal: AbortSignal): Promise<void> {
