@@ -13,7 +13,7 @@ const WITH_DRY_RUN = [
   'POST /api/v1/access/import',
 ];
 const READ_ONLY =
-  /^GET |^POST \/(compatibility\/|iceberg\/|subjects\/\{subject\}$|api\/v1\/(decode|mirror\/.*\/verify))/;
+  /^GET |^POST \/(compatibility\/|iceberg\/|subjects\/\{subject\}$|api\/v1\/(decode|mirror\/(.*verify|promote\/check)$))/;
 const routeOf = ({ way }) => way.split(',')[0];
 const site = new Site();
 

@@ -43,6 +43,7 @@ const CONFORMANCE_INPUTS: Readonly<Record<string, readonly string[]>> = {
   'journal-broker': STORAGE,
 };
 const NODE_ON_STORES = [...NODE, 'bench', 'test/native', 'test/crash'];
+const CLOCK_AND_SNAPSHOTS = ['engines/objects', 'server'];
 const HDFS_FILES = 'test/native/hdfs*.test.ts';
 
 /** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
@@ -75,8 +76,8 @@ export const ALL: readonly Step[] = [
   long('common', 'brokers/common', ['brokers/common', 'docs']),
   long('kafka', 'brokers/kafka', [...NODE, 'test/access', 'test/differential']),
   long('mqtt', 'brokers/mqtt', NODE),
-  long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp']),
-  long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq']),
+  long('amqp', 'brokers/amqp', ['brokers/common', 'brokers/amqp', ...CLOCK_AND_SNAPSHOTS]),
+  long('rocketmq', 'brokers/rocketmq', ['brokers/common', 'brokers/rocketmq', ...CLOCK_AND_SNAPSHOTS]),
   long('tables', 'tables', ['brokers/common', 'engines/memory', 'tables']),
   long('server', 'server', [...PRODUCT, 'docs', 'docker', 'test/access', 'test/crash', 'test/mirror', 'test/released']),
   long('suite', '{conformance,create-robust-engine}', [...PRODUCT, 'docs']),

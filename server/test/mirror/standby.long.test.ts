@@ -84,12 +84,12 @@ test('a planned switch is refused for share groups and delayed messages, until t
   await standby.run('mirror promote orders');
 });
 
-test('the id of a schema that a failover left behind is not reused, and late records bring it along', async () => {
+test('the id of a schema that a promotion left behind is not reused, and late records bring it along', async () => {
   const primary = await startSite();
   await primary.run('pub orders one');
   const standby = await startSite(following(primary, `schemaRegistry.url=${urlOf(primary.node)}`));
   await copied(standby, [1]);
-  await standby.run('mirror promote orders --force');
+  await standby.run('mirror promote orders');
   await standby.run('schema mode --set readwrite');
   const { id } = await primary.http('POST', '/subjects/orders-value/versions', { schema: '"int"' });
   await primary.run('pub orders late');

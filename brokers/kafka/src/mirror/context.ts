@@ -27,8 +27,8 @@ export interface MirrorContext {
   beforeCreate?(source: string): void;
   /** For a source without a registry: finds the topics whose subjects are not here. */
   checkSubjects?(topics: readonly Topic[]): Promise<Finding[]>;
-  /** Called before topics of the source are promoted by force. */
-  beforeForce?(source: string): Promise<void> | undefined;
+  /** Called before topics of the source are promoted. */
+  beforePromotion?(source: string): Promise<void> | undefined;
   /** Returns undefined if the source has no registry. */
   compareSchemas?(
     source: string,

@@ -16,7 +16,7 @@ export interface LatePage {
   /** Written after the promotion, or aborted by it. */
   readonly batches: readonly Uint8Array[];
   readonly next: number;
-  /** Late offsets that the source has already deleted. */
+  /** Offsets that may have been late, and that the source has already deleted. */
   readonly deleted: number;
 }
 
@@ -99,10 +99,9 @@ export async function readLate(
     if (isControl(header) || header.recordCount === 0 || hidden.has(batch)) return false;
     return nextOffset(header) > ((isTransactional(header) ? abortedFrom.get(header.producerId) : undefined) ?? end);
   });
+  const { logStart = 0, next } = read;
+  // nothing tells any more whether the source committed these
+  const undecided = Math.max(0, Math.min(logStart, end) - from);
   // each aborted transaction gets a marker at the source too
-  return {
-    batches,
-    next: read.next,
-    deleted: Math.max(0, (read.logStart ?? 0) - Math.max(from, end + aborted.length)),
-  };
+  return { batches, next, deleted: undecided + Math.max(0, logStart - Math.max(from, end + aborted.length)) };
 }

@@ -23,6 +23,13 @@ interface Watched {
   late?: { readonly partition: number; readonly from: number; readonly error: string } | undefined;
 }
 
+const REPLACED = {
+  partition: -1,
+  from: -1,
+  error:
+    "the source has another topic of this name than the one that was promoted. If you do not need its records, leave it out of the source's topics",
+};
+
 /** Watches the source of promoted topics, because no wait before a promotion can rule out a slow producer. */
 export class LateWrites {
   readonly #context: MirrorContext;
@@ -44,7 +51,7 @@ export class LateWrites {
   async round(view: SourceView): Promise<void> {
     const all = [...this.#context.storage.topics()].filter(({ promoted }) => promoted?.source === this.#config.name);
     const topics = isResponsible(this.#context, all)
-      ? all.filter((topic) => this.#routesOf(view, topic).length > 0)
+      ? all.filter((topic) => view.topics.has(topic.name) && selects(this.#config.topics, topic.name))
       : [];
     this.#byTopicId = new Map(topics.map((topic) => [topic.id, this.#watched(topic)]));
     await this.compare(view, topics);
@@ -69,8 +76,9 @@ export class LateWrites {
       const watched = this.#watched(topic);
       const found = (kind: Finding['kind'], message: string): number =>
         findings.push({ check: 'records', kind, topic: topic.name, message });
+      if (watched.late === REPLACED) watched.late = undefined;
       if (view.topics.has(topic.name) && selects(this.#config.topics, topic.name) && !routesOfPromoted(view, topic))
-        found('different', 'the source has another topic of this name than the one that was promoted');
+        watched.late = REPLACED;
       if (hidden.has(topic.name))
         found('unknown', "the source hides it from the mirror's user, so late changes cannot be seen");
       let heads: MirrorHead[] | undefined;
@@ -111,13 +119,13 @@ export class LateWrites {
       if (!isCommitted) at = Math.max(at, head.end);
       const options = { client: this.#client, signal: this.#context.signal, isCommitted };
       const { batches, next, deleted } = await readLate(options, route, head, at);
-      const offset = deleted > 0 ? Math.max(at, head.end) : batches[0] && readHeader(batches[0]).baseOffset;
+      const offset = deleted > 0 ? at : batches[0] && readHeader(batches[0]).baseOffset;
       if (offset !== undefined) {
         const what =
           offset < head.end
             ? 'committed a transaction that the promotion aborted'
             : 'records that were not copied before the promotion';
-        const error = `the source has ${what}, in partition ${partition} from offset ${offset}. Move the producer here, then run: robust-server mirror copy-late ${topic}`;
+        const error = `the source has ${deleted > 0 ? 'deleted records that may have been late' : what}, in partition ${partition} from offset ${offset}. Move the producer here, then run: robust-server mirror copy-late ${topic}`;
         return { partition, from: isCommitted ? lateFrom(head) : -1, error };
       }
       at = next > at ? next : end;

@@ -114,7 +114,7 @@ export class Promotion {
     options.signal?.throwIfAborted();
     if (wanted.some(({ name }) => options.isAllowed?.(name) === false))
       throw new Error('you may no longer alter all topics');
-    for (const one of compared) if (force && !one.mirrors.every(isForced)) await this.#context.beforeForce?.(one.name);
+    for (const one of compared) if (!one.mirrors.every(promotionOf)) await this.#context.beforePromotion?.(one.name);
     // topics are marked one by one, so the id says how many belong together
     const id = resumedId ?? `${wanted.length}/${random.uuid()}`;
     for (const topic of topics()) await mirrors.beginPromotion(topic, { id, isForced: force });

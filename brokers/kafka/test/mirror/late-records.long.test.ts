@@ -137,3 +137,24 @@ test('a promoted source passes a dry run unless it has an undecided late record,
   isHidden = true;
   expect((await mirror.checkPromotion({})).answer).toBe('unknown');
 });
+
+test('an aborted transaction that the source has committed and deleted is reported', async () => {
+  const { source, mirror } = await following();
+  await source.shard('t').append([transactional(1, 'lost')]);
+  await mirror.promote(['t'], { force: true });
+  await end(source, 't', 1, 'commit');
+  await source.shard('t').trim(5);
+  expect(await mirror.copyLate('t')).toEqual({ records: 0, skipped: 0, deleted: 1 });
+});
+
+test('a failover names a mirror that had stopped, and so does the status when the source returns', async () => {
+  const { source, mirror } = await following();
+  await source.storage.deleteTopic('t');
+  await source.write('t', ['other']);
+  await mirror.reaches('t', { state: 'stopped' });
+  await source.stop();
+  const { givenUp } = await mirror.control.promote({ source: 'old', force: true });
+  expect(givenUp.find(({ topic }) => topic === 't').message).toContain('had stopped');
+  await source.start();
+  await mirror.reaches('t', { error: expect.stringContaining('another topic of this name') });
+});

@@ -19,7 +19,7 @@ export class NodeMirror {
     this.topics = openMirror({
       ...options,
       beforeCreate: (source) => schemas.get(source)?.checkFirstMirror(),
-      beforeForce: (source) => schemas.get(source)?.skipIds(),
+      beforePromotion: (source) => schemas.get(source)?.skipIds(),
       compareSchemas: (source, topics, how) => schemas.get(source)?.compareFor(topics, how),
     });
   }

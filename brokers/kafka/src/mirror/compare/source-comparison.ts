@@ -141,7 +141,7 @@ export class SourceComparison {
       });
     const here = allowed.flatMap((name) => storage.topic(name) ?? []);
     this.mirrors = here.filter(({ mirror }) => mirror?.source === this.name);
-    if (source === undefined || view === undefined) return this.#listLastLags();
+    if (source === undefined || view === undefined) return this.#listKnownGaps();
     if (all.length === 0) this.#unknown('topics', `the source ${this.name} has no topic that its patterns select`);
     const promoted = here.filter((topic) => topic.promoted?.source === this.name);
     const isNamed = this.#selection.topics !== undefined;
@@ -162,11 +162,22 @@ export class SourceComparison {
     return comparable;
   }
 
-  async #listLastLags(): Promise<undefined> {
-    const names = new Set(this.topics);
-    for (const { topic, lagRecords } of (await this.#reports.ofCluster()).topics)
-      if (names.has(topic) && lagRecords)
-        this.#unknown('records', `it lacked ${lagRecords} offsets when the source last answered`, topic);
+  /** Without the source, only what was known before can be reported. */
+  async #listKnownGaps(): Promise<undefined> {
+    const { sources, topics } = await this.#reports.ofCluster();
+    const lags = new Map(topics.map(({ topic, lagRecords }) => [topic, lagRecords]));
+    for (const topic of this.mirrors) {
+      const [lag, { stop, skipped = [] } = {}] = [lags.get(topic.name), topic.mirror];
+      const gaps = [
+        stop && `the mirror had stopped: ${stop.message}`,
+        lag && `it lacked ${lag} offsets when the source last answered`,
+        ...skipped.map(({ shard, from, to }) => `partition ${shard} has skipped offsets ${from} to ${to - 1}`),
+        doubtAbout(this.#context, topic),
+      ];
+      for (const gap of gaps) if (gap) this.#unknown('records', gap, topic.name);
+    }
+    for (const { topic, reason } of sources.find(({ name }) => name === this.name)?.skipped ?? [])
+      if (this.topics.includes(topic)) this.#unknown('topics', `it was not mirrored: ${reason}`, topic);
   }
 
   /** Ends and positions are left to {@link compareClosed}. */

@@ -107,7 +107,10 @@ const mirrorCopyLate: Command = {
     const result = await new AdminClient(call).json<LateCopy>('POST', topicPath(topic, 'copy-late'), {
       acceptGap: call.flags.has('accept-gap'),
     });
-    const lost = result.deleted > 0 ? `The source had already deleted ${result.deleted} late offsets.\n` : '';
+    const lost =
+      result.deleted > 0
+        ? `The source had already deleted ${result.deleted} offsets that may have had late records.\n`
+        : '';
     const skipped = result.skipped > 0 ? `Skipped as too large: ${result.skipped}.\n` : '';
     printResult(call, result, () => `Late records appended to ${topic}: ${result.records}.\n${skipped}${lost}`);
     return lost ? EXIT.failed : EXIT.ok;
