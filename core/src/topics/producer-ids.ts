@@ -10,7 +10,7 @@ const MAX_TRIES = 20;
 /** Exists once the cluster has moved to a range of its own. Older releases would drop a field in the counter's row. */
 const OWN_RANGE_KEY = 'producer-id-range';
 /** Far above the ids of clusters that count from 0, also after many restores, and far below 2^53. */
-const MIN_JUMP = 2 ** 44;
+export const MIN_JUMP: number = 2 ** 44;
 const RANDOM_JUMP = 2 ** 46;
 
 const nextCodec: RowCodec<{ next: number }> = rowCodec('P', 1, ({ next }) => {
