@@ -25,6 +25,7 @@ export { setInt64 } from './batch/header.ts';
 export { convertMessages } from './batch/old-formats.ts';
 export { encodeBatchPaced } from './batch/records.ts';
 export { splitBatch, withoutProducer, withSafeTimestamps } from './batch/repack.ts';
+export { hasSameContent, isSameBytes } from './batch/same-content.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';

@@ -105,7 +105,8 @@ export class LateCommits {
       const key = positionKey(topic.id, partition);
       const here = stored.get(key)?.committed;
       // release c070b21f forgot the source's offset at the first commit here, so assume one that was passed here
-      const assumed = offset <= (here?.offset ?? -1) && !this.#topicIds.has(topic.id) ? offset : -1;
+      const mayBeForgotten = topic.promoted?.datedSince === undefined && !this.#topicIds.has(topic.id);
+      const assumed = mayBeForgotten && offset <= (here?.offset ?? -1) ? offset : -1;
       const expected = before?.accepted.get(key) ?? sourceOffsetOf(here) ?? assumed;
       accepted.set(key, expected);
       if (offset !== expected) late.set(topic.id, position);

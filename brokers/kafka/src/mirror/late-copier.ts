@@ -50,6 +50,7 @@ export class LateCopier {
       );
     const endOf = await listOffsets(source.client, routes, 'end');
     const stableOf = await listOffsets(source.client, routes, 'stable');
+    checkMayContinue?.();
     const how = { isWholeSource: false, isLate: true, signal: this.#context.signal };
     const schemas = await this.#context.compareSchemas?.(source.config.name, [topic.name], how);
     if (!acceptGap && schemas?.some(isProblem))
@@ -108,8 +109,12 @@ export class LateCopier {
     await mirrors.copyLate(shard, async (stored) => {
       const head = await completeHead(this.#context, topic, route.partition, stored);
       const from = lateFrom(head);
-      const { batches, next, deleted } = await readLate(options, route, head, from);
-      progress = { ...progress, deleted, next };
+      const { batches, next, deleted, damage } = await readLate(options, route, head, from);
+      if (damage !== undefined && !acceptGap)
+        throw new StorageError('BATCH_INVALID', `the source has ${damage.what} at offset ${from}`, {
+          hint: 'Repair it, or skip it with --accept-gap',
+        });
+      progress = { records: 0, skipped: damage === undefined ? 0 : damage.to - damage.from, deleted, next };
       const copies: Uint8Array[] = [];
       let bytes = 0;
       for await (const piece of piecesOf(batches, maxBytes, from)) {

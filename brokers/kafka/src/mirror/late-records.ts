@@ -5,7 +5,7 @@ import { isControl, isTransactional, nextOffset, readHeader } from '@robustmq/co
 import type { MirrorHead } from '@robustmq/core/internal';
 import type { SourceClient } from './client/source-client.ts';
 import { inTime, type MirrorContext } from './context.ts';
-import { contradicts, lastBatchOf } from './fetched-batches.ts';
+import { contradicts, lastBatchOf, type Obstacle } from './fetched-batches.ts';
 import { hiddenBatches } from './hidden-batches.ts';
 import { readSource } from './read-source.ts';
 import type { Route, SourceView } from './source-view.ts';
@@ -18,6 +18,8 @@ export interface LatePage {
   readonly next: number;
   /** Offsets that may have been late, and that the source has already deleted. */
   readonly deleted: number;
+  /** A batch that cannot be read, and may be late. The page then has no others. */
+  readonly damage: Obstacle | undefined;
 }
 
 /** Includes partitions that were added later. Undefined if the source no longer shows the topic that was copied. */
@@ -91,7 +93,7 @@ export async function readLate(
   { end = 0, aborted = [] }: MirrorHead,
   from: number,
 ): Promise<LatePage> {
-  const read = await readSource(options, route, from);
+  const read = await readSource({ ...options, mayOmit: () => true }, route, from);
   const hidden = options.isCommitted ? hiddenBatches(read) : new Set();
   const abortedFrom = new Map(aborted.map(({ producerId, first }) => [producerId, first]));
   const batches = read.batches.filter((batch) => {
@@ -99,9 +101,9 @@ export async function readLate(
     if (isControl(header) || header.recordCount === 0 || hidden.has(batch)) return false;
     return nextOffset(header) > ((isTransactional(header) ? abortedFrom.get(header.producerId) : undefined) ?? end);
   });
-  const { logStart = 0, next } = read;
+  const { logStart = 0, next, damage } = read;
   // nothing tells any more whether the source committed these
   const undecided = Math.max(0, Math.min(logStart, end) - from);
   // each aborted transaction gets a marker at the source too
-  return { batches, next, deleted: undecided + Math.max(0, logStart - Math.max(from, end + aborted.length)) };
+  return { batches, next, damage, deleted: undecided + Math.max(0, logStart - Math.max(from, end + aborted.length)) };
 }

@@ -50,9 +50,9 @@ export class LateWrites {
 
   async round(view: SourceView): Promise<void> {
     const all = [...this.#context.storage.topics()].filter(({ promoted }) => promoted?.source === this.#config.name);
-    const topics = isResponsible(this.#context, all)
-      ? all.filter((topic) => view.topics.has(topic.name) && selects(this.#config.topics, topic.name))
-      : [];
+    const isWatched = ({ id, name }: Topic): boolean =>
+      selects(this.#config.topics, name) && (view.topics.has(name) || this.#byTopicId.get(id)?.late !== undefined);
+    const topics = isResponsible(this.#context, all) ? all.filter(isWatched) : [];
     this.#byTopicId = new Map(topics.map((topic) => [topic.id, this.#watched(topic)]));
     await this.compare(view, topics);
   }
@@ -76,7 +76,8 @@ export class LateWrites {
       const watched = this.#watched(topic);
       const found = (kind: Finding['kind'], message: string): number =>
         findings.push({ check: 'records', kind, topic: topic.name, message });
-      if (watched.late === REPLACED) watched.late = undefined;
+      const isGone = !view.topics.has(topic.name) && !hidden.has(topic.name);
+      if (watched.late === REPLACED || isGone) watched.late = undefined;
       if (view.topics.has(topic.name) && selects(this.#config.topics, topic.name) && !routesOfPromoted(view, topic))
         watched.late = REPLACED;
       if (hidden.has(topic.name))
@@ -118,8 +119,8 @@ export class LateWrites {
       // behind an open transaction, only new records are known to be late
       if (!isCommitted) at = Math.max(at, head.end);
       const options = { client: this.#client, signal: this.#context.signal, isCommitted };
-      const { batches, next, deleted } = await readLate(options, route, head, at);
-      const offset = deleted > 0 ? at : batches[0] && readHeader(batches[0]).baseOffset;
+      const { batches, next, deleted, damage } = await readLate(options, route, head, at);
+      const offset = deleted > 0 || damage !== undefined ? at : batches[0] && readHeader(batches[0]).baseOffset;
       if (offset !== undefined) {
         const what =
           offset < head.end

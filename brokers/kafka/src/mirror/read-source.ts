@@ -15,6 +15,8 @@ export interface SourceRead {
   readonly next: number;
   /** Set if the source has deleted the offset. */
   readonly logStart?: number;
+  /** Set if a damaged batch was omitted. */
+  readonly damage?: Obstacle | undefined;
   readonly aborted?: readonly { readonly producerId: number; readonly firstOffset: number }[];
 }
 
@@ -48,7 +50,7 @@ export async function readSource(options: ReadOptions, route: Route, from: numbe
       throw new StorageError('BATCH_INVALID', `${topic}/${partition} has ${damage.what} at offset ${from}`);
     const limit = isCommitted ? fetched.lastStableOffset : fetched.highWatermark;
     if (end > from || (limit >= 0 && from >= limit))
-      return { batches, next: end, aborted: fetched.abortedTransactions ?? [] };
+      return { batches, next: end, damage, aborted: fetched.abortedTransactions ?? [] };
   }
   throw sourceUnavailable(`the source could not ${action}: it keeps answering without records`);
 }

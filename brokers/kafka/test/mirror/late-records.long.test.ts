@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { at, committedOf } from '../../../../core/test/mirror/source-log.ts';
 import { commitOffsets } from '../../../../test/support/commit-offsets.ts';
+import { copyOf, rawSource } from './raw-source.ts';
 import { following, sourceAt, startMirror, transactional } from './sides.ts';
 
 const end = (side, name, producerId, outcome) =>
@@ -157,4 +158,29 @@ test('a failover names a mirror that had stopped, and so does the status when th
   expect(givenUp.find(({ topic }) => topic === 't').message).toContain('had stopped');
   await source.start();
   await mirror.reaches('t', { error: expect.stringContaining('another topic of this name') });
+});
+
+test('late records stay reported while the source hides the topic', async () => {
+  let refusals = -1;
+  const authorizer = { authorize: (_, __, { name }) => name !== 't' || refusals < 0 || ++refusals < 0 };
+  const { source, mirror } = await following({ context: { authorizer } });
+  await mirror.promote(['t']);
+  await source.write('t', ['late']);
+  await mirror.reaches('t', { error: expect.stringContaining('copy-late t') });
+  refusals = 0;
+  await expect.poll(() => refusals, { timeout: 20_000 }).toBeGreaterThan(6);
+  expect((await mirror.statusOf('t')).error).toContain('copy-late t');
+});
+
+test('a damaged late batch is reported, and holds back later ones until it is skipped', async () => {
+  const source = await rawSource();
+  source.add(at(0, 'a'));
+  const { mirror, target, caughtUp } = await copyOf(source);
+  await caughtUp();
+  await mirror.promote(['t'], { force: true });
+  source.add(at(1, 'xy').fill(9, 30, 34), at(3, 'b'));
+  await expect(mirror.copyLate('t')).rejects.toThrow('--accept-gap');
+  await mirror.reaches('t', { error: expect.stringContaining('from offset 1') });
+  expect(await mirror.copyLate('t', { acceptGap: true })).toEqual({ records: 1, skipped: 2, deleted: 0 });
+  expect(await valuesOf(target)).toBe('a b');
 });

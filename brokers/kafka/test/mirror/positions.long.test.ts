@@ -272,3 +272,13 @@ test('commits at the source of a promoted topic are reported, and those here are
   await mirror.reaches('t', { error: expect.stringMatching(/from offset 9.* Also, .*offset 6 in partition 0/) });
   expect([(await mirror.statusOf('u')).error, await here.offset('ahead')]).toEqual([undefined, 9]);
 });
+
+test('a late commit of a group that was never copied is reported, although it is further ahead here', async () => {
+  const { source, target, there, here } = await sides();
+  const first = startMirror(source, target);
+  await first.promote(['t', 'u']);
+  await first.close();
+  await here.commit('new', 9);
+  await there.commit('new', 1);
+  expect(JSON.stringify(await startMirror(source, target).control.verify({}))).toContain('the group new has offset 1');
+});

@@ -1,5 +1,6 @@
 import type { Pace } from '@robustmq/core';
 import { isControl, nextOffset, readHeader } from '@robustmq/core/batch';
+import { hasSameContent, isSameBytes } from '@robustmq/core/internal';
 import { DisputedKeys } from './disputed-keys.ts';
 import { type ComparedLogs, type ComparedRange, Cursor, type Difference, type Entry } from './log-cursor.ts';
 
@@ -97,21 +98,10 @@ function differenceOf({ source, copy, isExpired }: ComparedLogs, original?: Entr
 function countIfIdentical(theirs: Uint8Array, ours: Uint8Array, from: number, to: number): number | undefined {
   const header = readHeader(theirs);
   if (header.baseOffset !== from || readHeader(ours).baseOffset !== from || nextOffset(header) !== to) return undefined;
-  if (!isSameBytes(theirs.subarray(COPIED_FROM), ours.subarray(COPIED_FROM))) return undefined;
+  if (Buffer.compare(theirs.subarray(COPIED_FROM), ours.subarray(COPIED_FROM)) !== 0) return undefined;
   return isControl(header) ? 0 : header.recordCount;
 }
 
 function isSame(a: Entry, b: Entry): boolean {
-  return (
-    a.producerId === b.producerId &&
-    a.timestamp === b.timestamp &&
-    isSameBytes(a.key, b.key) &&
-    isSameBytes(a.value, b.value) &&
-    a.headers.length === b.headers.length &&
-    a.headers.every(({ key, value }, at) => key === b.headers[at]?.key && isSameBytes(value, b.headers[at].value))
-  );
-}
-
-function isSameBytes(a: Uint8Array | null, b: Uint8Array | null): boolean {
-  return a === null || b === null ? a === b : Buffer.compare(a, b) === 0;
+  return a.producerId === b.producerId && a.timestamp === b.timestamp && hasSameContent(a, b);
 }

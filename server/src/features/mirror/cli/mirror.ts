@@ -111,7 +111,7 @@ const mirrorCopyLate: Command = {
       result.deleted > 0
         ? `The source had already deleted ${result.deleted} offsets that may have had late records.\n`
         : '';
-    const skipped = result.skipped > 0 ? `Skipped as too large: ${result.skipped}.\n` : '';
+    const skipped = result.skipped > 0 ? `Skipped as too large or damaged: ${result.skipped}.\n` : '';
     printResult(call, result, () => `Late records appended to ${topic}: ${result.records}.\n${skipped}${lost}`);
     return lost ? EXIT.failed : EXIT.ok;
   },
