@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { tarballOf } from './tarballs.ts';
+import { localPathOf } from './local-packages.ts';
 
 interface Manifest {
   readonly dependencies?: Record<string, string>;
@@ -9,7 +9,7 @@ interface Manifest {
 }
 
 /**
- * Merges the `package.json` files of the templates. Tarballs from `packages` become `devDependencies`, which npm
+ * Merges the `package.json` files of the templates. Local packages become `devDependencies`, which npm
  * prefers in the project itself, so the ranges that the engine's users install contain no local path.
  * @throws CreateError if a tarball is missing
  */
@@ -18,8 +18,9 @@ export function manifestOf(engine: string, templates: readonly string[], package
   const scripts = Object.assign({}, ...parts.map((part) => part.scripts));
   const manifest: Manifest = Object.assign({}, ...parts, { name: `robust-engine-${engine}`, scripts });
   const { peerDependencies, dependencies, devDependencies } = manifest;
-  if (packages !== undefined)
-    for (const name of Object.keys({ ...peerDependencies, ...dependencies, ...devDependencies }))
-      if (name.startsWith('@robustmq/')) devDependencies[name] = `file:${tarballOf(name, packages)}`;
+  for (const name of Object.keys({ ...peerDependencies, ...dependencies, ...devDependencies })) {
+    const path = name.startsWith('@robustmq/') ? localPathOf(name, packages) : undefined;
+    if (path !== undefined) devDependencies[name] = `file:${path}`;
+  }
   return `${JSON.stringify(manifest, null, 2)}\n`;
 }

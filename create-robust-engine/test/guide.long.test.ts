@@ -35,16 +35,14 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /**
- * Commands that are run by create.long.test.ts, `npm test -- packed` or bench/storage/engine.long.test.ts, or only when
+ * Commands that are run by the suites `packed` and `installs` or bench/storage/engine.long.test.ts, or only when
  * a package is published.
  */
 const COMMANDS_RUN_ELSEWHERE = [
-  /^npm ci$/,
-  /^npm run pack$/,
   /^cd robust-engine-my-engine$/,
   /^npm install$/,
   /^npm run conformance$/,
-  /^npx --yes \.\/packed\/create-robust-engine-\*\.tgz my-engine --kind key-value --packages \.\/packed$/,
+  /^npx create-robust-engine my-engine --kind key-value$/,
   /^npm pack --dry-run$/,
   /^npm publish$/,
   /^npm run bench -- engine /,

@@ -9,6 +9,7 @@ import { freePort } from '../support/free-port.ts';
 import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
 import { startMinio } from '../support/servers/s3-server.ts';
 import { Project } from './project.ts';
+import { followEngineGuide, followReadme } from './readme.ts';
 
 const MAX_INSTALL_MB = 100;
 const OK = 'ok\n';
@@ -60,6 +61,12 @@ describe('with npm 11 on Node 24, without install scripts', () => {
     expect(await project.run('node clouds.mjs', { STORES, CERTIFICATES: join(ROOT, 'test/certificates') })).toBe(OK);
   });
 
+  test("the README's uses work", () => followReadme(project));
+
+  test('npx finds the server by the name of the package', async () => {
+    expect(await project.run(`npx --no-install robustmq@${version} --version`)).toContain(version);
+  });
+
   test('after another install and npm ci, the types of every entry point hold under both names', async () => {
     await project.run(`npm install --ignore-scripts @types/node@${devDependencies['@types/node']}`);
     await project.run('npm ci --ignore-scripts && node entries.mjs --aliases');
@@ -85,6 +92,15 @@ test.each([
   await project.run(install + tarball);
   expect(await project.run(`node command.mjs ${command}`)).toBe(OK);
   expect(await project.run(program)).toContain('"startNode"');
+  const check = command.replace('robust-server', 'robust-conformance');
+  project.write('engine.js', "export { default } from 'robustmq/engine-memory';");
+  expect(await project.run(`${check} ./engine.js --only SHARD-070`)).toMatch(/MUST.* passed/);
+});
+
+test('an author with npm-10 on Node 20 generates an engine, runs the whole suite, and installs the engine', async () => {
+  const project = newProject('npm-10', 20).withPrograms();
+  await project.run(`npm install ${tarball}`);
+  await followEngineGuide(project, '');
 });
 
 test('npm-10 on Node 20 brings Node 24, and an import on Node 20 names the version that it needs', async () => {
@@ -116,6 +132,8 @@ test.each([
   await project.run(`npm install ${option} git+file://${repository}`);
   expect(await project.run(`node command.mjs ${NPX}`)).toBe(OK);
   expect(await project.run(`${NPX} --version --commit`)).toContain(commit.slice(0, 8));
+  await followReadme(project);
+  await followEngineGuide(project, '--store');
 });
 
 test.each([20, 24] as const)('the examples of robustmq/testing pass on Node %i, and leave no data', async (node) => {

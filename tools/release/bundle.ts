@@ -5,6 +5,11 @@ import { build, type OutputChunk, type Plugin } from 'rolldown';
 import { isBundled, type RootLayout } from './root-layout.ts';
 
 export const BUNDLE = 'built/bundle';
+const LOADED_BY_COMMANDS = [
+  'server/dist/cli.js',
+  'conformance/dist/cli/main.js',
+  'create-robust-engine/dist/prompt.js',
+];
 
 /**
  * All entry points share one module graph, so every class exists once.
@@ -13,7 +18,7 @@ export const BUNDLE = 'built/bundle';
 export async function bundle(layout: RootLayout): Promise<OutputChunk[]> {
   const entries = [
     ...layout.entryPoints.values(),
-    resolve('server/dist/cli.js'),
+    ...LOADED_BY_COMMANDS.map((file) => resolve(file)),
     ...layout.modules.flatMap(modulesLoadedByPath),
   ];
   const nameOf = (file: string): string =>
@@ -63,8 +68,10 @@ function ownModules(layout: RootLayout): Plugin {
         const withRequires = code.replace(/createRequire\(import\.meta\.url\)\('([^']+)'\)/g, (call, name) =>
           isBundled(name) ? `require('${name}')` : call,
         );
+        // pnpm links no `@robustmq/NAME`
+        const resolved = withRequires.replaceAll("import.meta.resolve('@robustmq/", "import.meta.resolve('robustmq/");
         // the manifests declare no side effects, but the check of Node's version is one
-        return { code: keepLocation(withRequires, layout.placeOf(file)), moduleSideEffects: true };
+        return { code: keepLocation(resolved, layout.placeOf(file)), moduleSideEffects: true };
       },
     },
   };

@@ -1,5 +1,6 @@
 // Builds built/, the contents of the root package, after `tsc -b`. This is the root's `prepare` script. npm sets
-// npm_package_resolved for it when it packs the root (npm pack, a git URL), but not after `npm ci`.
+// npm_package_resolved for it when it packs the root (npm pack, a git URL), but not after `npm ci`. It also does for
+// `npx` in a clone, which needs no build.
 // docs/decisions/095-root-package.md explains the layout.
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -36,7 +37,9 @@ function stagePackage({ folder, place, manifest }: RootLayout['packages'][number
     for (const path of [alias, declarationOf(alias)]) write(join(place, path), text);
     return [key, alias];
   });
-  const staged = { name, version, license, type: 'module', gitHead: COMMIT, exports: Object.fromEntries(exports) };
+  // the server's command would take the place of the root's launcher
+  const bin = name === '@robustmq/server' ? undefined : manifest.bin;
+  const staged = { name, version, license, type: 'module', gitHead: COMMIT, bin, exports: Object.fromEntries(exports) };
   write(join(place, 'package.json'), `${JSON.stringify(staged, null, 2)}\n`);
 }
 

@@ -9,6 +9,7 @@ export interface SourceManifest {
   readonly version: string;
   readonly license: string;
   readonly files?: readonly string[];
+  readonly bin?: Readonly<Record<string, string>>;
   readonly private?: boolean;
   readonly workspaces?: readonly string[];
   readonly exports?: Readonly<Record<string, string>>;

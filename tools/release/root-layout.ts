@@ -9,6 +9,7 @@ const BUNDLED = [
   '@aws-sdk/credential-providers',
   '@azure/identity',
   '@azure/storage-blob',
+  'fast-check',
   'minio',
   // loaded at every start
   'ajv',

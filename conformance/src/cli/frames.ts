@@ -49,7 +49,7 @@ function isOurs(frame: string): boolean {
   return (
     isInFolder(SUITE_FOLDER, frame) ||
     isInFolder(CORE_FOLDER, frame) ||
-    /\/node_modules\/@robustmq\/(core|conformance)\//.test(frame)
+    /\/node_modules\/(@robustmq\/(core|conformance)|robustmq\/built)\//.test(frame)
   );
 }
 

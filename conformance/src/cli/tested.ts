@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { JsonSchema } from '@robustmq/core';
@@ -25,11 +25,11 @@ export function describeTestedPackage({ definition, url, source, config }: Subje
   if (url === undefined || !url.startsWith('file:')) return { name: source, sha256: undefined, settings };
   const file = realpathSync(fileURLToPath(url));
   const folder = packageOf(file);
-  if (folder === undefined) return { name: source, sha256: hashOf(dirname(file), [file]), settings };
-  const { name = source, version = '' } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
-    readonly name?: string;
-    readonly version?: string;
-  }; // npm enforces this shape
+  const { name, version = '' }: { readonly name?: string; readonly version?: string } =
+    folder === undefined ? {} : JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+  // a manifest without a name is only a list of installs, and a node's data may be next to it
+  if (folder === undefined || name === undefined)
+    return { name: source, sha256: hashOf(dirname(file), [file]), settings };
   return { name: `${name} ${version}`.trim(), sha256: hashOf(folder, filesIn(folder)), settings };
 }
 
@@ -40,6 +40,7 @@ function packageOf(file: string): string | undefined {
 }
 
 const MAX_FILES = 5000;
+const MAX_BYTES = 256 * 2 ** 20;
 
 /** Skips node_modules and dotfiles. */
 function filesIn(folder: string): string[] {
@@ -57,7 +58,7 @@ function filesIn(folder: string): string[] {
 
 /** Hashes relative names and contents, so the result does not depend on the folder's location. */
 function hashOf(folder: string, files: readonly string[]): string | undefined {
-  if (files.length === 0) return undefined;
+  if (files.length === 0 || files.reduce((sum, file) => sum + statSync(file).size, 0) > MAX_BYTES) return undefined;
   const hash = createHash('sha256');
   for (const file of [...files].sort()) {
     const bytes = readFileSync(file);

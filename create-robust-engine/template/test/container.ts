@@ -12,6 +12,8 @@ const FOLDER = '/engine';
 test('the engine builds and passes the conformance suite in a clean container', async (t) => {
   const ranges: string[] = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).devDependencies);
   const tarballs = ranges.filter((range) => range.startsWith('file:')).map((range) => range.slice('file:'.length));
+  for (const path of tarballs)
+    assert.match(path, /\.tgz$/, `the container cannot use the folder ${path}. Name a tarball in package.json instead`);
   const copy = (source: string) => ({ source, target: posix.resolve(FOLDER, source) });
   const container = await new GenericContainer('node:24-slim')
     .withCopyFilesToContainer(['package.json', ...globSync(['tsconfig*.json', '*.yaml']), ...tarballs].map(copy))

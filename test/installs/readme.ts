@@ -1,0 +1,36 @@
+import { expect } from 'vitest';
+import { codeBlocksOf } from '../support/manual-section.ts';
+import type { Project } from './project.ts';
+
+/** A command that is not installed must fail, and not be looked up in the registry. */
+const OFFLINE = { npm_config_offline: 'true' };
+const blocksOf = (heading: string, page = '../README.md') => codeBlocksOf(page, heading).map(({ text }) => text);
+
+/** Chooses engines, prices an archive, and writes and checks an engine, with the README's own text. */
+export async function followReadme(project: Project): Promise<void> {
+  const [rules, move] = blocksOf('Choose an engine for each topic');
+  const [tiers, forecast] = blocksOf('Archive to S3 by cost');
+  const [engine, instance] = blocksOf('Write an engine');
+  project.write('robust.yaml', rules + instance);
+  project.write('tiers.yaml', tiers);
+  project.write('my-engine.js', engine);
+  const output = await useEngine(project, move + forecast);
+  for (const line of [/SEALED +local/, /cold .*\d\.\d\d/]) expect(output).toMatch(line);
+  expect(await project.run(blocksOf('Check an engine')[0], OFFLINE)).toMatch(/MUST.* passed/);
+}
+
+/** Generates an engine as the guide says, checks it, packs it and installs it next to the server. */
+export async function followEngineGuide(project: Project, checks: string): Promise<void> {
+  const [generate, ...rest] = blocksOf('Quick start', 'writing-an-engine.md')[0].trim().split('\n');
+  await project.run(generate, OFFLINE);
+  expect(await project.run(`${rest.join(' && ')} -- ${checks}`)).toMatch(/MUST.* passed/);
+  await project.run(`${rest[0]} && npm run check && npm run build && npm pack --ignore-scripts --pack-destination ..`);
+  await project.run('npm install ./robust-engine-my-engine-*.tgz', OFFLINE);
+  project.write('robust.yaml', 'engines: { mine: { use: my-engine } }');
+  await useEngine(project, '');
+}
+
+async function useEngine(project: Project, commands: string): Promise<string> {
+  const SCRIPT = commands.replaceAll('bin/robust-server', 'npx robust-server');
+  return await project.run('node own-engine.mjs', { ...OFFLINE, SCRIPT });
+}
