@@ -1,8 +1,8 @@
 import { Pace, RecordCursor, type ShardRead, sleep } from '@robustmq/core';
+import { followShard } from '../log/follow-shard.ts';
 import { batchesIn } from '../log/records-in.ts';
 import type { Arrival } from './delayed-machine.ts';
 import { isMessageKey, timeOf } from './delayed-records.ts';
-import { followShard } from './follow-shard.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const POLL_INTERVAL_MS = 5;
@@ -17,7 +17,7 @@ export class Arrivals {
   constructor(port: ShardPort, from: number) {
     this.#port = port;
     this.#position = from;
-    void followShard(port.shard, from, port, (read, at) => this.#take(read, at));
+    void followShard(port.shard, from, port, { take: (read, at) => this.#take(read, at) });
   }
 
   /** Resolves when the state machine has received everything now in the log. @throws if the shard cannot be read */

@@ -1,11 +1,11 @@
 import { isStorageError, Pace, type Shard, type ShardRead, type StoredRecord } from '@robustmq/core';
 import type { StoredPrincipal } from '../access/stored-principal.ts';
+import { followShard } from '../log/follow-shard.ts';
 import { batchesIn, RecordReader } from '../log/records-in.ts';
 import { whereOf } from '../state/errors.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { bytesOf } from '../state/step-queue.ts';
 import { COPIED_KEY_PREFIX, encodeMessage, MESSAGE_KEY_PREFIX, numberRecord } from './delayed-records.ts';
-import { followShard } from './follow-shard.ts';
 import { authorOf } from './intake-author.ts';
 import type { ShardPort } from './shard-port.ts';
 import { firstDue, parseIntakeRequest } from './when.ts';
@@ -29,7 +29,7 @@ export function copiedKey({ topic, index }: Shard): string {
  * so none is copied twice. Never rejects.
  */
 export function copyIntake(source: Shard, start: number, port: ShardPort): Promise<void> {
-  return followShard(source, start, port, async (read, from) => {
+  const take = async (read: ShardRead, from: number): Promise<void> => {
     const pace = new Pace(port.clock);
     // do everything that can fail before the first step, because a failure retries the same read
     const records = await recordsOf(read, from, pace);
@@ -49,7 +49,8 @@ export function copyIntake(source: Shard, start: number, port: ShardPort): Promi
       bytes += bytesOf(message);
     }
     if (records.length > 0) await copy(read.next);
-  });
+  };
+  return followShard(source, start, port, { take });
 }
 
 async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<AuthoredRecord[]> {

@@ -6,12 +6,11 @@ import {
   type Shard,
   type ShardOffsets,
   type StoredRecord,
-  sleep,
 } from '@robustmq/core';
 import { isOpeningHere, peekAtOwner, settlesWithin } from '@robustmq/core/internal';
 import { ShardOutage } from '../retry-until.ts';
 import { startOfEpoch } from './epoch-start.ts';
-import { offsetAfterTrim } from './read-shard.ts';
+import { followShard, LONG_POLL } from './follow-shard.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
 /** Where to begin: at what is committed now, or at a known offset. */
@@ -32,8 +31,6 @@ export interface TailReaderOptions {
   readonly skipping?: (tail: TailReader, next: number) => void;
 }
 
-const MAX_WAIT_MS = 60_000;
-const RETRY_MS = 100;
 /**
  * How long to wait for the start offset. Within this time a shard whose node has died gets a new owner, if it can fail
  * over.
@@ -70,11 +67,7 @@ export class TailReader {
     this.shard = shard;
     this.#options = options;
     this.#outage = new ShardOutage(options.clock);
-    let started: () => void = () => {};
-    this.#started = new Promise((resolve) => {
-      started = resolve;
-    });
-    void this.#run(start, started);
+    this.#started = new Promise((started) => void this.#run(start, started).then(started));
   }
 
   /** Everything below this offset has been delivered. */
@@ -159,57 +152,51 @@ export class TailReader {
     this.#wake(true);
   }
 
-  async #run(start: TailStart, started: () => void): Promise<void> {
-    const { signal } = this.#stop;
-    const { clock } = this.#options;
+  #run(start: TailStart, started: () => void): Promise<void> {
+    const { clock, logger, readBytes } = this.#options;
+    const world = { clock, logger, signal: this.#stop.signal };
     const began = clock.monotonic();
-    let from: number | undefined = start === 'end' ? undefined : start;
-    while (!signal.aborted) {
-      try {
-        if (from === undefined) {
-          const { lastStable } = await this.shard.offsets();
-          from =
-            this.#startEpoch === undefined
-              ? lastStable
-              : Math.min(lastStable, await startOfEpoch(this.shard, this.#startEpoch));
-        }
-        if (!this.hasBegun) this.#begin(from);
+    return followShard(this.shard, 0, world, {
+      read: async () => {
+        if (!this.hasBegun) this.#begin(start === 'end' ? await this.#findEnd() : start);
         started();
-        const read = await this.shard.read(this.#position, {
-          maxBytes: this.#options.readBytes,
-          maxWaitMs: MAX_WAIT_MS,
-          isolation: 'stable',
-          signal,
-        });
-        if (signal.aborted) break;
+        return this.shard.read(this.#position, { ...LONG_POLL, maxBytes: readBytes, signal: world.signal });
+      },
+      take: async (read) => {
         this.#failing = false;
         this.#outage.note(undefined);
         const reader = new RecordReader(read, this.#position, this.#options);
         const [decoding, pace] = [new Pace(clock, DECODE_SLICE_MS), new Pace(clock)];
-        while (reader.next !== undefined && !signal.aborted) {
-          const records = await reader.take(decoding);
-          await this.#deliver(records, reader.next ?? read.next, pace);
-        }
+        while (reader.next !== undefined && !this.stopped)
+          await this.#deliver(await reader.take(decoding), reader.next ?? read.next, pace);
         this.#wake(false);
-      } catch (error) {
-        if (signal.aborted) break;
+      },
+      jumping: (next) => {
+        const isBack = next < this.#position;
+        if (isBack) this.#first = Math.min(this.first, next);
+        else this.#options.skipping?.(this, next);
+        this.#position = next;
+        // the new position may be the end of the log, where the next read would block the waiters for a minute
+        this.#wake(isBack);
+      },
+      failed: async (error) => {
         const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
         // a publisher may open the shard and append to it before the next attempt
-        if ((from ?? this.#startEpoch) === undefined && (!mayMove || isOpeningHere(this.shard))) await this.isOpening();
-        const next = offsetAfterTrim(error);
-        if (next !== undefined) {
-          this.#options.skipping?.(this, next);
-          this.#position = next;
-          // wake the waiters now: the new position may be the end of the log, where the next read would block for a
-          // minute
-          this.#wake(false);
-        } else await this.#pause(error);
-        // while the shard may be failing over, keep new subscribers waiting: they must get every message from now on,
-        // and the start offset is not known yet
-        if (from !== undefined || !mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
-      }
-    }
-    started();
+        if ((this.#first ?? this.#startEpoch) === undefined && (!mayMove || isOpeningHere(this.shard)))
+          await this.isOpening();
+        this.#failing = true;
+        this.#outage.note(error);
+        this.#wake(true);
+        // during a failover, new subscribers wait for the start offset: they must get every message from now on
+        if (!mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
+      },
+    });
+  }
+
+  async #findEnd(): Promise<number> {
+    const { lastStable } = await this.shard.offsets();
+    if (this.#startEpoch === undefined) return lastStable;
+    return Math.min(lastStable, await startOfEpoch(this.shard, this.#startEpoch));
   }
 
   #begin(first: number): void {
@@ -228,20 +215,6 @@ export class TailReader {
       if (turn !== undefined) await turn;
     }
     this.#position = next;
-  }
-
-  async #pause(error: unknown): Promise<void> {
-    // the node is stopping, the topic was deleted, or another node has died; these are logged once for all shards
-    const isKnown = isStorageError(error, 'CLOSED', 'TOPIC_UNKNOWN', 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
-    if (!this.#failing && !isKnown)
-      this.#options.logger.warn(
-        { topic: this.shard.topic.name, shard: this.shard.index, err: error },
-        'cannot read the shard; delivery is paused until it is readable again',
-      );
-    this.#failing = true;
-    this.#outage.note(error);
-    this.#wake(true);
-    await sleep({ clock: this.#options.clock }, RETRY_MS);
   }
 
   #wake(all: boolean): void {

@@ -7,18 +7,18 @@ import {
   type Pace,
   RobustError,
   type Shard,
+  type ShardRead,
   StorageError,
   type StoredRecord,
   sleep,
   type Topic,
 } from '@robustmq/core';
 import type { Semaphore } from '@robustmq/core/internal';
-import { readSkippingTrimmed } from '../log/read-shard.ts';
+import { followShard, LONG_POLL } from '../log/follow-shard.ts';
 import { RecordReader } from '../log/records-in.ts';
-import { isOwnerUnavailable, retryUntil, ShardBackoff } from '../retry-until.ts';
+import { retryUntil } from '../retry-until.ts';
 
 const READ_BYTES = 65_536;
-const MAX_WAIT_MS = 60_000;
 const START_TIMEOUT_MS = 10_000;
 /** The pause after a wait that ended without new records. */
 const EMPTY_READ_MS = 20;
@@ -56,15 +56,15 @@ export class TopicSubscription {
     const giveUpAt = clock.monotonic() + START_TIMEOUT_MS;
     const begin = async (shard: Shard): Promise<void> => {
       const { lastStable } = await retryUntil(clock, giveUpAt, () => shard.offsets());
-      this.#follow(shard.index, lastStable).catch(this.#subscriber.failed);
+      this.#follow(shard, lastStable);
     };
     await Promise.all(storage.shards(this.topic).slice(0, this.#shards).map(begin));
   }
 
   /** Follows added shards from their start. @throws TOPIC_UNKNOWN */
   refresh(): void {
-    const { shards } = this.#currentTopic();
-    while (this.#shards < shards) this.#follow(this.#shards++, 0).catch(this.#subscriber.failed);
+    const topic = this.#currentTopic();
+    while (this.#shards < topic.shards) this.#follow(this.#ctx.storage.shard(topic, this.#shards++), 0);
   }
 
   stop(): void {
@@ -77,46 +77,36 @@ export class TopicSubscription {
     return topic;
   }
 
-  async #follow(index: number, start: number): Promise<void> {
+  #follow(shard: Shard, start: number): void {
     const { storage, clock } = this.#ctx;
-    const { signal } = this.#stop;
-    let backoff: ShardBackoff | undefined;
-    for (let from = start; !signal.aborted; ) {
-      const shard = storage.shard(this.#currentTopic(), index);
-      try {
-        await storage.wait([{ shard, from, isolation: 'stable' }], { maxWaitMs: MAX_WAIT_MS, signal });
-        const reads = this.#subscriber.readsOn(shard.topic.settings.engine);
-        const next = await reads.run(() => this.#deliver(shard, from), signal);
-        if (next === from) await sleep({ clock, signal }, EMPTY_READ_MS);
-        from = next;
-        backoff = undefined;
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!isTemporary(error)) throw error;
-        backoff ??= new ShardBackoff();
-        await sleep({ clock, signal }, backoff.after(error));
-      }
-    }
+    const { logger, readsOn, failed } = this.#subscriber;
+    const world = { clock, logger, signal: this.#stop.signal };
+    followShard(shard, start, world, {
+      read: async (from, isRetry) => {
+        const { signal } = world;
+        // only a read reveals that a new owner has a shorter log
+        if (!isRetry) await storage.wait([{ shard, from, isolation: 'stable' }], { ...LONG_POLL, signal });
+        const read = await readsOn(shard.topic.settings.engine).run(() => this.#deliver(shard, from), signal);
+        if (read.next === from) await sleep(world, EMPTY_READ_MS);
+        return { ...read, chunks: [] }; // an idle subscription must not hold its last records
+      },
+      failed: (error, isRoutine) => {
+        if (!isRoutine && !(error instanceof RobustError && error.retryable)) throw error;
+      },
+    }).catch(failed);
   }
 
-  /** @returns the offset to read next */
-  async #deliver(shard: Shard, from: number): Promise<number> {
+  async #deliver(shard: Shard, from: number): Promise<ShardRead> {
     const { signal } = this.#stop;
     const { pace, logger, ready, deliver } = this.#subscriber;
-    const read = await readSkippingTrimmed(shard, from, { maxBytes: READ_BYTES, isolation: 'stable', signal });
+    const read = await shard.read(from, { maxBytes: READ_BYTES, isolation: 'stable', signal });
     const reader = new RecordReader(read, from, { logger });
     while (reader.next !== undefined)
       for (const record of await reader.take(pace)) {
         for (let wait = pace.turn() ?? ready(); wait !== undefined && !signal.aborted; wait = ready()) await wait;
-        if (signal.aborted) return from;
+        if (signal.aborted) return read;
         if (expiresAt(record, shard.topic.settings) > deletionTime(this.#ctx.clock)) deliver(record, shard.index);
       }
-    return read.next;
+    return read;
   }
-}
-
-function isTemporary(error: unknown): boolean {
-  if (!(error instanceof RobustError)) return false;
-  // the owner may learn of a new topic or shard later than this node
-  return error.retryable || isOwnerUnavailable(error) || ['TOPIC_UNKNOWN', 'SHARD_UNKNOWN'].includes(error.code);
 }
