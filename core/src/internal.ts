@@ -59,6 +59,7 @@ export {
   releaseHas,
 } from './cluster/features.ts';
 export type { FormatBarrier, FormatBarrierContext } from './cluster/format-barrier.ts';
+export { ForwardedAppends } from './cluster/forwarded-appends.ts';
 export { MTU_PROBE } from './cluster/health/mtu-probe.ts';
 export { HISTORY_KEY, type History, haveForked, markHistory, marksIn } from './cluster/history.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
@@ -211,10 +212,12 @@ export {
   NAME_INDEX_TOPIC,
   PRESENCE_TOPIC,
 } from './topics/internal-names.ts';
+export { skipProducerIds } from './topics/producer-ids.ts';
 export { restoredEndsOf, startAfterRestore } from './topics/restored-start.ts';
 export { resolveSettings, settingsOfPolicy, valueAt } from './topics/settings.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers, instancesOf, unreachedTierWarnings } from './topics/tiers.ts';
+export { checkTopicName } from './topics/validate.ts';
 export { endingOf } from './transactions/control-batch.ts';
 export { type LinksOf, linkParticipants } from './transactions/links.ts';
 export { unpooledCopy } from './unpooled-copy.ts';

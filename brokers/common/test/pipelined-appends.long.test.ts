@@ -8,6 +8,7 @@ import { durableMemoryEngine } from '../../../core/test/storage/durable-memory-e
 import { batch, readAll } from '../../../core/test/storage/harness.ts';
 import { cases } from '../../../test/support/seeds.ts';
 import { Publisher } from '../src/index.ts';
+import { idempotentAppends } from '../src/log/idempotent-appends.ts';
 
 const UPLOAD_MS = 250;
 const MIB = 1024 * 1024;
@@ -26,7 +27,7 @@ class World {
   sink = { published: (token, error, _name, offset) => this.outcomes.push({ token, error, offset }) };
   #storages = new Map();
 
-  async start({ seed = 0, owner = 1, retryForMs = 600_000, recoverTimeoutMs = 600_000 } = {}) {
+  async start({ seed = 0, owner = 1, isIdempotent = false, retryForMs = 600_000, recoverTimeoutMs = 600_000 } = {}) {
     const { clock, memory } = this;
     this.random = new SeededRandom(seed);
     const nodes = new Nodes();
@@ -44,7 +45,8 @@ class World {
     this.shard = this.storage.shard(this.topic, 0);
     await this.run(this.storage.moveShard(this.topic, 0, owner));
     await this.until(() => this.shard.owner === owner);
-    const limits = { maxPendingBytes: memory.limit, retryForMs };
+    const appendOnce = isIdempotent ? idempotentAppends(this, retryForMs) : undefined;
+    const limits = { maxPendingBytes: memory.limit, retryForMs, appendOnce };
     this.publisher = new Publisher({ protocol: 'test', clock, memory, metrics: noopMetrics, ...limits });
     return this;
   }
@@ -165,18 +167,42 @@ it.each(SEEDS)('keeps the order when appends time out, and never repeats a QoS 0
   expect(log.filter((token) => token % 5 === 0)).toEqual(firstCopies.filter((token) => token % 5 === 0));
 });
 
-it.each([1, 2])('puts the messages behind a slow append into the same upload (owner %i)', async (owner) => {
-  const world = await new World().start({ owner });
-  world.publish(0);
-  await world.run(world.publisher.drain());
-  const since = world.clock.monotonic();
-  for (const token of range(20)) {
-    world.publish(token);
-    await world.clock.advance(1);
-  }
-  await world.run(world.publisher.drain());
-  expect(world.clock.monotonic() - since).toBeLessThan(1.5 * UPLOAD_MS);
+it.each(SEEDS)('stores idempotent appends once and in order, even if they time out (seed %i)', async (seed) => {
+  const world = await new World().start({ seed, owner: 1 + (seed % 2), recoverTimeoutMs: 400, isIdempotent: true });
+  expect(await world.simulate(200, 0.02)).toEqual(range(200));
+  expect(world.outcomes.filter(({ error }) => error !== undefined)).toEqual([]);
 });
+
+it.each(SEEDS)(
+  'never repeats or falsely acknowledges an idempotent append that it gives up (seed %i)',
+  async (seed) => {
+    const limits = { recoverTimeoutMs: 400, retryForMs: 900 };
+    const world = await new World().start({ seed, owner: 1 + (seed % 2), ...limits, isIdempotent: true });
+    const log = await world.simulate(200, 0.02);
+    expect(log).toEqual([...new Set(log)].toSorted((a, b) => a - b));
+  },
+);
+
+it.each([
+  [1, false],
+  [2, false],
+  [1, true],
+  [2, true],
+])(
+  'puts the messages behind a slow append into the same upload (owner %i, idempotent %s)',
+  async (owner, isIdempotent) => {
+    const world = await new World().start({ owner, isIdempotent });
+    world.publish(0);
+    await world.run(world.publisher.drain());
+    const since = world.clock.monotonic();
+    for (const token of range(20)) {
+      world.publish(token);
+      await world.clock.advance(1);
+    }
+    await world.run(world.publisher.drain());
+    expect(world.clock.monotonic() - since).toBeLessThan(1.5 * UPLOAD_MS);
+  },
+);
 
 it('dispatches more than four groups to a slow engine', async () => {
   const world = await new World().start();

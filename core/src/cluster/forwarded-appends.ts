@@ -47,6 +47,8 @@ export interface ForwardedAppendsOptions {
   readonly counters: Pick<ShardCounters, 'forwarded' | 'forwardedAgain'>;
   /** How long an append is retried. */
   readonly timeoutMs: number;
+  /** The route keeps large appends in order too. */
+  readonly isOrdered?: boolean;
   route(): Route;
   /** The engine instance that takes the shard's appends. */
   instance(): string;
@@ -196,7 +198,9 @@ export class ForwardedAppends {
       const last = this.#inFlight.at(-1);
       if (
         last !== undefined &&
-        (next.sequencedBy === 'nobody' || last.sequencedBy === 'nobody' || last.bytes > MAX_PIPELINED_BYTES)
+        (next.sequencedBy === 'nobody' ||
+          last.sequencedBy === 'nobody' ||
+          (last.bytes > MAX_PIPELINED_BYTES && !this.#options.isOrdered))
       )
         return;
       if (last !== undefined && next.link?.previous !== undefined && !this.#ownerDetectsGaps(next)) return;

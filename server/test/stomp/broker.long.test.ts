@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { silentLogger } from '@robustmq/core';
+import { StorageError, silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { Client } from '@stomp/stompjs';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
@@ -200,6 +200,40 @@ test('reading, writing and creating each need a permission, also after it was fi
   await writer.send('pay', 'still allowed');
   await cli('acl add deny bob write topic pay');
   await expect(writer.send('pay', 'x')).rejects.toThrow('bob may not write');
+});
+
+test('a reader waits for a topic without creating it, and gets its first records', async () => {
+  const screen = await addUser('screen', 'read');
+  const [reader, revoked] = [await open(screen), await open(screen)];
+  await reader.subscribe('awaited');
+  await revoked.subscribe('secret');
+  expect(node.storage.topic('awaited')).toBeUndefined();
+  await cli('acl add deny screen read topic secret');
+  expect(await revoked.closed).toContain('screen may not read');
+  await expect((await open(screen)).subscribe('a b')).rejects.toThrow('not a valid topic name');
+  await expect((await open(screen)).subscribe('__robust.rocketmq')).rejects.toThrow('__robust.rocketmq');
+  await cli('topic create awaited --shards 3');
+  const writer = await open();
+  await Promise.all([...'abcdefgh'].map((key) => writer.send('awaited', key, { key })));
+  await expect.poll(() => reader.bodies.sort().join('')).toBe('abcdefgh');
+});
+
+test('an append whose answer is lost is stored once, and all connections share one producer', async () => {
+  const reader = await open();
+  await reader.subscribe('retried');
+  const shard = node.storage.shard(node.storage.topic('retried'), 0);
+  const append = shard.append.bind(shard);
+  for (const body of 'abc') {
+    vi.spyOn(shard, 'append').mockImplementationOnce(async (...args) => {
+      await append(...args);
+      throw new StorageError('NOT_OWNER', 'injected', { outcome: 'unknown' });
+    });
+    await (await open()).send('retried', body);
+  }
+  await reader.send('retried', 'd');
+  await expect.poll(() => reader.bodies).toContain('d');
+  expect(reader.bodies.join('')).toBe('abcd');
+  expect(shard.producers()).toHaveLength(1);
 });
 
 test('quotas hold back publishing and delivery', async () => {

@@ -27,13 +27,14 @@ export async function followShard(
 ): Promise<void> {
   let backoff: Backoff | undefined;
   let epoch: number | undefined;
-  for (let at = start, isLogged = false; !signal.aborted; )
+  for (let at = start, isLogged = false; !signal.aborted; ) {
+    let read: ShardRead | undefined;
     try {
-      const read = await (follower.read?.(at, backoff !== undefined) ?? shard.read(at, { ...LONG_POLL, signal }));
+      read = await (follower.read?.(at, backoff !== undefined) ?? shard.read(at, { ...LONG_POLL, signal }));
       if (!signal.aborted) await follower.take?.(read, at);
       [at, epoch, backoff, isLogged] = [read.next, read.offsets.epoch, undefined, false];
     } catch (err) {
-      const next = await offsetAfter(err, shard, epoch).catch(() => undefined);
+      const next = read ? undefined : await offsetAfter(err, shard, epoch).catch(() => undefined);
       if (signal.aborted) return;
       if (next !== undefined) {
         follower.jumping?.(next);
@@ -51,6 +52,7 @@ export async function followShard(
       backoff ??= new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
       await sleep({ clock, signal }, backoff.next());
     }
+  }
 }
 
 /** Where to continue after a read outside the log. A shortened log may have new records after the last epoch read. */

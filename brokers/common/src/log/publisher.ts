@@ -1,5 +1,6 @@
 import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
 import { backlogOf, settlesWithin } from '@robustmq/core/internal';
+import type { IdempotentAppend } from './idempotent-appends.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';
 
@@ -18,6 +19,8 @@ export interface PublisherOptions {
   readonly retryForMs: number;
   /** Whether QoS 0 messages for a failing store may be dropped. By default they wait. */
   readonly mayDrop?: () => boolean;
+  /** @internal See `ShardPublisherOptions`. */
+  readonly appendOnce?: IdempotentAppend;
 }
 
 /**

@@ -21,6 +21,7 @@ import {
   SlowAppendTimer,
   STALLED_APPEND_MS,
 } from '@robustmq/core/internal';
+import type { IdempotentAppend } from './idempotent-appends.ts';
 import type { PublishSink } from './publish-sink.ts';
 import { smallBatches } from './small-batches.ts';
 
@@ -34,7 +35,7 @@ export interface PendingRecord {
   readonly token: number;
   /** Passed back to the sink. */
   readonly name: string;
-  /** Set for a QoS 0 record that a failed append may have stored. It is not appended again. */
+  /** Set if a failed append may have stored the record, and it must not be stored twice. */
   failure?: StorageError;
 }
 
@@ -42,6 +43,8 @@ export interface ShardPublisherOptions {
   readonly clock: Clock;
   readonly memory: MemoryShare;
   readonly retryForMs: number;
+  /** Replaces `Shard.append`. If it gives up with an unknown outcome, the records fail and are not appended again. */
+  readonly appendOnce?: IdempotentAppend;
 }
 
 export interface ShardPublisherEvents {
@@ -245,7 +248,9 @@ export class ShardPublisher {
     const limit = Math.min(APPEND_BYTES, this.#shard.topic.settings.maxMessageBytes) - BATCH_HEADER_BYTES;
     let bytes = 0;
     let count = 0;
-    for (const { bytes: recordBytes } of this.#waiting) {
+    for (const { bytes: recordBytes, failure } of this.#waiting) {
+      // a failed record must not be acknowledged with the rest of its group
+      if (this.#options.appendOnce !== undefined && failure !== this.#waiting[0]?.failure) break;
       if (count > 0 && (bytes + recordBytes > limit || count >= this.#maxRecords)) break;
       bytes += recordBytes;
       count++;
@@ -257,6 +262,7 @@ export class ShardPublisher {
   async #append(group: readonly PendingRecord[], link?: AppendLink): Promise<AppendOutcome> {
     const records = group.filter(mayAppend);
     if (records.length === 0) return asStorageError(group[0]?.failure);
+    const { appendOnce } = this.#options;
     let batches: readonly Uint8Array[] = [];
     try {
       const encoded = this.#encode(records);
@@ -270,13 +276,13 @@ export class ShardPublisher {
       else for (const pending of records) pending.record = ENCODED;
       // the published types omit the link
       const options: ShardAppendOptions & { readonly link: AppendLink | undefined } = { link };
-      return (await this.#shard.append(batches, options)).base;
+      return (await (appendOnce?.(this.#shard, batches, link) ?? this.#shard.append(batches, options))).base;
     } catch (cause) {
       if (records[0]?.record === ENCODED) restoreRecords(records, batches);
       const error = asStorageError(cause);
       // the append may have been applied: a duplicate is acceptable for QoS 1, but not for QoS 0
       if (error.outcome === 'unknown')
-        for (const pending of group) if (pending.sink === undefined) pending.failure = error;
+        for (const pending of group) if (pending.sink === undefined || appendOnce) pending.failure = error;
       return error;
     }
   }

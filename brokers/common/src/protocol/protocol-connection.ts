@@ -25,7 +25,7 @@ import { FrameSocket } from './frame-socket.ts';
 import type { Protocol, ProtocolClient, ProtocolSession } from './protocol.ts';
 import { ReplyQueue } from './reply-queue.ts';
 import type { ProtocolSettings } from './settings.ts';
-import { requirePermission, topicToUse } from './topic-access.ts';
+import { requirePermission, topicToFollow, topicToUse } from './topic-access.ts';
 import { TopicSubscription } from './topic-subscription.ts';
 
 const MAX_LOGIN_FRAME_BYTES = 16_384;
@@ -70,6 +70,9 @@ export class ProtocolConnection implements ProtocolClient {
   #throttled: Promise<void> | undefined;
   /** The login deadline, and later the token's expiry. */
   #timer: Timer;
+  /** Set once the client has left. */
+  #frameDeadline: Timer | undefined;
+  #finished: (() => void) | undefined;
 
   constructor(services: ProtocolServices, stream: Duplex, peer: Peer, log: ClientLog) {
     const { ctx, protocol } = services;
@@ -93,10 +96,18 @@ export class ProtocolConnection implements ProtocolClient {
       stalled: () => this.close('the frame did not arrive in time'),
     });
     this.#timer = clock.timer(config.connectTimeoutMs, () => this.close('the client did not log in in time'));
+    for (const event of ['end', 'close']) stream.once(event, () => this.#windDown());
   }
 
   /** Resolves when the client has disconnected and the frames that it sent are handled. Never rejects. */
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#finished = resolve;
+      void this.#serve().then(resolve);
+    });
+  }
+
+  async #serve(): Promise<void> {
     try {
       this.#session = this.#services.protocol.accept(this);
       for await (const chunk of this.#stream) if (!this.#ending.signal.aborted) await this.#receive(chunk);
@@ -121,6 +132,7 @@ export class ProtocolConnection implements ProtocolClient {
     this.#clientId = client.clientId;
     this.#meter = this.#ctx.authenticator?.meter?.(principal, client);
     this.recheck();
+    this.#requireLogin();
   }
 
   async publish(name: string, message: Omit<RecordToWrite, 'timestamp'>): Promise<void> {
@@ -157,7 +169,7 @@ export class ProtocolConnection implements ProtocolClient {
     if (this.#subscriptions.has(id)) throw new RobustError('REQUEST_INVALID', `the subscription ${id} already exists`);
     if (this.#subscriptions.size >= maxSubscriptions)
       throw new RobustError('REQUEST_INVALID', `a connection can have at most ${maxSubscriptions} subscriptions`);
-    const topic = await topicToUse(this.#ctx, this.#requireLogin(), 'read', name);
+    const topic = await topicToFollow(this.#ctx, this.#requireLogin(), name);
     const principal = this.#requireLogin();
     const subscription = new TopicSubscription(this.#ctx, topic, {
       readsOn: (instance) => this.#readsOn(instance),
@@ -165,7 +177,7 @@ export class ProtocolConnection implements ProtocolClient {
       logger: this.#log,
       ready: () => this.#throttled ?? this.socket.ready(),
       deliver: (record, shard) => {
-        requirePermission(this.#ctx, principal, 'read', topic.name);
+        requirePermission(this.#ctx, principal, 'read', topic);
         this.#deliver(encode(record, shard));
       },
       failed: (error) => this.close(errorMessage(error)),
@@ -200,8 +212,11 @@ export class ProtocolConnection implements ProtocolClient {
     if (this.#replies.hasEnded) return;
     this.#replies.end();
     this.#stop();
-    if (reason !== undefined) this.#report(reason.slice(0, MAX_REASON_LENGTH));
+    const why = reason?.slice(0, MAX_REASON_LENGTH);
+    if (why !== undefined) this.#report(why);
     this.socket.end(this.#ctx.clock);
+    void this.#notifyClosed(why);
+    if (this.#frameDeadline !== undefined) this.#windDown();
   }
 
   /** Applies changes to users, rules and topics. */
@@ -217,7 +232,7 @@ export class ProtocolConnection implements ProtocolClient {
     if (authenticator?.isValid?.(principal) === false) this.close('the login is no longer valid');
     try {
       for (const subscription of this.#subscriptions.values()) {
-        requirePermission(this.#ctx, principal, 'read', subscription.topic.name);
+        requirePermission(this.#ctx, principal, 'read', subscription.name);
         subscription.refresh();
       }
     } catch (error) {
@@ -228,7 +243,7 @@ export class ProtocolConnection implements ProtocolClient {
   describe(): ConnectedClient | undefined {
     if (this.#principal === undefined || this.#replies.hasEnded) return undefined;
     const { host, port, transport = 'tcp' } = this.#peer;
-    const topics = [...this.#subscriptions.values()].map(({ topic }) => topic.name);
+    const topics = [...this.#subscriptions.values()].map(({ name }) => name);
     return {
       protocol: this.#services.protocol.name,
       clientId: this.#clientId,
@@ -243,7 +258,9 @@ export class ProtocolConnection implements ProtocolClient {
   async #receive(chunk: Buffer): Promise<void> {
     try {
       for await (const frame of this.#frames.read(chunk)) {
+        if (this.#ending.signal.aborted) return;
         await this.#session?.receive(frame);
+        if (this.#frameDeadline !== undefined) this.#windDown();
         await this.#replies.waitForCapacity();
         // a client that does not read must not accumulate replies
         await this.socket.ready();
@@ -252,6 +269,22 @@ export class ProtocolConnection implements ProtocolClient {
       }
     } catch (error) {
       void this.end(errorMessage(error));
+    }
+  }
+
+  /** The frames of a client that has left are still handled, unless one blocks, as a session's long poll would. */
+  #windDown(): void {
+    const { clock, config } = this.#ctx;
+    this.#frameDeadline?.cancel();
+    if (this.#replies.hasEnded) this.#finished?.();
+    else this.#frameDeadline = clock.timer(config.connectTimeoutMs, () => this.close());
+  }
+
+  async #notifyClosed(reason: string | undefined): Promise<void> {
+    try {
+      await this.#session?.connectionClosed?.(reason);
+    } catch (err) {
+      this.#log.error({ err }, 'the protocol failed to handle a closed connection');
     }
   }
 

@@ -21,6 +21,11 @@ export interface ProtocolSession {
   receive(frame: Buffer): Promise<void>;
   /** The last frame of a connection that the node closes, for example after an error or at shutdown. */
   errorFrame?(reason: string): Uint8Array;
+  /**
+   * Called exactly once, whatever ends the connection. No frame follows, but a `receive` may still be pending. There is
+   * no reason if the client disconnected cleanly or the session called `end`. An error is only logged.
+   */
+  connectionClosed?(reason: string | undefined): Promise<void> | void;
 }
 
 /** One connection. Call its methods from {@link ProtocolSession.receive}, and await each before the next. */
@@ -28,7 +33,7 @@ export interface ProtocolClient {
   /**
    * Must succeed once, before `publish` and `subscribe`. Without credentials, the client is identified by its
    * certificate or is anonymous. The default `clientId` is its address and port.
-   * @throws NOT_AUTHORIZED, REQUEST_INVALID
+   * @throws NOT_AUTHORIZED, REQUEST_INVALID, CLOSED
    */
   login(credentials: Pick<Login, 'user' | 'password' | 'token' | 'clientId'>): Promise<void>;
   /**
@@ -39,8 +44,9 @@ export interface ProtocolClient {
   publish(topic: string, record: Omit<RecordToWrite, 'timestamp'>): Promise<void>;
   /**
    * Sends the client every record that is committed after this resolves, in order within each shard, except aborted
-   * and expired ones. `id` must be unique within the connection.
-   * @throws NOT_AUTHORIZED, TOPIC_UNKNOWN, TOPIC_INVALID, REQUEST_INVALID, or why a shard is unavailable
+   * and expired ones. `id` must be unique within the connection. If the topic does not exist and the client cannot
+   * create it, the subscription waits for it and starts at its first record.
+   * @throws NOT_AUTHORIZED, TOPIC_INVALID, REQUEST_INVALID, or why a shard is unavailable
    */
   subscribe(id: string, topic: string, encode: (record: StoredRecord, shard: number) => Uint8Array): Promise<void>;
   /** Takes effect immediately. An unknown `id` is ignored. */

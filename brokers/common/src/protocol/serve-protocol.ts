@@ -1,5 +1,6 @@
 import { type Broker, type BrokerContext, Pace, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
+import { idempotentAppends } from '../log/idempotent-appends.ts';
 import { Publisher } from '../log/publisher.ts';
 import { ConnectionGate } from '../net/connection-gate.ts';
 import { ConnectionSet } from '../net/connection-set.ts';
@@ -15,6 +16,7 @@ const MAX_PENDING_BYTES = 8_388_608;
 /** Long enough for a shard to fail over. */
 const RETRY_FOR_MS = 15_000;
 const WATCH_RETRY_MS = 1000;
+const SHUTDOWN = 'the node is shutting down';
 
 /**
  * Opens a broker for a publish and subscribe protocol, with the node's listeners, users, permissions, limits and
@@ -35,6 +37,7 @@ export async function serveProtocol(ctx: BrokerContext<ProtocolSettings>, protoc
       metrics,
       maxPendingBytes: MAX_PENDING_BYTES,
       retryForMs: RETRY_FOR_MS,
+      appendOnce: idempotentAppends(ctx, RETRY_FOR_MS),
     }),
     received: metrics.counter(
       'robust_protocol_messages_received_total',
@@ -89,7 +92,7 @@ export async function serveProtocol(ctx: BrokerContext<ProtocolSettings>, protoc
     },
     async drain() {
       for (const listener of listeners) listener.stop();
-      await Promise.all([...connections].map((each) => each.end('the node is shutting down')));
+      await Promise.all([...connections].map((each) => each.end(SHUTDOWN)));
       await services.publisher.drain();
       await settlesWithin(clock, DISCONNECT_GRACE_MS, connections.allClosed());
     },
@@ -98,7 +101,7 @@ export async function serveProtocol(ctx: BrokerContext<ProtocolSettings>, protoc
       for (const listener of listeners) listener.stop();
       for (const connection of connections) {
         connection.socket.destroy();
-        connection.close();
+        connection.close(SHUTDOWN);
       }
     },
   };

@@ -1,11 +1,14 @@
 import {
   type BrokerContext,
+  INTERNAL_TOPICS,
+  isStorageError,
   type Operation,
   type Principal,
   RobustError,
   StorageError,
   type Topic,
 } from '@robustmq/core';
+import { checkTopicName } from '@robustmq/core/internal';
 import { reportAutoCreated } from '../access/created-topics.ts';
 import { topicInTenant } from '../topics/tenancy.ts';
 
@@ -26,8 +29,30 @@ export async function topicToUse(
     requirePermission(ctx, principal, 'create', name);
     topic = reportAutoCreated(ctx.authorizer, principal, await ctx.storage.ensureTopic(name));
   }
-  if (topic.internal) throw new StorageError('TOPIC_INVALID', `${name} is an internal topic`);
+  if (topic.internal) throw internalTopicError(name);
   return topic;
+}
+
+/**
+ * Checks a subscription, and creates its topic if the client could do so by publishing.
+ * @returns the topic's name in storage
+ * @throws NOT_AUTHORIZED, TOPIC_INVALID
+ */
+export async function topicToFollow(ctx: BrokerContext, principal: Principal, given: string): Promise<string> {
+  const { authorizer, storage } = ctx;
+  const name = topicInTenant(principal, given);
+  const resource = { type: 'topic', name } as const;
+  const allows = (authorizer.wouldAllow ?? authorizer.authorize).bind(authorizer);
+  if (storage.topic(name) !== undefined || allows(principal, 'create', resource))
+    try {
+      return (await topicToUse(ctx, principal, 'read', given)).name;
+    } catch (error) {
+      if (!isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_MIRRORED')) throw error;
+    }
+  requirePermission(ctx, principal, 'read', name);
+  checkTopicName(name);
+  if (INTERNAL_TOPICS.some((each) => each === name)) throw internalTopicError(name);
+  return name;
 }
 
 /** @throws NOT_AUTHORIZED */
@@ -39,4 +64,8 @@ export function requirePermission(
 ): void {
   if (!authorizer.authorize(principal, operation, { type: 'topic', name }))
     throw new RobustError('NOT_AUTHORIZED', `${principal.name} may not ${operation} the topic ${name}`);
+}
+
+export function internalTopicError(name: string): StorageError {
+  return new StorageError('TOPIC_INVALID', `${name} is an internal topic`);
 }

@@ -17,6 +17,7 @@ import type { Semaphore } from '@robustmq/core/internal';
 import { followShard, LONG_POLL } from '../log/follow-shard.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { retryUntil } from '../retry-until.ts';
+import { internalTopicError } from './topic-access.ts';
 
 const READ_BYTES = 65_536;
 const START_TIMEOUT_MS = 10_000;
@@ -36,44 +37,51 @@ export interface Subscriber {
 
 /** Reads all shards of a topic at one client's speed. A slow client's backlog stays in the log. */
 export class TopicSubscription {
-  readonly topic: Topic;
+  readonly name: string;
   readonly #ctx: BrokerContext;
   readonly #subscriber: Subscriber;
   readonly #stop = new AbortController();
-  #shards: number;
+  /** Undefined until the topic exists. */
+  #topic: Topic | undefined;
+  #shards = 0;
 
-  constructor(ctx: BrokerContext, topic: Topic, subscriber: Subscriber) {
+  constructor(ctx: BrokerContext, name: string, subscriber: Subscriber) {
     this.#ctx = ctx;
-    this.topic = topic;
+    this.name = name;
     this.#subscriber = subscriber;
-    this.#shards = topic.shards;
     setMaxListeners(0, this.#stop.signal);
   }
 
   /** Resolves when the end of each shard is known. */
   async start(): Promise<void> {
     const { storage, clock } = this.#ctx;
+    const topic = this.#currentTopic();
+    if (topic === undefined) return;
+    this.#shards = topic.shards;
     const giveUpAt = clock.monotonic() + START_TIMEOUT_MS;
     const begin = async (shard: Shard): Promise<void> => {
       const { lastStable } = await retryUntil(clock, giveUpAt, () => shard.offsets());
       this.#follow(shard, lastStable);
     };
-    await Promise.all(storage.shards(this.topic).slice(0, this.#shards).map(begin));
+    await Promise.all(storage.shards(topic).slice(0, this.#shards).map(begin));
   }
 
-  /** Follows added shards from their start. @throws TOPIC_UNKNOWN */
+  /** Follows added shards, or those of a new topic, from their start. @throws TOPIC_UNKNOWN, TOPIC_INVALID */
   refresh(): void {
     const topic = this.#currentTopic();
-    while (this.#shards < topic.shards) this.#follow(this.#ctx.storage.shard(topic, this.#shards++), 0);
+    while (topic && this.#shards < topic.shards) this.#follow(this.#ctx.storage.shard(topic, this.#shards++), 0);
   }
 
   stop(): void {
     this.#stop.abort();
   }
 
-  #currentTopic(): Topic {
-    const topic = this.#ctx.storage.topicById(this.topic.id);
-    if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the topic ${this.topic.name} was deleted`);
+  #currentTopic(): Topic | undefined {
+    this.#topic ??= this.#ctx.storage.topic(this.name);
+    if (this.#topic === undefined) return undefined;
+    const topic = this.#ctx.storage.topicById(this.#topic.id);
+    if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the topic ${this.name} was deleted`);
+    if (topic.internal) throw internalTopicError(this.name);
     return topic;
   }
 
