@@ -52,7 +52,7 @@ test('a restart closes connections, and keeps the ports, records, retained messa
   await Promise.all([producer.disconnect(), device.endAsync(true), subscriber.endAsync(), after.close()]);
 });
 
-test('records leaves out aborted and open transactions, and refuses unknown and oversized topics', async () => {
+test('records leaves out aborted and open transactions, and refuses oversized topics', async () => {
   await using broker = await startBroker({ topics: { orders: {}, large: {} } });
   const producer = kafkaOf(broker).producer({ transactionalId: 't' });
   await producer.connect();
@@ -63,10 +63,7 @@ test('records leaves out aborted and open transactions, and refuses unknown and 
   }
   await producer.disconnect();
   expect(await broker.records('orders')).toMatchObject([{ value: 'commit' }]);
-  await expect(broker.records('order')).rejects.toMatchObject({
-    code: 'TOPIC_UNKNOWN',
-    message: expect.stringContaining('Did you mean orders?'),
-  });
+  expect(await broker.records('unused')).toEqual([]);
 
   const plain = kafkaOf(broker).producer();
   await plain.connect();
@@ -100,6 +97,8 @@ test('a call fails if the process dies, and its data is deleted', async () => {
 test('a start that fails names the cause and leaves nothing', async () => {
   await expect(startBroker(JSON.parse('{ "topic": {} }'))).rejects.toThrow('no option "topic"');
   await expect(startBroker({ topics: { a: JSON.parse('{ "shard": 3 }') } })).rejects.toThrow(/topics.a.shard.*shards/);
+  await expect(startBroker({ settings: { acess: {} } })).rejects.toThrow(/settings.acess.*access/);
+  await expect(startBroker({ settings: { data: temporary } })).rejects.toThrow('settings.data cannot be set');
   vi.stubEnv('TMPDIR', join(temporary, 'missing'));
   await expect(startBroker()).rejects.toThrow('ENOENT');
   expect(readdirSync(temporary)).toEqual([]);

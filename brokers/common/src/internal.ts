@@ -64,6 +64,7 @@ export { type Steps, TimeBudget } from './net/time-budget.ts';
 export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
 export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
+export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { unknownQueue } from './queue/queues.ts';
 export { checkQueueChanges } from './queue/settings.ts';
 export { newQueueCounters, type QueueCounters } from './queue/totals.ts';

@@ -7,6 +7,7 @@ import { describeError, RobustError } from '@robustmq/core/internal/cli';
 import { resolveOwnModulesFast } from '../cli/own-modules.ts';
 import type { Reply, Request } from './messages.ts';
 import { removeDirectory } from './remove-directory.ts';
+import type { TestNode } from './test-node.ts';
 
 // The channel closes however the test process ends, even by SIGKILL.
 for (const event of ['disconnect', 'SIGINT', 'SIGTERM', 'SIGHUP']) process.on(event, exit);
@@ -17,7 +18,8 @@ if (!process.connected) exit();
 send({ type: 'directory', path: directory });
 
 resolveOwnModulesFast();
-const node = import('./test-node.ts').then(({ TestNode }) => TestNode.create(directory));
+const loaded = import('./test-node.ts');
+let node: TestNode | undefined;
 let answered = Promise.resolve();
 process.on('message', (request: Request) => {
   answered = answered.then(() => answer(request));
@@ -25,7 +27,8 @@ process.on('message', (request: Request) => {
 
 async function answer(request: Request): Promise<void> {
   try {
-    const value = await (await node).handle(request);
+    if (request.type === 'start') node = await (await loaded).TestNode.create(join(directory, 'data'), request);
+    const value = await node?.handle(request);
     // Node would write the cache at a normal exit, but this process is killed
     flushCompileCache();
     send({ type: 'result', value });

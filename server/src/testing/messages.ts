@@ -4,17 +4,32 @@ import type { RecordJson } from '../features/records/record-to-json.ts';
 
 export const HOST = '127.0.0.1';
 
-export type Ports = Readonly<Record<'kafka' | 'mqtt' | 'amqp' | 'admin', number>>;
+export type Topics = Readonly<Record<string, TopicOverrides>>;
+export type Settings = Readonly<Record<string, unknown>>;
+
+export interface Addresses {
+  /** Each protocol's address is that of its first listener. */
+  readonly kafka: { readonly brokers: string[] };
+  readonly mqtt: { readonly url: string };
+  readonly amqp: { readonly url: string };
+  /** The Admin API and the dashboard have the same URL. */
+  readonly schemaRegistry: { readonly url: string };
+  /** All listeners, including those of plug-ins. */
+  readonly listeners: readonly { readonly protocol: string; readonly host: string; readonly port: number }[];
+}
 
 export type Request =
-  | { readonly type: 'start'; readonly topics: Readonly<Record<string, TopicOverrides>> }
-  | { readonly type: 'records'; readonly topic: string }
-  | { readonly type: 'restart' };
+  | { readonly type: 'start'; readonly topics: Topics; readonly settings: Settings }
+  | { readonly type: 'records'; readonly name: string; readonly vhost: string | undefined }
+  | { readonly type: 'restart' | 'down' | 'up' | 'reset' };
 
 export interface Results {
-  readonly start: Ports;
+  readonly start: Addresses;
   readonly records: RecordJson[];
   readonly restart: undefined;
+  readonly down: undefined;
+  readonly up: undefined;
+  readonly reset: undefined;
 }
 
 export type Reply =

@@ -1,5 +1,6 @@
-import { Pace, RobustError, type Shard, type StorageAdapter, StorageError, systemClock } from '@robustmq/core';
-import { didYouMean } from '@robustmq/core/internal/cli';
+import { type QueueContents, QueueLookup } from '@robustmq/broker-common/internal';
+import { Pace, RobustError, type Shard, type StorageAdapter, systemClock } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
 import { recordsIn } from '../features/records/record-lines.ts';
 import { type RecordJson, toJson } from '../features/records/record-to-json.ts';
 
@@ -8,29 +9,34 @@ const MiB = 1024 * 1024;
 const MAX_JSON_BYTES = 64 * MiB;
 
 /** Implements `TestBroker.records`. */
-export async function readRecords(storage: StorageAdapter, name: string): Promise<RecordJson[]> {
-  const topic = storage.topic(name);
-  if (topic === undefined) {
-    const names = [...storage.topics()].flatMap((each) => (each.internal ? [] : each.name));
-    throw new StorageError('TOPIC_UNKNOWN', `the topic ${name} does not exist`, {
-      hint: didYouMean(String(name), names) ?? "List it in startBroker's topics",
-    });
-  }
+export async function readRecords(storage: StorageAdapter, name: string, vhost?: string): Promise<RecordJson[]> {
+  if (typeof name !== 'string') throw new RobustError('USAGE', 'records needs the name of a topic or queue');
+  const isTopic = vhost === undefined && storage.topic(name) !== undefined;
+  const contents = isTopic
+    ? name
+    : await servicesOf(storage)
+        .get(QueueLookup)
+        ?.contentsOf(vhost ?? '/', name);
   const records: RecordJson[] = [];
   let bytes = 0;
-  for (const shard of storage.shards(topic))
-    for await (const record of recordsOf(shard)) {
-      bytes += Buffer.byteLength(JSON.stringify(record));
-      if (bytes > MAX_JSON_BYTES)
-        throw new RobustError('USAGE', `the records of ${name} exceed ${MAX_JSON_BYTES / MiB} MiB as JSON`, {
-          hint: 'Read them with a consumer',
-        });
-      records.push(record);
-    }
+  for await (const record of recordsOf(storage, contents ?? [])) {
+    bytes += Buffer.byteLength(JSON.stringify(record));
+    if (bytes > MAX_JSON_BYTES)
+      throw new RobustError('USAGE', `the records of ${name} exceed ${MAX_JSON_BYTES / MiB} MiB as JSON`, {
+        hint: 'Read them with a consumer',
+      });
+    records.push(record);
+  }
   return records;
 }
 
-async function* recordsOf(shard: Shard): AsyncGenerator<RecordJson> {
+async function* recordsOf(storage: StorageAdapter, contents: QueueContents): AsyncGenerator<RecordJson> {
+  if (typeof contents !== 'string') return yield* contents.map(({ record, shard }) => toJson(record, shard));
+  const topic = storage.topic(contents);
+  for (const shard of topic ? storage.shards(topic) : []) yield* recordsOfShard(shard);
+}
+
+async function* recordsOfShard(shard: Shard): AsyncGenerator<RecordJson> {
   const { logStart, lastStable } = await shard.offsets();
   for (let at = logStart; at < lastStable; ) {
     const read = await shard.read(at, { maxBytes: MiB, isolation: 'stable' });

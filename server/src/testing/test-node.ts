@@ -1,52 +1,84 @@
-import type { TopicOverrides } from '@robustmq/core';
+import { type Meta, RobustError, silentLogger, systemRandom } from '@robustmq/core';
 import { type Config, topicOverrides } from '@robustmq/core/config';
+import { skipProducerIds } from '@robustmq/core/internal';
 import { checkBody } from '../admin/bodies.ts';
 import { startNode } from '../node/node.ts';
-import { nodeConfig } from '../node/node-config.ts';
 import type { RunningNode } from '../node/running-node.ts';
-import type { Ports, Request, Results } from './messages.ts';
+import type { Request, Results, Topics } from './messages.ts';
 import { readRecords } from './read-records.ts';
-import { reservePort } from './reserve-port.ts';
+import { removeDirectory } from './remove-directory.ts';
+import { addressesOf, testConfig } from './test-config.ts';
 
-/** Besides the ports, these are all the differences from a node's defaults. */
-const SETTINGS = ['log.level=warn', 'brokers.kafka.groupInitialRebalanceDelayMs=0', 'storage.internalShards=1'];
+const PRODUCER_IDS_PER_RESET = 2 ** 24;
 
 /** The node inside a test broker's process. */
 export class TestNode {
-  readonly #ports: Ports;
   readonly #config: Config;
-  #node: RunningNode;
+  readonly #topics: Topics;
+  #node: RunningNode | undefined;
+  #resets = 0;
 
-  static async create(data: string): Promise<TestNode> {
-    const [kafka, mqtt, amqp, admin] = await Promise.all([reservePort(), reservePort(), reservePort(), reservePort()]);
-    const brokers = Object.entries({ mqtt, kafka, amqp }).map(([name, port]) => `brokers.${name}.port=${port}`);
-    const config = await nodeConfig({ data, sets: [...SETTINGS, ...brokers, `admin.port=${admin}`] });
-    return new TestNode({ kafka, mqtt, amqp, admin }, config, await startNode(config));
+  static async create(data: string, { topics, settings }: Extract<Request, { type: 'start' }>): Promise<TestNode> {
+    const topic = { type: 'object', additionalProperties: false, properties: topicOverrides({ nullable: true }) };
+    checkBody({ topics }, { properties: { topics: { type: 'object', additionalProperties: topic } } });
+    return new TestNode(await testConfig(data, settings), topics);
   }
 
-  private constructor(ports: Ports, config: Config, node: RunningNode) {
-    this.#ports = ports;
+  private constructor(config: Config, topics: Topics) {
     this.#config = config;
-    this.#node = node;
+    this.#topics = topics;
   }
 
   async handle(request: Request): Promise<Results[Request['type']]> {
-    switch (request.type) {
-      case 'start':
-        await this.#createTopics(request.topics);
-        return this.#ports;
-      case 'records':
-        return readRecords(this.#node.storage, request.topic);
-      case 'restart':
-        await this.#node.stop();
-        this.#node = await startNode(this.#config);
-        return undefined;
+    const { type } = request;
+    if (type === 'start') {
+      const node = await this.#up();
+      await this.#createTopics(node);
+      const listeners = node.listeners().map(({ protocol, host, port }) => ({ protocol, host, port }));
+      return { ...addressesOf(this.#config), listeners };
+    }
+    if (type === 'records') {
+      if (this.#node === undefined) throw new RobustError('USAGE', 'the broker is down', { hint: 'Call up() first' });
+      return readRecords(this.#node.storage, request.name, request.vhost);
+    }
+    if (type !== 'up') await this.#down();
+    if (type === 'reset') await this.#replaceData();
+    if (type !== 'down') await this.#up();
+    return undefined;
+  }
+
+  async #up(): Promise<RunningNode> {
+    this.#node ??= await startNode(this.#config);
+    return this.#node;
+  }
+
+  async #down(): Promise<void> {
+    const node = this.#node;
+    this.#node = undefined;
+    await node?.stop();
+  }
+
+  /** Prepares the data without brokers, or a client that reconnects could create a topic with the wrong settings. */
+  async #replaceData(): Promise<void> {
+    const { data, admin } = this.#config;
+    removeDirectory(data);
+    let meta: Meta | undefined;
+    const wrapMeta = (opened: Meta): Meta => {
+      meta = opened;
+      return opened;
+    };
+    const config = { ...this.#config, brokers: [], admin: { ...admin, port: 0 } };
+    const node = await startNode(config, { wrapMeta, logger: silentLogger });
+    try {
+      // if a new producer got the id of one from before the reset, records would be dropped as duplicates
+      if (meta !== undefined) await skipProducerIds(meta, systemRandom, ++this.#resets * PRODUCER_IDS_PER_RESET);
+      await this.#createTopics(node);
+    } finally {
+      await node.stop();
     }
   }
 
-  async #createTopics(topics: Readonly<Record<string, TopicOverrides>>): Promise<void> {
-    const settings = { type: 'object', additionalProperties: false, properties: topicOverrides({ nullable: true }) };
-    checkBody({ topics }, { properties: { topics: { type: 'object', additionalProperties: settings } } });
-    for (const [name, overrides] of Object.entries(topics)) await this.#node.storage.createTopic(name, { overrides });
+  async #createTopics({ storage }: RunningNode): Promise<void> {
+    for (const [name, overrides] of Object.entries(this.#topics)) await storage.createTopic(name, { overrides });
   }
 }

@@ -1,6 +1,7 @@
 /** Reports the AMQP queues and streams of this node to operators. */
-import { mergeByAge, peekShards } from '@robustmq/broker-common/internal';
+import { mergeByAge, peekShards, type QueueContents, QueueLookup } from '@robustmq/broker-common/internal';
 import type { QueueKey, QueueReport, QueueSource, ReadyMessage, Topic, UnreadRange } from '@robustmq/core';
+import { servicesOf } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import { isReplyQueue } from '../topology/reply-names.ts';
@@ -18,7 +19,7 @@ const DEFAULT_BROKER = 'amqp';
 const MAX_RECOUNTED = 100_000;
 const ALL_ACTIONS = ['peek', 'purge'] as const;
 
-export class AmqpSource implements QueueSource {
+export class AmqpSource implements QueueSource, QueueLookup {
   readonly #shared: QueueServices;
   readonly #broker: string | undefined;
   readonly #handles: ReadonlyMap<string, QueueHandle>;
@@ -29,6 +30,7 @@ export class AmqpSource implements QueueSource {
     this.#shared = shared;
     this.#broker = broker === DEFAULT_BROKER ? undefined : broker;
     this.#handles = handles;
+    if (broker === DEFAULT_BROKER) servicesOf(shared.storage).set(QueueLookup, this);
   }
 
   async *reports(): AsyncIterable<QueueReport> {
@@ -60,6 +62,15 @@ export class AmqpSource implements QueueSource {
       messages = (served.hasPriorities ? [...messages, ...more] : mergeByAge(more, messages)).slice(0, limit);
     }
     return messages;
+  }
+
+  async contentsOf(vhost: string, name: string): Promise<QueueContents> {
+    for (const { identity, served } of this.#handles.values()) {
+      if (identity.name !== name || identity.vhost !== vhost || identity.node === undefined) continue;
+      const lists = served?.backing.readyLists ?? [];
+      return (await Promise.all(lists.map((list) => this.#peekList(list, name, list.count)))).flat();
+    }
+    return topicNameOf(vhost, name);
   }
 
   async purge(key: QueueKey): Promise<number | undefined> {
