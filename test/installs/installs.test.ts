@@ -70,6 +70,12 @@ describe('with npm 11 on Node 24, without install scripts', () => {
     const flags = '--noEmit --strict --skipLibCheck false --module nodenext --target es2023 --types node';
     expect(await project.run(`${join(ROOT, 'node_modules/.bin/tsc')} ${flags} types.ts`)).toBe('');
   });
+
+  test("the test broker's types resolve in TypeScript 5 with module: commonjs", async () => {
+    await project.run(`npm install --ignore-scripts typescript@5.9 @types/node@${devDependencies['@types/node']}`);
+    project.write('commonjs.ts', "export { startBroker, type TestBroker } from 'robustmq/testing';");
+    expect(await project.run('npx tsc --noEmit --strict --module commonjs --target es2022 commonjs.ts')).toBe('');
+  });
 });
 
 test.each([

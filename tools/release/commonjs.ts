@@ -2,20 +2,20 @@ import { writeFileSync } from 'node:fs';
 import { build } from 'rolldown';
 
 /** In the folder of its sources, so that their relative paths stay valid. */
-const ENTRY = 'built/server/dist/testing/index';
+export const COMMONJS_TESTING = 'dist/testing/index';
 const TYPES = `import type * as esm from '../testing.js' with { 'resolution-mode': 'import' };
 export type BrokerOptions = esm.BrokerOptions;
 export type TestBroker = esm.TestBroker;
 export declare const startBroker: typeof esm.startBroker;
 `;
 
-/** Writes `robustmq/testing` as CommonJS, because Jest's `require` cannot load an ES module. */
-export async function writeCommonJsTesting(): Promise<void> {
+/** Writes the test broker as CommonJS into a copy of the server, because Jest's `require` cannot load an ES module. */
+export async function writeCommonJsTesting(folder = 'built/server'): Promise<void> {
   await build({
     input: 'server/dist/testing.js',
     platform: 'node',
     tsconfig: false,
-    output: { file: `${ENTRY}.cjs`, format: 'cjs' },
+    output: { file: `${folder}/${COMMONJS_TESTING}.cjs`, format: 'cjs' },
   });
-  writeFileSync(`${ENTRY}.d.cts`, TYPES);
+  writeFileSync(`${folder}/${COMMONJS_TESTING}.d.cts`, TYPES);
 }

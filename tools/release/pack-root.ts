@@ -8,6 +8,7 @@ import { BUNDLE, bundle } from './bundle.ts';
 import { writeCommonJsTesting } from './commonjs.ts';
 import { licensePage } from './licenses.ts';
 import { type RootLayout, rootLayout } from './root-layout.ts';
+import { typesOfExports } from './types-versions.ts';
 
 rmSync('built', { recursive: true, force: true });
 const layout = rootLayout();
@@ -37,7 +38,7 @@ function stagePackage({ folder, place, manifest }: RootLayout['packages'][number
     return [key, alias];
   });
   const staged = { name, version, license, type: 'module', gitHead: COMMIT, exports: Object.fromEntries(exports) };
-  write(join(place, 'package.json'), `${JSON.stringify(staged, null, 2)}\n`);
+  write(join(place, 'package.json'), `${JSON.stringify({ ...staged, ...typesOfExports(staged.exports) }, null, 2)}\n`);
 }
 
 /** Copies a module's types and their imports. Paths become relative, because pnpm links no `@robustmq/NAME`. */

@@ -16,19 +16,22 @@ import {
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { COMMIT } from '../../server/src/commit.ts';
+import { COMMONJS_TESTING, writeCommonJsTesting } from './commonjs.ts';
 import { publishedPackages } from './published.ts';
+import { typesOfExports } from './types-versions.ts';
 
 const root = JSON.parse(readFileSync('package.json', 'utf8'));
 
-packAll(resolve(process.argv[2] ?? 'packed'));
+await packAll(resolve(process.argv[2] ?? 'packed'));
 
-function packAll(out) {
+async function packAll(out) {
   mkdirSync(out, { recursive: true });
   for (const name of readdirSync(out)) if (name.endsWith('.tgz')) rmSync(join(out, name));
   for (const { folder, manifest } of publishedPackages()) {
     const stage = mkdtempSync(join(tmpdir(), 'robust-pack-'));
     try {
       stagePackage(folder, manifest, stage);
+      if (folder === 'server') await writeCommonJsTesting(stage);
       execFileSync('npm', ['pack', '--silent', '--pack-destination', out], { cwd: stage, stdio: 'inherit' });
     } finally {
       rmSync(stage, { recursive: true });
@@ -55,7 +58,14 @@ function isShipped(path, file) {
 
 /** The published manifest. Fields common to all packages come from the root manifest. */
 function published({ private: _private, scripts: _scripts, devDependencies: _dev, ...pkg }, path) {
-  const exports = Object.entries(pkg.exports ?? {}).map(([key, source]) => [key, builtEntry(source)]);
+  const exports = Object.fromEntries(
+    Object.entries(pkg.exports ?? {}).map(([key, source]) => [key, builtEntry(source)]),
+  );
+  if (path === 'server')
+    exports['./testing'] = {
+      require: { types: `./${COMMONJS_TESTING}.d.cts`, default: `./${COMMONJS_TESTING}.cjs` },
+      ...exports['./testing'],
+    };
   return {
     ...pkg,
     author: root.author,
@@ -65,7 +75,7 @@ function published({ private: _private, scripts: _scripts, devDependencies: _dev
     homepage: root.homepage,
     bugs: root.bugs,
     repository: root.repository && { ...root.repository, directory: path },
-    ...(pkg.exports ? { exports: Object.fromEntries(exports) } : {}),
+    ...(pkg.exports ? { exports, ...typesOfExports(exports) } : {}),
     publishConfig: { access: 'public' },
   };
 }

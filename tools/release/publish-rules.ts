@@ -71,7 +71,8 @@ function entryRules({ exports = {}, bin = {} }: Manifest, files: readonly string
     if (key.includes('*')) broken.push(`exports ${key} opens a whole folder`);
     else if (key === './package.json') continue;
     else if (typeof entry === 'string') broken.push(`exports ${key} has no types`);
-    else if (Object.keys(entry)[0] !== 'types' || !isThere(entry.types)) broken.push(`exports ${key} has no types`);
+    else if (Object.keys(entry).find((condition) => condition !== 'require') !== 'types' || !isThere(entry.types))
+      broken.push(`exports ${key} has no types`);
     else if (!isThere(entry.default) || !/^\.\/dist\/.*\.js$/.test(entry.default ?? ''))
       broken.push(`exports ${key} names no built file`);
   }
@@ -105,7 +106,8 @@ function readmeRules(folder: string): string[] {
 function buildRules(folder: string, files: readonly string[]): string[] {
   const broken: string[] = [];
   const known = new Set(files);
-  for (const file of files.filter((path) => path.startsWith('dist/'))) {
+  // a CommonJS file is a bundle of built files
+  for (const file of files.filter((path) => path.startsWith('dist/') && !/\.c[jt]s$/.test(path))) {
     const stem = file.replace(/(\.d\.ts|\.js)(\.map)?$/, '');
     if (!known.has(`src/${stem.slice('dist/'.length)}.ts`)) broken.push(`${file} has no source`);
     if (!file.endsWith('.map')) {

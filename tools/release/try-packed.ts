@@ -118,6 +118,13 @@ function steps(user: string): readonly Step[] {
         ['node', 'node_modules/typescript/bin/tsc', '-p', '.'],
       ],
     },
+    {
+      promise: 'a CommonJS program in TypeScript 5.9 runs the test broker',
+      commands: [
+        'node node_modules/typescript-5/bin/tsc --strict --module commonjs --target es2022 commonjs.cts'.split(' '),
+        ['node', '--no-experimental-require-module', 'commonjs.cjs'],
+      ],
+    },
     { promise: 'a program in TypeScript runs a node and the suite', commands: [['node', 'dist/use.js']] },
     { promise: 'the suite passes a packed engine under node:test', commands: [['node', '--test', 'suite.mjs']] },
     {
