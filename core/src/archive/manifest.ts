@@ -37,7 +37,11 @@ export interface MetaPosition {
   readonly revision: number;
 }
 
-export interface ArchivedTopic extends Pick<Topic, 'mirror' | 'promoted'> {
+export interface ArchivedTopic {
+  /** @internal */
+  readonly mirror?: NonNullable<Topic['mirror']>;
+  /** @internal */
+  readonly promoted?: NonNullable<Topic['promoted']>;
   readonly name: string;
   readonly id: string;
   readonly shardCount: number;
