@@ -9,6 +9,7 @@ import { BUNDLE, bundle } from './bundle.ts';
 import { writeCommonJsTesting } from './commonjs.ts';
 import { licensePage } from './licenses.ts';
 import { type RootLayout, rootLayout } from './root-layout.ts';
+import { typesOfExports } from './types-versions.ts';
 
 rmSync('built', { recursive: true, force: true });
 const layout = rootLayout();
@@ -40,7 +41,7 @@ function stagePackage({ folder, place, manifest }: RootLayout['packages'][number
   // the server's command would take the place of the root's launcher
   const bin = name === '@robustmq/server' ? undefined : manifest.bin;
   const staged = { name, version, license, type: 'module', gitHead: COMMIT, bin, exports: Object.fromEntries(exports) };
-  write(join(place, 'package.json'), `${JSON.stringify(staged, null, 2)}\n`);
+  write(join(place, 'package.json'), `${JSON.stringify({ ...staged, ...typesOfExports(staged.exports) }, null, 2)}\n`);
 }
 
 /** Copies a module's types and their imports. Paths become relative, because pnpm links no `@robustmq/NAME`. */
