@@ -7,6 +7,7 @@ import {
   nodeFileSystem,
 } from '@robustmq/core';
 import { KeyValueEngine } from './engine.ts';
+import { demandsOn, resolveLimits, type StoreDemands } from './limits.ts';
 import { LocalTable } from './local-table.ts';
 import { openShared } from './open-shared.ts';
 import { DEFAULT_MAX_BATCH_BYTES } from './rows.ts';
@@ -25,7 +26,7 @@ export interface KeyValueEngineOptions<Config>
    * needs this, even with one node, because only the condition stops a batch that arrives after it was abandoned.
    */
   readonly shared?: boolean;
-  /** The largest record batch, and so the largest value. 4 MiB by default, and at least 1 MiB. */
+  /** The largest record batch: at least 1 MiB. By default that of a topic, which is just over 8 MiB. */
   readonly maxBatchBytes?: number;
   /** For a store that is not shared: replaces `ctx.dir`, which the library creates and locks before `open`. */
   directory?(config: Config): string | undefined;
@@ -35,7 +36,12 @@ export interface KeyValueEngineOptions<Config>
 
 export interface KeyValueEngineDefinition<Config> extends EngineDefinition<Config> {
   /** Lets the conformance suite check the store by itself. */
-  readonly store: { readonly kind: 'key-value'; open(ctx: EngineContext<Config>): Promise<KeyValueStore> };
+  readonly store: {
+    readonly kind: 'key-value';
+    open(ctx: EngineContext<Config>): Promise<KeyValueStore>;
+    /** The most that the library asks of this store in one call. @throws if its limits are invalid */
+    demands?(store: Pick<KeyValueStore, 'limits'>): StoreDemands;
+  };
 }
 
 /** Builds an engine from an ordered key-value store. An engine package exports the result as `default`. */
@@ -51,7 +57,8 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
     open,
     ...rest
   } = options;
-  const defaults = { requestTimeoutMs: shared ? 5000 : 60_000, windowBytes: 4 * maxBatchBytes };
+  const windowUnit = options.maxBatchBytes ?? 4 * 1024 * 1024;
+  const defaults = { requestTimeoutMs: shared ? 5000 : 60_000, windowBytes: 4 * windowUnit };
   const clients = new Map<string, StoreClient>();
 
   /** @returns a function that releases the directory */
@@ -85,14 +92,18 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
         },
         windowBytes: {
           type: 'integer',
-          minimum: 2 * maxBatchBytes,
+          minimum: 2 * windowUnit,
           default: defaults.windowBytes,
           description: 'Maximum bytes of appends in flight to the store; writers wait at this limit',
         },
         ...(configSchema?.properties as object | undefined), // core validates the schema
       },
     },
-    store: { kind: 'key-value', open: async (ctx) => await open(ctx) },
+    store: {
+      kind: 'key-value',
+      open: async (ctx) => await open(ctx),
+      demands: ({ limits }) => demandsOn(resolveLimits(limits), maxBatchBytes),
+    },
     async open(given) {
       const ctx = { ...given, dir: directory?.(given.config) ?? given.dir };
       const { requestTimeoutMs, windowBytes } = { ...defaults, ...ctx.config };
@@ -104,7 +115,7 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
         await (incarnation === undefined ? client.dropLease() : client.requireLease(incarnation));
         await client.open(async () => await open(ctx));
         const table = await (shared ? SharedTable.open(ctx, client, incarnation) : LocalTable.open(ctx, client));
-        return new KeyValueEngine(ctx, { client, table, windowBytes, release });
+        return new KeyValueEngine(ctx, { client, table, windowBytes: Math.max(windowBytes, 2 * maxBatchBytes), release });
       };
       try {
         return await (shared ? openShared(ctx, { connect, release }, durability !== 'none') : connect());

@@ -5,4 +5,4 @@
  */
 export { defineKeyValueEngine, type KeyValueEngineDefinition, type KeyValueEngineOptions } from './define.ts';
 export { type LevelDatabase, levelStore } from './level-store.ts';
-export type { Change, Condition, Entry, KeyRange, KeyValueStore } from './store.ts';
+export type { Change, Condition, Entry, KeyRange, KeyValueStore, StoreLimits } from './store.ts';

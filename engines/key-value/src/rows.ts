@@ -73,9 +73,10 @@ export interface MarkerRow {
 
 type Row = MediumRow | SegmentRow | TimeRow | MarkerRow;
 
-const MAX_PAGE_BYTES = 32 * 1024 * 1024;
+export const MAX_PAGE_BYTES: number = 32 * 1024 * 1024;
 export const MAX_PAGE_ROWS = 1024;
-export const DEFAULT_MAX_BATCH_BYTES: number = 4 * 1024 * 1024;
+/** The largest batch that a topic accepts by default. */
+export const DEFAULT_MAX_BATCH_BYTES = 8_454_144;
 
 /** How many chunks one `range` call may ask for. */
 export function chunksPerPage(maxChunkBytes: number = DEFAULT_MAX_BATCH_BYTES): number {

@@ -2,9 +2,9 @@
  * An ordered key-value store: all that the author of an engine supplies.
  *
  * Keys and values are arbitrary bytes. Keys sort like `Buffer.compare`: by unsigned bytes, and a prefix first. A value
- * may be empty, or as large as `maxBatchBytes` (4 MiB by default). Calls run concurrently, and every read sees all
- * batches that completed before it began, so do not read from a replica. Do not change or reuse a buffer that you were
- * given or have returned.
+ * may be empty, or as large as the engine's `maxBatchBytes` (about 8 MiB by default) unless `limits` says otherwise.
+ * Calls run concurrently, and every read sees all batches that completed before it began, so do not read from a
+ * replica. Do not change or reuse a buffer that you were given or have returned.
  *
  * Throw plain errors, and do not retry. The library handles timeouts, unknown outcomes and health. It keeps calling
  * the same store after an error, so a network client must reconnect by itself.
@@ -34,13 +34,19 @@ export interface KeyValueStore {
 
   // The remaining members are optional.
 
+  /** The library splits values and batches to stay within these. They may change between runs. */
+  readonly limits?: StoreLimits;
+
   /**
    * Deletes all entries with `gte <= key < lt`, not necessarily atomically. The next batch must not become durable
    * before it. Without this method, the library reads a deleted segment once to find its keys.
    */
   clear?(range: Omit<KeyRange, 'limit'>): Promise<unknown>;
 
-  /** Called before `bytes` of data are written. If false, they are refused, while sealing and deleting continue. */
+  /**
+   * Called before `bytes` of data are written. If false, they are refused, while sealing and deleting continue.
+   * Without this method, the library keeps space in reserve by itself.
+   */
   hasRoom?(bytes: number): Promise<boolean>;
 
   /**
@@ -48,6 +54,15 @@ export interface KeyValueStore {
    * The library records each commit, and refuses to open a store that holds fewer than `commits`.
    */
   readonly witness?: { readonly commits: number; record(commits: number): void };
+}
+
+export interface StoreLimits {
+  /** At least 8000. */
+  readonly maxValueBytes?: number;
+  /** At least 8. */
+  readonly maxBatchChanges?: number;
+  /** The total of a batch's keys and values. At least 16,000. */
+  readonly maxBatchBytes?: number;
 }
 
 export interface KeyRange {
