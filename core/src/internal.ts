@@ -94,6 +94,7 @@ export { errorToJson } from './errors.ts';
 export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { blockBytesOf } from './fs/block-size.ts';
 export { type DatedMarker, openDirectoryMarker } from './fs/directory-marker.ts';
+export { LevelWrites, type LevelWritesOptions } from './fs/level-writes.ts';
 export { openFile } from './fs/open-file.ts';
 export { recordedEngine } from './guard/incarnation.ts';
 export { metaOfInstance, scopedMeta } from './guard/scoped-meta.ts';
@@ -200,6 +201,7 @@ export {
   readChunk,
   type SegmentQuery,
 } from './takeover/stored-segments.ts';
+export { storedBatchWarnings } from './topics/batch-limits.ts';
 export type { ChangedSetting } from './topics/changed-settings.ts';
 export { droppedSegments } from './topics/dropped-segments.ts';
 export { getTopicHold as holdOn, Holds, holdAnnotations } from './topics/hold.ts';

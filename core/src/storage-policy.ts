@@ -4,10 +4,11 @@ import type { SharedPolicy } from './cluster/shared-policy.ts';
 import { requireFeature } from './cluster/used-features.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { PolicyOptions } from './storage-interface.ts';
+import { exceededLimitWarnings, storedBatchWarnings } from './topics/batch-limits.ts';
 import { checkPolicy } from './topics/check-policy.ts';
 import { HeldRules } from './topics/held-rules.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
-import { refuseRiskyPolicy } from './topics/policy-risks.ts';
+import { listOfTopics, refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { settingsOfPolicy } from './topics/settings.ts';
 import type { TopicRow, TopicTable } from './topics/table.ts';
 
@@ -64,7 +65,19 @@ export class StoragePolicy {
   }
 
   apply(policy: TopicPolicy): void {
-    this.#table.setPolicy(policyFor(this.heldRules?.adopt(policy) ?? policy, this.#environment.engines));
+    const { engines, logger } = this.#environment;
+    const limitOf = (instance: string): number | undefined => engines.get(instance)?.capabilities.maxBatchBytes;
+    const topicsByWarning = new Map<string, string[]>();
+    for (const change of this.#table.setPolicy(policyFor(this.heldRules?.adopt(policy) ?? policy, engines)))
+      for (const warning of [
+        ...storedBatchWarnings(change, limitOf),
+        ...exceededLimitWarnings(change.after, limitOf),
+      ]) {
+        const names = topicsByWarning.get(warning) ?? [];
+        names.push(change.after.name);
+        topicsByWarning.set(warning, names);
+      }
+    for (const [warning, names] of topicsByWarning) logger.warn({ topics: listOfTopics(names) }, warning);
     this.#onApplied();
   }
 }

@@ -4,6 +4,7 @@ import type { Loop } from './async/loop.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { ShardLog } from './shard/log.ts';
 import type { EngineInstance, StorageProblem, StorageStatus } from './storage-options.ts';
+import { exceededLimitWarnings } from './topics/batch-limits.ts';
 import { listOfTopics } from './topics/policy-risks.ts';
 import type { TopicTable } from './topics/table.ts';
 import { instancesOf } from './topics/tiers.ts';
@@ -26,6 +27,7 @@ export interface StatusParts {
 
 /** The prefix of the names of manifest loops. Each waits for one store, which does not make the node unready. */
 export const MANIFEST_LOOP = 'manifests ';
+const MAX_TOPIC_WARNINGS = 20;
 
 /** Ready means that this node's shards can be written and read. Archive delays and other nodes cause warnings. */
 export function storageStatus(parts: StatusParts): StorageStatus {
@@ -34,10 +36,20 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   const { replaced } = parts;
   if (replaced !== undefined)
     problems.push({ code: replaced.code, where: 'cluster', detail: messageWithHint(replaced) });
+  const limitOf = (instance: string): number | undefined => parts.engines.get(instance)?.capabilities.maxBatchBytes;
+  const tooLarge = new Map<string, string>();
   for (const log of parts.logs) {
+    const { topic, moves } = log;
+    if (moves.failure?.error.code === 'BATCH_TOO_LARGE' && instancesOf(topic.settings).includes(moves.failure.to))
+      tooLarge.set(topic.name, `a segment cannot move to ${moves.failure.to}: ${moves.failure.error.message}`);
+    if (log.index === 0) {
+      for (const warning of exceededLimitWarnings(topic, limitOf)) tooLarge.set(topic.name, warning);
+    }
     const { error } = log;
     if (error !== undefined) problems.push({ code: error.code, where: log.where, detail: messageWithHint(error) });
   }
+  for (const [where, detail] of [...tooLarge].slice(0, MAX_TOPIC_WARNINGS))
+    warnings.push({ code: 'BATCH_TOO_LARGE', where, detail });
   const written = new Set([parts.topics.policy.defaults.engine, ...parts.topics.engineUses.keys()]);
   for (const [instance, topics] of missingInstances(parts)) problems.push(absentEngine(instance, [...topics]));
   const engines = [...parts.engines.values()].map((instance) => ({

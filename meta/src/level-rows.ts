@@ -8,9 +8,8 @@
  * LevelDB treats a damaged block as the end of its log, which would otherwise lose data silently.
  */
 
-import { join } from 'node:path';
-import { type FileSystem, META_LIMITS, type Meta, type MetaEntry, nodeFileSystem, StorageError } from '@robustmq/core';
-import type { MetaCommit } from '@robustmq/core/internal';
+import { META_LIMITS, type Meta, type MetaEntry, StorageError } from '@robustmq/core';
+import { LevelWrites, type LevelWritesOptions, type MetaCommit } from '@robustmq/core/internal';
 import type { Level } from 'level';
 import { corrupt, readError } from './level-errors.ts';
 import { probeWrites } from './probe.ts';
@@ -48,28 +47,23 @@ interface Loaded {
   readonly log: readonly LoggedCommit[];
 }
 
-interface LevelRowsOptions {
+interface LevelRowsOptions extends LevelWritesOptions {
   /** Whether a separate log replays commits that are lost here, so that their loss need not be detected. */
   readonly hasLog?: boolean;
-  readonly platform?: NodeJS.Platform;
-  /** Used only to flush the drive; LevelDB does its own I/O. */
-  readonly fs?: FileSystem;
 }
 
 export class LevelRows {
   readonly #db: Database;
   readonly #dir: string;
   readonly #hasLog: boolean;
-  readonly #platform: NodeJS.Platform;
-  readonly #fs: FileSystem;
+  readonly #writes: LevelWrites;
   #revisionFile: RevisionFile | undefined;
 
   constructor(db: Database, dir: string, options: LevelRowsOptions = {}) {
     this.#db = db;
     this.#dir = dir;
     this.#hasLog = options.hasLog ?? false;
-    this.#platform = options.platform ?? process.platform;
-    this.#fs = options.fs ?? nodeFileSystem;
+    this.#writes = new LevelWrites(dir, options);
   }
 
   /** Call right after opening the database. */
@@ -148,8 +142,7 @@ export class LevelRows {
     }
     const revision = commits.at(-1)?.revision;
     if (revision !== undefined) batch.put('!revision', seal('!revision', revision, new Uint8Array(0)));
-    await batch.write({ sync: true });
-    if (this.#platform === 'darwin') await this.#flushDrive();
+    await this.#writes.run(() => batch.write({ sync: true }));
     if (revision !== undefined) await this.#revisionFile?.write(revision);
   }
 
@@ -197,20 +190,6 @@ export class LevelRows {
   async close(): Promise<void> {
     await this.#revisionFile?.close();
     await this.#db.close();
-  }
-
-  /**
-   * LevelDB syncs with plain `fsync`, which on macOS leaves the data in the drive's cache. Node's sync is F_FULLFSYNC
-   * there, and flushes that cache for every file on the drive. Any file will do except `LOCK`: closing it drops the
-   * lock.
-   */
-  async #flushDrive(): Promise<void> {
-    const file = await this.#fs.open(join(this.#dir, 'CURRENT'), 'r');
-    try {
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
   }
 
   async #checkFormat(): Promise<void> {

@@ -83,8 +83,10 @@ function segmentTable({ segments = [] }: Shard, engines: Engines['engines'], now
 type MovesProps = AlterProps & Engines & { readonly layout: LayoutJson; readonly mayAlter: boolean };
 
 function Moves({ topic, altered, engines, layout, mayAlter }: MovesProps): View {
-  const submit = async ({ engine }: Values): Promise<string> =>
-    (await alter({ topic, altered }, { engine })) ? `New records go to ${engine}.` : 'Nothing was changed.';
+  const submit = async ({ engine }: Values): Promise<string> => {
+    const warnings = await alter({ topic, altered }, { engine });
+    return warnings === undefined ? 'Nothing was changed.' : `New records go to ${engine}.${warnings}`;
+  };
   const field = h(Field, {
     label: 'Engine',
     name: 'engine',

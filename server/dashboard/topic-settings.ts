@@ -67,28 +67,29 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
     saved.current ??= Object.fromEntries(all.map(({ path, own }) => [path, own]));
     const submit = async (values: Values): Promise<string> => {
       const edited = all.filter(({ path }) => values[path] !== saved.current?.[path]);
-      if (edited.length === 0 || !(await alter({ topic, altered }, overridesOf(edited, values))))
-        return 'Nothing was changed.';
+      const warnings = edited.length === 0 ? undefined : await alter({ topic, altered }, overridesOf(edited, values));
+      if (warnings === undefined) return 'Nothing was changed.';
       saved.current = values;
-      return 'Saved.';
+      return `Saved.${warnings}`;
     };
     return h(Form, { action: 'Save', submit }, h(Fields, { all }));
   });
   return [card('Settings', form), !topic.internal && operations?.includes('delete') && h(DeleteTopic, { topic })];
 }
 
-/** @returns false if the user declines to move to a less durable engine */
-export async function alter({ topic, altered }: AlterProps, settings: object): Promise<boolean> {
+/** @returns the warnings as text, or `undefined` if the user declines to move to a less durable engine */
+export async function alter({ topic, altered }: AlterProps, settings: object): Promise<string | undefined> {
   const address = url(['topics', topic.name]);
+  let answer: { readonly warnings?: readonly string[] };
   try {
-    await call('PATCH', address, { settings });
+    answer = await call('PATCH', address, { settings });
   } catch (error) {
     if (!(error instanceof Error) || error.name !== 'WEAKER_DURABILITY') throw error;
-    if (!confirm(`${error.message}\n\nAllow weaker durability?`)) return false;
-    await call('PATCH', address, { settings, allowWeakerDurability: true });
+    if (!confirm(`${error.message}\n\nAllow weaker durability?`)) return undefined;
+    answer = await call('PATCH', address, { settings, allowWeakerDurability: true });
   }
   altered();
-  return true;
+  return (answer.warnings ?? []).map((warning) => ` Warning: ${warning}.`).join('');
 }
 
 export function writesTable({ settings }: TopicJson): boolean {

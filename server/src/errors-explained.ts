@@ -259,7 +259,7 @@ export const ERRORS: Explanations = {
   },
   BATCH_TOO_LARGE: {
     means: `A batch exceeds the size limit of the topic or its engine. ${NOTHING_APPLIED}.`,
-    todo: "Send smaller batches, or raise the topic's maxMessageBytes.",
+    todo: "Send smaller batches, or raise the topic's maxMessageBytes. As a warning about a move or tier: choose an engine with a larger limit.",
   },
   MESSAGE_UNKNOWN: {
     means: 'No delayed message with this id is pending: it was delivered or cancelled, or never existed.',

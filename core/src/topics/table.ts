@@ -175,7 +175,9 @@ export class TopicTable {
   }
 
   /** Replaces the policy, and emits `altered` for each topic whose settings change. */
-  setPolicy(policy: TopicPolicy): void {
+  /** @returns the topics that it has changed */
+  setPolicy(policy: TopicPolicy): { readonly before: Topic; readonly after: Topic }[] {
+    const changes: { before: Topic; after: Topic }[] = [];
     this.#policy = policy;
     for (const { topic, row, revision } of [...this.#byName.values()]) {
       const changed = topicOf(row, policy);
@@ -185,7 +187,9 @@ export class TopicTable {
       this.#byName.set(row.name, { topic: changed, row, revision });
       this.#byId.set(row.id, { topic: changed, row, revision });
       this.#emit({ type: 'altered', topic: changed });
+      changes.push({ before: topic, after: changed });
     }
+    return changes;
   }
 
   #applyRow(name: string, known: FollowedRow<TopicRow> | undefined): void {

@@ -1,16 +1,23 @@
-import { type EngineContext, StorageError } from '@robustmq/core';
+import { type Clock, type EngineContext, StorageError } from '@robustmq/core';
 import type { Draft } from './draft.ts';
 import { Health } from './health.ts';
-import type { StoreClient } from './store-client.ts';
+import { atomicRows, GROUP_BYTES, GROUP_SEGMENTS, type Limits } from './limits.ts';
 import type { Lane, Reads } from './table.ts';
 
-/** Limits of one commit, so that a backlog does not turn into a batch that times out. */
-const GROUP_BYTES = 4 * 1024 * 1024;
-const GROUP_SEGMENTS = 512;
+/** The most visible rows that one operation changes: a segment's row, its marker and its state. */
+const OPERATION_ROWS = 3;
+/** Probes ask for as much room as was refused, but not forever, because that much may never fit. */
+const REFUSAL_MS = 60_000;
+
+interface Capacity {
+  readonly limits: Limits;
+  hasRoom(bytes: number, segmentBytes: number): Promise<boolean>;
+}
 
 interface Needs extends Reads {
-  /** The size of the data. Omitted for operations that must succeed in a full store. */
-  readonly bytes?: number;
+  /** For an append, which changes only its segment's row: the size of the segment so far. */
+  readonly segmentBytes?: number;
+  readonly isProbe?: boolean;
 }
 
 interface Operation extends Needs {
@@ -21,14 +28,17 @@ interface Operation extends Needs {
 
 /** Group commit: operations that arrive during a lane's commit share its next one. */
 export class Commits {
-  readonly #client: StoreClient;
+  readonly #capacity: Capacity;
   readonly #health: Health;
   readonly #busy = new Map<Lane, { readonly queue: Operation[]; readonly done: Promise<void> }>();
+  readonly #clock: Clock;
+  #refused: { readonly bytes: number; readonly segmentBytes: number; readonly until: number } | undefined;
   #isClosed = false;
 
-  constructor(ctx: EngineContext, client: StoreClient, ownLane: Lane) {
-    this.#client = client;
-    this.#health = new Health(ctx, () => this.submit(ownLane, { bytes: 1 }, () => {}));
+  constructor(ctx: EngineContext, capacity: Capacity, ownLane: Lane) {
+    this.#capacity = capacity;
+    this.#clock = ctx.clock;
+    this.#health = new Health(ctx, () => this.submit(ownLane, this.#probeNeeds(), () => {}));
   }
 
   /** @returns the result of `change`, once it is durable and visible. `change` may run several times. */
@@ -56,14 +66,28 @@ export class Commits {
     await Promise.all([...this.#busy.values()].map(({ done }) => done));
   }
 
+  #probeNeeds(): Needs {
+    const { bytes = 1, segmentBytes = 0, until = 0 } = this.#refused ?? {};
+    return this.#clock.monotonic() < until ? { bytes, segmentBytes, isProbe: true } : { bytes: 1, isProbe: true };
+  }
+
+  async #hasRoom(group: readonly Operation[], bytes: number): Promise<boolean> {
+    const segmentBytes = group.reduce((largest, each) => Math.max(largest, each.segmentBytes ?? 0), 0);
+    const hasRoom = await this.#capacity.hasRoom(bytes, segmentBytes);
+    if (hasRoom) this.#refused = undefined;
+    else if (!group.some(({ isProbe }) => isProbe))
+      this.#refused = { bytes, segmentBytes, until: this.#clock.monotonic() + REFUSAL_MS };
+    return hasRoom;
+  }
+
   async #drain(lane: Lane, queue: Operation[]): Promise<void> {
     do {
       // a tick runs after all promise callbacks, so the callers that were just answered join the same group
       await null;
       await new Promise((resolve) => process.nextTick(resolve));
-      const { group, bytes } = takeGroup(queue);
+      const { group, bytes } = takeGroup(queue, atomicRows(this.#capacity.limits));
       try {
-        const hasRoom = bytes === 0 || (await this.#client.hasRoom(bytes));
+        const hasRoom = bytes === 0 || (await this.#hasRoom(group, bytes));
         const answers = await lane.commit(group, (draft) => group.map((each) => apply(each, draft, hasRoom)));
         if (bytes > 0) this.#health.committed(hasRoom);
         for (const answer of answers) answer();
@@ -83,10 +107,13 @@ export class Commits {
   }
 }
 
-function takeGroup(queue: Operation[]): { readonly group: Operation[]; readonly bytes: number } {
+function takeGroup(queue: Operation[], maxRows: number): { readonly group: Operation[]; readonly bytes: number } {
   const ids = new Set<string | undefined>();
-  let [count, bytes] = [0, 0];
+  let [count, bytes, rows] = [0, 0, 0];
   for (const operation of queue) {
+    if (operation.segmentBytes === undefined) rows += OPERATION_ROWS;
+    else if (!ids.has(operation.id)) rows++;
+    if (rows > maxRows) break;
     count++;
     bytes += operation.bytes ?? 0;
     if (bytes >= GROUP_BYTES || ids.add(operation.id).size >= GROUP_SEGMENTS) break;

@@ -125,5 +125,7 @@ export class ConnectingEngine implements StorageEngine {
 }
 
 function isUnusableStore(error: unknown): boolean {
-  return isStorageError(error) && ['INSTANCE_CHANGED', 'CORRUPT', 'FORMAT_TOO_NEW'].includes(error.code);
+  return (
+    isStorageError(error) && ['INSTANCE_CHANGED', 'CORRUPT', 'FORMAT_TOO_NEW', 'INVALID_ARGUMENT'].includes(error.code)
+  );
 }

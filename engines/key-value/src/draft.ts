@@ -7,12 +7,14 @@ import {
   nextOffset,
   StorageError,
 } from '@robustmq/core';
+import { type Limits, splitChanges, splitValue } from './limits.ts';
 import {
   type Contents,
   chunkKey,
   encodeRow,
   type MarkerRow,
   markerKey,
+  partKey,
   type SegmentRow,
   segmentKey,
   stateKey,
@@ -39,13 +41,24 @@ interface Chunk {
 export class Draft {
   /** Changed segments. `undefined` means deleted. */
   readonly touched: Map<string, SegmentRow | undefined> = new Map();
+  /** The sizes of changed copies, by key. `undefined` means published or abandoned. */
+  readonly copies: Map<number, number | undefined> = new Map();
   nextKey: number;
+  readonly #limits: Limits;
   readonly #before: ReadonlyMap<string, SegmentRow | undefined>;
   readonly #markers: Map<number, MarkerRow>;
   readonly #changes = new Map<string, Change>();
+  /** Rows that are invisible until a segment row covers them, and so can be written ahead of it. */
+  readonly #staged = new Map<string, Change>();
   readonly #chunks = new Map<number, Chunk>();
 
-  constructor(nextKey: number, before: ReadonlyMap<string, SegmentRow | undefined>, markers: Map<number, MarkerRow>) {
+  constructor(
+    nextKey: number,
+    before: ReadonlyMap<string, SegmentRow | undefined>,
+    markers: Map<number, MarkerRow>,
+    limits: Limits,
+  ) {
+    this.#limits = limits;
     this.nextKey = nextKey;
     this.#before = before;
     this.#markers = markers;
@@ -58,8 +71,8 @@ export class Draft {
   create(id: string, node: number, { base, epoch, state }: CreateOptions): SegmentRow {
     this.#throwIfExists(id);
     const contents = this.#allocate(base);
-    this.#set(stateKey(contents.key), Buffer.from(state));
-    return this.#update({ ...contents, id, node, base, end: base, epoch, sealed: false, stateCrc: crc32(state) });
+    const stored = this.#putState(contents.key, state);
+    return this.#update({ ...contents, id, node, base, end: base, epoch, sealed: false, ...stored });
   }
 
   /** @param known the row after the writer's last acknowledged append */
@@ -68,28 +81,35 @@ export class Draft {
     if (base < row.end)
       throw new StorageError('IO_ERROR', 'the store applied a batch that it refused', { where: row.id });
     if (base > row.end) throw new StorageError('OFFSET_MISMATCH', `expected offset ${row.end}`, { where: row.id });
-    const contents = this.write(row, batches);
+    const contents = this.#write(row, batches);
     return this.#update({ ...row, ...contents, end: contents.last });
   }
 
+  extendCopy(before: Contents, part: Uint8Array): Contents {
+    const contents = this.#write(before, [part]);
+    this.copies.set(contents.key, contents.bytes);
+    return contents;
+  }
+
   /** Writes batches under a key. They stay invisible until a segment row covers them. */
-  write(contents: Contents, parts: readonly Uint8Array[]): Contents {
+  #write(contents: Contents, parts: readonly Uint8Array[]): Contents {
     const { key } = contents;
+    const { maxValueBytes } = this.#limits;
     let { last, bytes, crc, maxTime, unindexed, chunks = 0, maxChunkBytes = 0 } = contents;
     for (const part of parts)
       forEachBatch(part, (header, at) => {
         let chunk = this.#chunks.get(key);
-        if (chunk === undefined || chunk.bytes + header.bytes > CHUNK_BYTES) {
+        if (chunk === undefined || chunk.bytes + header.bytes > Math.min(CHUNK_BYTES, maxValueBytes)) {
           if (chunk !== undefined) this.#putChunk(key, chunk);
           chunk = { prev: last, next: last, batches: [], bytes: 0 };
           this.#chunks.set(key, chunk);
-          chunks++;
+          chunks += Math.max(1, Math.ceil(header.bytes / maxValueBytes));
         }
         last = nextOffset(header);
         chunk.batches.push(part.subarray(at, at + header.bytes));
         chunk.bytes += header.bytes;
         chunk.next = last;
-        maxChunkBytes = Math.max(maxChunkBytes, chunk.bytes);
+        maxChunkBytes = Math.max(maxChunkBytes, Math.min(chunk.bytes, maxValueBytes));
         if (maxTime === undefined || header.maxTimestamp > maxTime) {
           unindexed ??= { base: header.baseOffset, before: maxTime, position: bytes };
           maxTime = header.maxTimestamp;
@@ -98,7 +118,7 @@ export class Draft {
         crc = headerDigest(crc, part, at);
         if (unindexed !== undefined && bytes - unindexed.position >= INDEX_INTERVAL_BYTES) {
           const row = timeKey(key, maxTime);
-          this.#set(row, encodeRow(row, { base: unindexed.base, before: unindexed.before }));
+          this.#stage(row, encodeRow(row, { base: unindexed.base, before: unindexed.before }));
           unindexed = undefined;
         }
       });
@@ -118,15 +138,17 @@ export class Draft {
       this.#mark(contents.key, {});
       throw fencedError(id, 'another node has removed the copy');
     }
-    this.#set(stateKey(contents.key), Buffer.from(state));
+    const stored = this.#putState(contents.key, state);
+    this.copies.set(contents.key, undefined);
     this.#markers.delete(contents.key);
     this.#set(markerKey(contents.key), undefined);
-    this.#update({ ...contents, id, base, end, epoch, uid, sealed: true, stateCrc: crc32(state) });
+    this.#update({ ...contents, id, base, end, epoch, uid, sealed: true, ...stored });
   }
 
   /** Prevents a copy from being published. @returns false if it has already been published or removed */
   abandonCopy(key: number): boolean {
     if (!this.#markers.has(key)) return false;
+    this.copies.set(key, undefined);
     this.#mark(key, {});
     return true;
   }
@@ -148,11 +170,18 @@ export class Draft {
     return row;
   }
 
-  /** The changes share no memory with the callers, who reuse their buffers while a timed-out batch is still queued. */
-  finish(): Change[] {
+  /**
+   * The changes share no memory with the callers, who reuse their buffers while a timed-out batch is still queued.
+   * @returns the batch that makes the commit visible, and those that must be written before it
+   */
+  finish(): { readonly staged: Change[][]; readonly changes: Change[] } {
     for (const [key, chunk] of this.#chunks) this.#putChunk(key, chunk);
     for (const [id, row] of this.touched) this.#set(segmentKey(id), row && encodeRow(segmentKey(id), row));
-    return [...this.#changes.values()];
+    for (const key of this.#changes.keys()) this.#staged.delete(key);
+    const [changes = [], ...staged] = splitChanges([...this.#changes.values(), ...this.#staged.values()], this.#limits);
+    if (changes.length < this.#changes.size)
+      throw new StorageError('IO_ERROR', "the segment rows of a commit exceed the store's limits");
+    return { staged, changes };
   }
 
   #writable({ id, key, end }: SegmentRow): SegmentRow {
@@ -184,7 +213,19 @@ export class Draft {
 
   #putChunk(key: number, { prev, next, batches, bytes }: Chunk): void {
     const value = Buffer.concat(batches, bytes);
-    this.#set(chunkKey(key, next, prev, value), value);
+    const row = chunkKey(key, next, prev, value);
+    const parts = splitValue(value, this.#limits);
+    for (const [index, part] of parts.entries()) this.#stage(partKey(row, index, parts.length), part);
+  }
+
+  #putState(key: number, state: Uint8Array): Pick<SegmentRow, 'stateCrc' | 'stateParts'> {
+    const parts = splitValue(Buffer.from(state), this.#limits);
+    for (const [index, part] of parts.entries()) this.#stage(stateKey(key, index), part);
+    return { stateCrc: crc32(state), ...(parts.length > 1 && { stateParts: parts.length }) };
+  }
+
+  #stage(key: Buffer, value: Buffer): void {
+    this.#staged.set(key.toString('latin1'), { type: 'put', key, value });
   }
 
   #set(key: Buffer, value: Buffer | undefined): void {

@@ -14,9 +14,11 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { Commits } from './commits.ts';
+import { DiskSpace } from './disk-space.ts';
 import { type Draft, throwUnknownSegment, writerOf } from './draft.ts';
 import { Reader } from './reader.ts';
-import type { SegmentRow } from './rows.ts';
+import { Reserve } from './reserve.ts';
+import type { Contents, SegmentRow } from './rows.ts';
 import type { StoreClient } from './store-client.ts';
 import { Sweeper } from './sweeper.ts';
 import type { Lane, Table } from './table.ts';
@@ -27,6 +29,8 @@ const PART_BYTES = 1024 * 1024;
 interface Parts {
   readonly client: StoreClient;
   readonly table: Table;
+  /** Whether the store keeps its files in `ctx.dir`. */
+  readonly isOnDisk: boolean;
   readonly windowBytes: number;
   /** Closes the store and unlocks its directory. */
   readonly release: () => Promise<void>;
@@ -40,16 +44,20 @@ export class KeyValueEngine implements StorageEngine {
   readonly #commits: Commits;
   readonly #path: WritePath;
   readonly #sweeper: Sweeper;
+  readonly #reserve: Reserve;
+  readonly #disk: DiskSpace | undefined;
   readonly #release: () => Promise<void>;
   #closing: Promise<void> | undefined;
 
-  constructor(ctx: EngineContext, { client, table, windowBytes, release }: Parts) {
+  constructor(ctx: EngineContext, { client, table, isOnDisk, windowBytes, release }: Parts) {
     const lane = table.laneOf(ctx.node);
     this.incarnation = table.incarnation;
     this.#ctx = ctx;
     this.#client = client;
     this.#table = table;
-    this.#commits = new Commits(ctx, client, lane);
+    this.#reserve = new Reserve(ctx, client);
+    this.#disk = isOnDisk && table.usage ? new DiskSpace(ctx.dir, table.usage) : undefined;
+    this.#commits = new Commits(ctx, { limits: client.limits, hasRoom: this.#hasRoom.bind(this) }, lane);
     this.#path = { commits: this.#commits, lane, credit: new Credit(windowBytes) };
     this.#sweeper = new Sweeper(ctx, client, table, this.#commits);
     this.#release = release;
@@ -68,8 +76,9 @@ export class KeyValueEngine implements StorageEngine {
   }
 
   async recover(id: string, { epoch }: { readonly epoch: number }): Promise<{ readonly end: number }> {
-    const { end } = (await this.#change(id, (draft, row) => draft.fence(row, epoch))) ?? throwUnknownSegment(id);
-    return { end };
+    const fenced = (await this.#change(id, (draft, row) => draft.fence(row, epoch))) ?? throwUnknownSegment(id);
+    await this.#sweeper.removeUncommitted(fenced);
+    return { end: fenced.end };
   }
 
   async ingest(id: string, options: IngestOptions, batches: AsyncIterable<Uint8Array>): Promise<IngestResult> {
@@ -78,13 +87,11 @@ export class KeyValueEngine implements StorageEngine {
     let key: number | undefined;
     this.#sweeper.copying.add(copy.attempt);
     try {
-      let contents = await this.#commits.submit(catalog, { bytes: 1 }, (draft) => draft.beginCopy(options.base, copy));
+      const needs = options.mayUseReserve ? {} : { bytes: 1 };
+      let contents = await this.#commits.submit(catalog, needs, (draft) => draft.beginCopy(options.base, copy));
       key = contents.key;
       for await (const chunk of batches)
-        for (const part of partsOf(chunk))
-          contents = await this.#commits.submit(this.#path.lane, { bytes: part.length }, (draft) =>
-            draft.write(contents, [part]),
-          );
+        for (const part of partsOf(chunk)) contents = await this.#extendCopy(contents, part, options);
       await this.#commits.submit(catalog, { id, marker: key }, (draft) => draft.publish(id, options, contents));
       return { bytes: contents.bytes, crc: contents.crc };
     } catch (error) {
@@ -103,7 +110,16 @@ export class KeyValueEngine implements StorageEngine {
   }
 
   async delete(id: string): Promise<void> {
-    const gone = await this.#change(id, (draft, row) => draft.delete(row));
+    const commit = (): Promise<SegmentRow | undefined> => this.#change(id, (draft, row) => draft.delete(row));
+    const gone = await commit().catch(async (error) => {
+      if (!isStorageError(error, 'IO_ERROR') || this.#client.reportsRoom || (await this.#reserve.fits(1))) throw error;
+      return await commit().catch(async () => {
+        // other writers have taken the reserve's space, so only the segment's own data can make room
+        const row = await this.#table.get(id);
+        if (row !== undefined) await this.#sweeper.removeChunks(row);
+        return await commit();
+      });
+    });
     if (gone !== undefined) await this.#sweeper.remove(gone.key, gone);
   }
 
@@ -125,6 +141,22 @@ export class KeyValueEngine implements StorageEngine {
     this.#path.credit.end(new StorageError('CLOSED', 'the engine is closed'));
     this.#closing ??= Promise.all([this.#sweeper.close(), this.#commits.close()]).then(this.#release);
     return this.#closing;
+  }
+
+  async #extendCopy(contents: Contents, part: Uint8Array, { mayUseReserve }: IngestOptions): Promise<Contents> {
+    const extend = (draft: Draft): Contents => draft.extendCopy(contents, part);
+    try {
+      return await this.#commits.submit(this.#path.lane, { bytes: part.length }, extend);
+    } catch (error) {
+      if (!mayUseReserve || !isStorageError(error, 'DISK_FULL') || this.#client.reportsRoom) throw error;
+      if ((await this.#disk?.hasReserve(part.length)) === false) throw error;
+      return await this.#commits.submit(this.#path.lane, {}, extend);
+    }
+  }
+
+  async #hasRoom(bytes: number, segmentBytes: number): Promise<boolean> {
+    if (this.#client.reportsRoom) return await this.#client.hasRoom(bytes);
+    return (await this.#disk?.hasRoom(bytes)) !== false && (await this.#reserve.hasRoom(bytes, segmentBytes));
   }
 
   /**

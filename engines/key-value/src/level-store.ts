@@ -1,3 +1,7 @@
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { nodeFileSystem } from '@robustmq/core';
+import { LevelWrites } from '@robustmq/core/internal';
 import { keyAfter, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, Entry, KeyRange, KeyValueStore } from './store.ts';
 
@@ -10,14 +14,37 @@ export interface LevelDatabase {
   close(): Promise<void>;
 }
 
+/** What `classic-level` adds. */
+interface NativeDatabase {
+  readonly location?: unknown;
+  /** The root of a sublevel. */
+  readonly db?: NativeDatabase;
+  approximateSize?(start: Buffer, end: Buffer, options: object): Promise<number>;
+  compactRange?(start: Buffer, end: Buffer, options: object): Promise<void>;
+}
+
+/** LevelDB reclaims deleted space on its own schedule. Clearing this much, or on a nearly full disk, compacts. */
+const COMPACT_FROM_BYTES = 4 * 1024 * 1024;
+const LOW_DISK_BYTES = 256 * 1024 * 1024;
 const BINARY = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
 
 /**
  * Opens an `abstract-level` database as a store that is not shared. Batches are written with `sync: true`, which is
- * not part of `abstract-level`: declare `fsync` only if the database implements it, as `classic-level` does.
+ * not part of `abstract-level`: declare `fsync` only if the database implements it, as `classic-level` does. For
+ * LevelDB, the names of new logs are synced too, and on macOS the drive's cache is flushed.
  */
 export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
   await db.open();
+  const native = db as NativeDatabase; // each member is checked before its use
+  const dir = directoryOf(native);
+  const durable = dir === undefined ? undefined : new LevelWrites(dir);
+  if (dir !== undefined && process.platform !== 'win32')
+    await nodeFileSystem.syncDirectory(dirname(dir)).catch(async (error) => {
+      // a parent that this process cannot read was set up by someone else
+      if (error.code === 'EACCES') return;
+      await db.close();
+      throw error;
+    });
   let hasFailed = false;
   let reopening: Promise<void> | undefined;
   let writes: Promise<unknown> = Promise.resolve();
@@ -39,7 +66,7 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
   };
   // one at a time, so that no write follows one whose failure is not known yet
   const write = (run: () => unknown): Promise<unknown> => {
-    const written = writes.then(usable).then(run);
+    const written = writes.then(usable).then(() => (durable ? durable.run(run) : run()));
     writes = written.catch(() => {
       hasFailed = true;
     });
@@ -66,6 +93,7 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
         await write(() => db.clear({ ...rest, ...BINARY, limit: MAX_PAGE_ROWS }));
         [first] = await range({ ...rest, limit: 1 });
       }
+      if (dir !== undefined) await compact(native, dir, { gte, lt });
     },
     async close() {
       isClosed = true;
@@ -73,4 +101,14 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
       await db.close();
     },
   };
+}
+
+function directoryOf({ db, location = db?.location }: NativeDatabase): string | undefined {
+  return typeof location === 'string' && existsSync(join(location, 'CURRENT')) ? location : undefined;
+}
+
+async function compact(db: NativeDatabase, dir: string, { gte, lt }: Omit<KeyRange, 'limit'>): Promise<void> {
+  const bytes = (await db.approximateSize?.(gte, lt, BINARY)) ?? 0;
+  if (bytes >= COMPACT_FROM_BYTES || (bytes > 0 && (await nodeFileSystem.freeBytes(dir)) < LOW_DISK_BYTES))
+    await db.compactRange?.(gte, lt, BINARY);
 }

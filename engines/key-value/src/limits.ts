@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { MAX_PAGE_BYTES, MAX_PAGE_ROWS } from './rows.ts';
+import { FORMAT, FORMAT_WITHOUT_PARTS, MAX_PAGE_BYTES, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, StoreLimits } from './store.ts';
 
 /** `Infinity` where the store has no limit. */
@@ -55,6 +55,11 @@ export function demandsOn(limits: Limits, recordBatchBytes: number): StoreDemand
     maxRangeEntries: MAX_PAGE_ROWS,
     maxRangeBytes: Math.min(MAX_PAGE_ROWS * maxValueBytes, MAX_PAGE_BYTES + maxValueBytes),
   };
+}
+
+/** The format of a store after a commit under these limits. */
+export function formatAfter(format: number, { maxValueBytes }: Limits): number {
+  return Math.max(format, Number.isFinite(maxValueBytes) ? FORMAT : FORMAT_WITHOUT_PARTS);
 }
 
 /** How many rows one commit can change atomically. */

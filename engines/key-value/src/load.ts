@@ -5,6 +5,7 @@ import {
   decodeRow,
   encodeRow,
   FORMAT,
+  FORMAT_WITHOUT_PARTS,
   type MarkerRow,
   MEDIUM_KEY,
   type MediumRow,
@@ -17,7 +18,13 @@ import type { Reads } from './table.ts';
 export async function initialize(client: StoreClient, random: Random, isShared: boolean): Promise<void> {
   if ((client.witness?.commits ?? 0) > 0) return;
   if ((await client.range({ gte: Buffer.of(0), lt: Buffer.of(255), limit: 1 })).length > 0) return;
-  const medium: MediumRow = { format: FORMAT, incarnation: random.uuid(), commits: 1, nextKey: 1, digest: 0 };
+  const medium: MediumRow = {
+    format: FORMAT_WITHOUT_PARTS,
+    incarnation: random.uuid(),
+    commits: 1,
+    nextKey: 1,
+    digest: 0,
+  };
   const condition = isShared ? { key: MEDIUM_KEY, value: undefined } : undefined;
   await client.batch([{ type: 'put', key: MEDIUM_KEY, value: encodeRow(MEDIUM_KEY, medium) }], condition);
 }

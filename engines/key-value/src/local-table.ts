@@ -1,11 +1,11 @@
 import type { EngineContext } from '@robustmq/core';
 import { Draft } from './draft.ts';
+import { formatAfter } from './limits.ts';
 import { initialize, loadMarkers, loadMedium } from './load.ts';
 import {
   damagedError,
   decodeRow,
   encodeRow,
-  FORMAT,
   MEDIUM_KEY,
   type MediumRow,
   rangeOf,
@@ -14,10 +14,15 @@ import {
   segmentKey,
 } from './rows.ts';
 import type { StoreClient } from './store-client.ts';
-import type { Lane, Reads, Table } from './table.ts';
+import type { Lane, Reads, Table, Usage } from './table.ts';
+
+/** An estimate for a row's key and its entry in an index. */
+const ROW_OVERHEAD_BYTES = 80;
 
 interface Loaded {
   medium: MediumRow;
+  /** The size of all segments. */
+  bytes: number;
   readonly segments: Map<string, SegmentRow>;
 }
 
@@ -26,6 +31,7 @@ export class LocalTable implements Table, Lane {
   readonly incarnation: string;
   readonly catalog: Lane = this;
   readonly #client: StoreClient;
+  readonly #copies = new Map<number, number>();
   #loaded: Loaded;
   #isInDoubt = false;
 
@@ -39,6 +45,11 @@ export class LocalTable implements Table, Lane {
     this.#loaded = loaded;
     this.incarnation = loaded.medium.incarnation;
   }
+
+  readonly usage = (): Usage => {
+    const bytes = [...this.#copies.values()].reduce((sum, each) => sum + each, this.#loaded.bytes);
+    return { bytes, peakBytes: this.#loaded.medium.peakBytes ?? bytes };
+  };
 
   laneOf(): Lane {
     return this;
@@ -62,24 +73,35 @@ export class LocalTable implements Table, Lane {
       this.#loaded = await load(this.#client, this.#loaded.medium.commits, this.incarnation);
     }
     const { medium: before, segments } = this.#loaded;
-    const draft = new Draft(before.nextKey, segments, await loadMarkers(this.#client, reads));
+    const draft = new Draft(before.nextKey, segments, await loadMarkers(this.#client, reads), this.#client.limits);
     const result = build(draft);
-    const changes = draft.finish();
+    const { staged, changes } = draft.finish();
     if (changes.length === 0 && !this.#isInDoubt) return result;
 
     let { digest } = before;
     for (const [id, row] of draft.touched) digest ^= checksumOf(segments.get(id)) ^ checksumOf(row);
+    let growth = 0;
+    for (const [id, row] of draft.touched) growth += sizeOf(row) - sizeOf(segments.get(id));
+    for (const [key, bytes] of draft.copies) {
+      if (bytes === undefined) this.#copies.delete(key);
+      else this.#copies.set(key, bytes);
+    }
+    const hasNewData = reads.some((each) => each.bytes) && (growth > 0 || draft.copies.size > 0);
+    const { bytes, peakBytes } = this.usage();
     const medium = {
       ...before,
-      format: FORMAT,
+      format: formatAfter(before.format, this.#client.limits),
+      peakBytes: hasNewData ? Math.max(peakBytes, bytes + growth) : peakBytes,
       commits: before.commits + 1,
       nextKey: draft.nextKey,
       digest: digest >>> 0,
     };
     this.#isInDoubt = true;
+    for (const batch of staged) await this.#client.batch(batch);
     await this.#client.batch([...changes, { type: 'put', key: MEDIUM_KEY, value: encodeRow(MEDIUM_KEY, medium) }]);
     this.#isInDoubt = false;
     this.#loaded.medium = medium;
+    this.#loaded.bytes += growth;
     for (const [id, row] of draft.touched) {
       if (row === undefined) segments.delete(id);
       else segments.set(id, row);
@@ -87,6 +109,10 @@ export class LocalTable implements Table, Lane {
     this.#client.witness?.record(medium.commits);
     return result;
   }
+}
+
+function sizeOf(row: SegmentRow | undefined): number {
+  return row === undefined ? 0 : row.bytes + (row.chunks ?? 0) * ROW_OVERHEAD_BYTES;
 }
 
 function checksumOf(row: SegmentRow | undefined): number {
@@ -108,5 +134,5 @@ async function load(client: StoreClient, commits: number, incarnation?: string):
     }
   if (digest >>> 0 !== medium.digest) throw damagedError('a row of a segment');
   client.witness?.record(medium.commits);
-  return { medium, segments };
+  return { medium, segments, bytes: [...segments.values()].reduce((sum, row) => sum + sizeOf(row), 0) };
 }

@@ -10,12 +10,15 @@ import {
   type SegmentState,
 } from '@robustmq/core';
 import { INDEX_INTERVAL_BYTES, throwUnknownSegment } from './draft.ts';
+import { loadEach } from './load.ts';
 import {
   checkedChunk,
   chunkBound,
   chunksPerPage,
   damagedError,
   decodeRow,
+  keyAfter,
+  parsePartKey,
   rangeOf,
   type SegmentRow,
   stateKey,
@@ -42,9 +45,15 @@ export class Reader implements SegmentReader {
   }
 
   state(): Promise<SegmentState> {
-    return this.#withRow(async ({ id, key, stateCrc }) => {
-      const state = await this.#client.get(stateKey(key));
-      if (state === undefined || crc32(state) !== stateCrc) throw damagedError(`the state of ${id}`);
+    return this.#withRow(async ({ id, key, stateCrc, stateParts = 1 }) => {
+      const parts: Buffer[] = [];
+      await loadEach([...Array(stateParts).keys()], async (index) => {
+        const part = await this.#client.get(stateKey(key, index));
+        if (part === undefined) throw damagedError(`the state of ${id}`);
+        parts[index] = part;
+      });
+      const state = Buffer.concat(parts);
+      if (crc32(state) !== stateCrc) throw damagedError(`the state of ${id}`);
       return state;
     });
   }
@@ -89,11 +98,25 @@ export class Reader implements SegmentReader {
     const found: Uint8Array[] = [];
     let [bytes, next] = [0, from];
     let chunkBytes = row.bytes / chunks;
+    let gte = chunkBound(key, from);
+    const parts: Buffer[] = [];
+    let missingParts = 0;
     while (next < last && (bytes === 0 || bytes < maxBytes)) {
-      const limit = Math.min(Math.floor((maxBytes - bytes) / chunkBytes) + 1, chunksPerPage(row.maxChunkBytes));
-      const page = await this.#client.range({ gte: chunkBound(key, next), lt: chunkBound(key, last), limit });
-      if (page.length === 0) throw damagedError(`a batch of ${id}`);
-      for (const [rowKey, chunk] of page) {
+      const wanted = missingParts || Math.floor((maxBytes - bytes) / chunkBytes) + 1;
+      const limit = Math.min(wanted, chunksPerPage(row.maxChunkBytes));
+      const page = await this.#client.range({ gte, lt: chunkBound(key, last), limit });
+      const lastRow = page.at(-1);
+      if (lastRow === undefined) throw damagedError(`a batch of ${id}`);
+      for (const [partKey, part] of page) {
+        const { chunk: rowKey, index, count } = parsePartKey(partKey);
+        if (index !== parts.length || index >= count) throw damagedError(`a batch of ${id}`);
+        // a chunk in parts is one batch, so do not fetch the rest of one that cannot fit
+        if (index === 0 && bytes > 0 && bytes + (count - 1) * part.length > maxBytes)
+          return { bytes: Buffer.concat(found), next };
+        missingParts = count - parts.push(part);
+        if (missingParts > 0) continue;
+        const chunk = count === 1 ? part : Buffer.concat(parts);
+        parts.length = 0;
         const { prev, next: after } = checkedChunk(rowKey, chunk);
         if (after <= next || (bytes === 0 ? prev > from : prev !== next)) throw damagedError(`a batch of ${id}`);
         for (let at = 0; at < chunk.length; ) {
@@ -106,6 +129,7 @@ export class Reader implements SegmentReader {
           next = nextOffset(header);
         }
       }
+      gte = missingParts > 0 ? keyAfter(lastRow[0]) : chunkBound(key, next);
       chunkBytes = page.reduce((sum, [, chunk]) => sum + chunk.length, 0) / page.length;
     }
     return { bytes: Buffer.concat(found), next };

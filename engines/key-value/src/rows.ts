@@ -9,15 +9,20 @@ import { BATCH_HEADER_BYTES, StorageError } from '@robustmq/core';
  *     x key:8                        core's state of the segment
  *     b key:8 next:8 prev:8 crc:4    a chunk of unmodified batches. `next` comes first, so that the first row past
  *                                    an offset contains it. `prev` is the previous row's end, to detect gaps.
+ *     b ... crc:4 index:4 count:4    a part of a chunk that is larger than the store's values
+ *     b key:8 0:8 index:8            a further part of such a state, which is removed with the chunks
  *     t key:8 time:8                 a sparse index of the largest timestamp so far: {@link TimeRow}
  *     d key:8                        a deleted segment, or a copy that is not published yet: {@link MarkerRow}
  *     h lane                         in a shared store, the key on which a lane's batches are conditional
  *     l incarnation name             in a shared store, the generation and the claim of its lease
+ *     q, r, r unit:8 index:8         whether the store has had a reserve, its size, and its filler: see reserve.ts
  *
  * A `key` is never reused, so rows of a deleted segment cannot be mistaken for part of a later one.
  * Format 1 is a subset, with one batch per chunk, a dense time index and empty markers.
+ * Format 3 adds parts. Only a store that limits its values gets it, so older releases still read all others.
  */
-export const FORMAT = 2;
+export const FORMAT = 3;
+export const FORMAT_WITHOUT_PARTS = 2;
 
 export interface MediumRow {
   readonly format: number;
@@ -28,6 +33,8 @@ export interface MediumRow {
   readonly nextKey: number;
   /** A digest of all segment rows, which detects a missing or stale row. Not kept in a shared store. */
   readonly digest: number;
+  /** The most data that the store has held. Not kept in a shared store. */
+  readonly peakBytes?: number;
 }
 
 /** Describes the batches that are stored under one key. */
@@ -41,6 +48,7 @@ export interface Contents {
   readonly maxTime?: number | undefined;
   /** The time row that is not written yet, and the value of `bytes` at its base. */
   readonly unindexed?: (TimeRow & { readonly position: number }) | undefined;
+  /** The number of rows with chunks or their parts, and the largest value among them. */
   readonly chunks?: number;
   readonly maxChunkBytes?: number;
 }
@@ -56,6 +64,8 @@ export interface SegmentRow extends Contents {
   /** Set for an ingested segment. */
   readonly uid?: string;
   readonly stateCrc: number;
+  /** Set if the state has more than one row. */
+  readonly stateParts?: number;
 }
 
 export interface TimeRow {
@@ -98,8 +108,15 @@ export function segmentKey(id: string): Buffer {
   return Buffer.from(`s${id}`);
 }
 
-export function stateKey(key: number): Buffer {
-  return keyOf('x', key);
+export function stateKey(key: number, part = 0): Buffer {
+  return part === 0 ? keyOf('x', key) : keyOf('b', key, 0, part);
+}
+
+export const RESERVE_USED_KEY: Buffer = Buffer.from('q');
+export const RESERVE_SIZE_KEY: Buffer = Buffer.from('r');
+
+export function reserveKey(unit: number, index: number): Buffer {
+  return keyOf('r', unit, index);
 }
 
 export function leaseKey(incarnation: string, name: string): Buffer {
@@ -115,7 +132,10 @@ export function keyOfMarker(row: Uint8Array): number {
 }
 
 /** Returns the range of the rows of one kind, for one key or for all keys. */
-export function rangeOf(kind: 'b' | 't' | 'd' | 's', key?: number): { readonly gte: Buffer; readonly lt: Buffer } {
+export function rangeOf(
+  kind: 'b' | 't' | 'd' | 's' | 'r',
+  key?: number,
+): { readonly gte: Buffer; readonly lt: Buffer } {
   if (key === undefined) return { gte: Buffer.from(kind), lt: Buffer.from([kind.charCodeAt(0) + 1]) };
   return { gte: keyOf(kind, key), lt: keyOf(kind, key + 1) };
 }
@@ -135,6 +155,23 @@ export function chunkKey(key: number, next: number, prev: number, chunk: Buffer)
   row.writeBigUInt64BE(BigInt(prev), 17);
   row.writeUInt32BE(chunkCrc(row, chunk), 25);
   return row;
+}
+
+export function partKey(chunk: Buffer, index: number, count: number): Buffer {
+  if (count === 1) return chunk;
+  const row = Buffer.concat([chunk], CHUNK_KEY_BYTES + 8);
+  row.writeUInt32BE(index, CHUNK_KEY_BYTES);
+  row.writeUInt32BE(count, CHUNK_KEY_BYTES + 4);
+  return row;
+}
+
+export function parsePartKey(row: Buffer): { readonly chunk: Buffer; readonly index: number; readonly count: number } {
+  if (row.length !== CHUNK_KEY_BYTES + 8) return { chunk: row, index: 0, count: 1 };
+  return {
+    chunk: row.subarray(0, CHUNK_KEY_BYTES),
+    index: row.readUInt32BE(CHUNK_KEY_BYTES),
+    count: row.readUInt32BE(CHUNK_KEY_BYTES + 4),
+  };
 }
 
 /**

@@ -1,10 +1,10 @@
 import { type EngineContext, StorageError, sleep } from '@robustmq/core';
 import { Draft, writerOf } from './draft.ts';
+import { formatAfter } from './limits.ts';
 import { initialize, loadEach, loadMarkers, loadMedium } from './load.ts';
 import {
   decodeRow,
   encodeRow,
-  FORMAT,
   keyAfter,
   MAX_PAGE_ROWS,
   MEDIUM_KEY,
@@ -112,7 +112,7 @@ class SharedLane implements Lane {
       const view = known ?? (await this.#claim(holdMs));
       const draft = await this.#draft(view, reads);
       const result = build(draft);
-      this.#view = await this.#write(view, draft);
+      this.#view = await this.#write(view, draft, holdMs);
       if (this.#view !== undefined) return result;
       holdMs = Math.min(MAX_HOLD_MS, 2 * Math.max(holdMs, Math.ceil(clock.monotonic() - began)));
     }
@@ -145,19 +145,30 @@ class SharedLane implements Lane {
     for (const { id } of reads) if (id !== undefined) rows.set(id, openSegments.get(id));
     const missing = [...rows.keys()].filter((id) => !openSegments.has(id));
     await loadEach(missing, async (id) => void rows.set(id, await loadSegment(this.#client, id)));
-    return new Draft(medium.nextKey, rows, await loadMarkers(this.#client, reads));
+    return new Draft(medium.nextKey, rows, await loadMarkers(this.#client, reads), this.#client.limits);
   }
 
   /** Also writes an empty draft, to confirm what it has read. @returns `undefined` if the view was out of date */
-  async #write(view: View, draft: Draft): Promise<View | undefined> {
+  async #write(view: View, draft: Draft, holdMs: number): Promise<View | undefined> {
+    const { staged, changes } = draft.finish();
+    let condition = { key: this.#head, value: view.token };
+    // these are conditional too, or a late one could add rows to a segment that has been removed
+    for (const batch of staged) {
+      const head = { key: this.#head, value: this.#newToken(holdMs) };
+      if (!(await this.#client.batch([{ type: 'put', ...head }, ...batch], condition))) return undefined;
+      condition = head;
+    }
     const token = this.#newToken(0);
-    const changes = draft.finish();
     changes.unshift({ type: 'put', key: this.#head, value: token });
-    const medium = { ...view.medium, format: FORMAT, nextKey: draft.nextKey };
+    const medium = {
+      ...view.medium,
+      format: formatAfter(view.medium.format, this.#client.limits),
+      nextKey: draft.nextKey,
+    };
     // only the catalog allocates keys
     if (medium.nextKey !== view.medium.nextKey)
       changes.push({ type: 'put', key: MEDIUM_KEY, value: encodeRow(MEDIUM_KEY, medium) });
-    if (!(await this.#client.batch(changes, { key: this.#head, value: view.token }))) return undefined;
+    if (!(await this.#client.batch(changes, condition))) return undefined;
     for (const [id, row] of draft.touched) {
       if (row !== undefined && writerOf(row) === this.#name) view.openSegments.set(id, row);
       else view.openSegments.delete(id);

@@ -1,16 +1,23 @@
 import { describeError, type EngineContext, isStorageError, StorageError } from '@robustmq/core';
 import { type LeaseContext, type StoreLease, settlesWithin } from '@robustmq/core/internal';
-import { keyAfter, leaseKey, MAX_PAGE_ROWS, MEDIUM_KEY } from './rows.ts';
+import { type Limits, resolveLimits, splitChanges } from './limits.ts';
+import { keyAfter, leaseKey, MAX_PAGE_ROWS, MEDIUM_KEY, RESERVE_SIZE_KEY, rangeOf } from './rows.ts';
 import type { Change, Condition, KeyRange, KeyValueStore } from './store.ts';
 
 type Bounds = Omit<KeyRange, 'limit'>;
 type Page = (readonly [key: Buffer, value: Buffer])[];
+
+/** Few, because a full copy-on-write store has room for only a small transaction. */
+const RELEASE_ROWS = 4;
 
 /** Calls the author's store with a time limit, and turns its errors into StorageErrors. */
 export class StoreClient {
   readonly #ctx: EngineContext & LeaseContext;
   readonly #timeoutMs: number;
   readonly isShared: boolean;
+  limits: Limits = resolveLimits();
+  /** How often a put has failed, and the store has then accepted the deletion of the reserve. */
+  releases = 0;
   readonly #batches = new Set<Promise<unknown>>();
   #store: KeyValueStore | undefined;
   #lease: { readonly incarnation: string; readonly held: StoreLease | undefined } | undefined;
@@ -29,6 +36,7 @@ export class StoreClient {
       // an embedded store may need any time to replay its log
       const store = await (this.isShared ? this.#limit('open', opening) : opening);
       if (this.#isClosed) throw new StorageError('CLOSED', 'the engine is closed');
+      this.limits = resolveLimits(store.limits);
       this.#store = store;
     } catch (error) {
       opening.then((late) => late.close()).catch(() => {});
@@ -90,7 +98,31 @@ export class StoreClient {
     return await this.#write(changes, condition);
   }
 
+  /** For changes that need not be atomic. */
+  async batches(changes: readonly Change[]): Promise<void> {
+    for (const batch of splitChanges(changes, this.limits)) await this.batch(batch);
+  }
+
   async #write(changes: readonly Change[], condition?: Condition): Promise<boolean> {
+    try {
+      return await this.#send(changes, condition);
+    } catch (error) {
+      // stores have no common error for being full, so any failure may mean that
+      if (isStorageError(error, 'IO_ERROR') && !this.reportsRoom) await this.#releaseReserve().catch(() => {});
+      throw error;
+    }
+  }
+
+  /** Needs no lease, because the reserve holds no data and taking the lease needs space. */
+  async #releaseReserve(): Promise<void> {
+    for await (const page of this.pages(rangeOf('r'), RELEASE_ROWS))
+      await this.#send(page.map(([key]) => ({ type: 'del', key })));
+    // another node may have stored the size meanwhile
+    await this.#send([{ type: 'del', key: RESERVE_SIZE_KEY }]);
+    this.releases++;
+  }
+
+  async #send(changes: readonly Change[], condition?: Condition): Promise<boolean> {
     const result = await this.#call('batch', async (store) => {
       const written = store.batch(changes, condition);
       if (!this.isShared) this.#batches.add(written);
@@ -114,13 +146,16 @@ export class StoreClient {
     if (this.#store?.clear !== undefined) await this.#call('clear', async (store) => store.clear?.(bounds));
     else
       for await (const page of this.pages(bounds, pageRows)) {
-        await this.batch(page.map(([key]) => ({ type: 'del', key })));
+        await this.batches(page.map(([key]) => ({ type: 'del', key })));
         signal.throwIfAborted();
       }
   }
 
+  get reportsRoom(): boolean {
+    return this.#store?.hasRoom !== undefined;
+  }
+
   async hasRoom(bytes: number): Promise<boolean> {
-    if (this.#store?.hasRoom === undefined) return true;
     return (await this.#call('hasRoom', async (store) => store.hasRoom?.(bytes))) === true;
   }
 

@@ -1,6 +1,17 @@
 import { describeError, type EngineContext, type MaintainOptions } from '@robustmq/core';
 import type { Commits } from './commits.ts';
-import { chunksPerPage, decodeMarker, keyOfMarker, MAX_PAGE_ROWS, type MarkerRow, markerKey, rangeOf } from './rows.ts';
+import {
+  type Contents,
+  chunkBound,
+  chunksPerPage,
+  decodeMarker,
+  keyOfMarker,
+  MAX_PAGE_ROWS,
+  type MarkerRow,
+  markerKey,
+  rangeOf,
+  stateKey,
+} from './rows.ts';
 import type { StoreClient } from './store-client.ts';
 import type { Table } from './table.ts';
 
@@ -41,6 +52,18 @@ export class Sweeper {
     await this.#last;
   }
 
+  async removeChunks({ key, maxChunkBytes }: Contents): Promise<void> {
+    await this.#client.clear(rangeOf('b', key), chunksPerPage(maxChunkBytes), this.#closing.signal);
+  }
+
+  /** Removes what an interrupted commit has staged behind a sealed segment. If that fails, it goes with the segment. */
+  async removeUncommitted({ key, last }: Contents): Promise<void> {
+    const { maxBatchChanges, maxBatchBytes, maxValueBytes } = this.#client.limits;
+    if (!Number.isFinite(Math.min(maxBatchChanges, maxBatchBytes))) return;
+    const bounds = { gte: chunkBound(key, last), lt: rangeOf('b', key).lt };
+    await this.#client.clear(bounds, Math.max(1, chunksPerPage(maxValueBytes)), this.#closing.signal).catch(() => {});
+  }
+
   async removeLeftovers({ requestBudget, signal }: MaintainOptions): Promise<void> {
     let left = requestBudget;
     if (left <= 0) return;
@@ -76,6 +99,9 @@ export class Sweeper {
     // these need no condition, because the key is never used again
     await this.#client.clear(rangeOf('b', key), chunksPerPage(maxChunkBytes), signal);
     await this.#client.clear(rangeOf('t', key), MAX_PAGE_ROWS, signal);
-    await this.#client.batch([{ type: 'del', key: markerKey(key) }]);
+    await this.#client.batch([
+      { type: 'del', key: markerKey(key) },
+      { type: 'del', key: stateKey(key) },
+    ]);
   }
 }

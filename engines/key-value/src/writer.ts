@@ -38,7 +38,8 @@ export class Writer extends Reader implements SegmentWriter {
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.#dispatched = next;
     credit.take(bytes);
-    const written = commits.submit(lane, { id: this.row.id, bytes }, (draft) => draft.append(this.row, batches, base));
+    const needs = { id: this.row.id, bytes, segmentBytes: this.row.bytes };
+    const written = commits.submit(lane, needs, (draft) => draft.append(this.row, batches, base));
     this.#last = written;
     try {
       // the appends of one commit resume back to back, so no read sees an end in the middle of a chunk

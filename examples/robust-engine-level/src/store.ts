@@ -1,20 +1,16 @@
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { type EngineContext, StorageError } from '@robustmq/core';
 import { type KeyValueStore, levelStore } from '@robustmq/engine-key-value';
 import { ClassicLevel } from 'classic-level';
-import { LogNames, syncDirectory } from './names.ts';
 import { Proof } from './proof.ts';
 import { MAX_BATCH_BYTES, type Settings } from './settings.ts';
 import { Witness } from './witness.ts';
 
 const WRITE_BUFFER_BYTES = 2 * MAX_BATCH_BYTES;
-/** LevelDB reclaims deleted space on its own schedule. Clearing at least this much triggers a compaction. */
-const COMPACT_FROM_BYTES = 4 * 1024 * 1024;
 
 export async function openStore(ctx: EngineContext<Settings>): Promise<KeyValueStore> {
   const { dir } = ctx;
   const witness = new Witness(ctx, await Proof.open(join(dir, 'proof')));
-  const logs = new LogNames(join(dir, 'db'), WRITE_BUFFER_BYTES);
   const db = new ClassicLevel<Buffer, Buffer>(join(dir, 'db'), {
     keyEncoding: 'buffer',
     // a directory that held data and is now empty is damaged, not new
@@ -25,24 +21,15 @@ export async function openStore(ctx: EngineContext<Settings>): Promise<KeyValueS
     writeBufferSize: WRITE_BUFFER_BYTES,
     maxFileSize: 4 * MAX_BATCH_BYTES,
   });
-  // LevelDB starts a new log whenever it opens, which it also does after a failed write
-  db.hooks.postopen.add(() => logs.sync());
   const fail = (error: unknown): never => {
     throw toStorageError(error, dir);
   };
   try {
     const store = await levelStore(db);
-    await syncDirectory(dir);
-    await syncDirectory(dirname(dir));
     return {
+      ...store,
       get: (key) => store.get(key).catch(fail),
       range: (range) => store.range(range).catch(fail),
-      batch: (changes) => store.batch(changes).then(() => logs.wrote(changes)),
-      clear: ({ gte, lt }) =>
-        logs.duringUnsizedWrites(async () => {
-          await store.clear?.({ gte, lt });
-          if ((await db.approximateSize(gte, lt)) >= COMPACT_FROM_BYTES) await db.compactRange(gte, lt);
-        }),
       close: () => store.close().finally(() => witness.close()),
       hasRoom: freeSpaceCheck(ctx),
       witness,

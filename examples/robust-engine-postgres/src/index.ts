@@ -8,8 +8,6 @@ const engine: EngineDefinition<Settings> = defineKeyValueEngine<Settings>({
   durability: 'fsync',
   shared: true,
   configSchema: {
-    type: 'object',
-    additionalProperties: false,
     required: ['host', 'user', 'table'],
     properties: {
       host: { type: 'string', minLength: 1, description: 'Host of the primary server' },
@@ -18,6 +16,7 @@ const engine: EngineDefinition<Settings> = defineKeyValueEngine<Settings>({
       password: { type: 'string', secret: true, description: 'Password of the role' },
       database: { type: 'string', description: 'Database; by default the name of the role' },
       ssl: { type: 'boolean', default: false, description: 'Whether to use TLS and verify the certificate' },
+      authorities: { type: 'string', minLength: 1, description: 'PEM file of the authorities to trust; implies ssl' },
       // PostgreSQL truncates names after 63 bytes, which could make two instances share a table.
       table: { type: 'string', pattern: '^[ -~]{1,63}$', description: 'Table that only this instance uses' },
     },

@@ -1,29 +1,31 @@
+import { readFile } from 'node:fs/promises';
 import type { Change, Condition, KeyValueStore } from '@robustmq/engine-key-value';
-import { escapeIdentifier, escapeLiteral, Pool } from 'pg';
+import { escapeIdentifier, escapeLiteral, Pool, type PoolConfig } from 'pg';
 
-export interface Settings {
-  readonly host: string;
-  readonly port: number;
-  readonly user: string;
-  readonly password?: string;
-  readonly database?: string;
-  readonly ssl: boolean;
+export interface Settings extends Pick<PoolConfig, 'host' | 'port' | 'user' | 'password' | 'database' | 'ssl'> {
+  readonly authorities?: string;
   readonly table: string;
   readonly requestTimeoutMs: number;
 }
 
 const BYTEA_OID = 17;
+/** Scan the index even if the statistics date from an empty table. Release the locks of a node that has vanished. */
+const TUNING = ['enable_seqscan=off', 'enable_bitmapscan=off', 'tcp_keepalives_idle=5', 'tcp_keepalives_interval=1'];
 
 export async function openStore({ table: name, requestTimeoutMs, ...connection }: Settings): Promise<KeyValueStore> {
   const table = escapeIdentifier(name);
+  let isPooled = false;
   const pool = new Pool({
     ...connection,
+    ...(connection.authorities && { ssl: { ca: await readFile(connection.authorities) } }),
     // Without these timeouts, connections that hang would fill the pool.
     connectionTimeoutMillis: requestTimeoutMs,
     query_timeout: requestTimeoutMs,
-    statement_timeout: requestTimeoutMs,
-    // Scan the index even if the statistics date from an empty table. Release the locks of a node that has vanished.
-    options: '-c enable_seqscan=off -c enable_bitmapscan=off -c tcp_keepalives_idle=5 -c tcp_keepalives_interval=1',
+    async onConnect(client) {
+      // A pooler invents the process id. It shares sessions, so they must keep no settings or prepared statements.
+      isPooled ||= (await client.query('SELECT pg_backend_pid() id')).rows[0].id !== Reflect.get(client, 'processID');
+      if (!isPooled) await client.query(`SET statement_timeout=${requestTimeoutMs}; SET ${TUNING.join('; SET ')}`);
+    },
   });
   pool.on('error', () => {}); // an idle connection broke, and the pool will open another
   try {
@@ -39,7 +41,7 @@ export async function openStore({ table: name, requestTimeoutMs, ...connection }
       const text = `SELECT key, value FROM ${table} WHERE key >= $1 AND key < $2 ORDER BY key LIMIT $3`;
       return (await pool.query<[Buffer, Buffer]>({ text, values: [gte, lt, limit], rowMode: 'array' })).rows;
     },
-    batch: (changes, condition) => batch(pool, table, changes, condition),
+    batch: (changes, condition) => batch(pool, table, isPooled, changes, condition),
     async clear({ gte, lt }) {
       // Deletes in parts, so that a large segment cannot time out and roll back on every attempt.
       const text = `
@@ -76,7 +78,7 @@ function assertDurable(risks: readonly string[]): void {
 }
 
 /** One statement, which is atomic and takes one round trip. It changes nothing unless `guard` returns a row. */
-async function batch(pool: Pool, table: string, changes: readonly Change[], condition?: Condition): Promise<boolean> {
+async function batch(pool: Pool, table: string, isPooled: boolean, changes: readonly Change[], condition?: Condition) {
   const puts = changes.filter((change) => change.type === 'put');
   const guarded = puts.find(({ key }) => condition?.key.equals(key));
   const others = puts.filter((put) => put !== guarded);
@@ -100,7 +102,7 @@ async function batch(pool: Pool, table: string, changes: readonly Change[], cond
         ON CONFLICT (key) DO UPDATE SET value = excluded.value),
       del AS (DELETE FROM ${table} WHERE key = ANY ($3::bytea[]) AND EXISTS (TABLE guard))
     SELECT ARRAY (TABLE risks) AS risks, EXISTS (TABLE guard) AS applied`;
-  const [{ risks, applied }] = (await pool.query({ name, text, values })).rows;
+  const [{ risks, applied }] = (await pool.query({ ...(!isPooled && { name }), text, values })).rows;
   assertDurable(risks);
   return applied;
 }

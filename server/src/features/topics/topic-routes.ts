@@ -17,6 +17,7 @@ import { documented } from '../../admin/openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from '../../admin/paths.ts';
 import { parseCount } from '../../admin/query.ts';
 import { scheduleWarnings } from '../cost/topic-forecast.ts';
+import { moveWarnings } from './move-warnings.ts';
 import type { DeleteTopic } from './topic-extension.ts';
 
 const settings: JsonSchema = {
@@ -94,7 +95,8 @@ type ByName = { Params: { name: string } };
 
 type WithWarnings = { Querystring: { warnings?: string } };
 const WARNINGS_QUERY = {
-  warnings: 'If present, the response warns of archive tiers that get no records, or cost more than they save',
+  warnings:
+    'If present, the response warns of archive tiers that get no records or cost more than they save. It always warns of an engine that may not hold the stored batches',
 };
 
 export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
@@ -171,8 +173,9 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const { settings = {}, ...options } = request.body;
       for (const extension of context.topicExtensions) await extension.check?.(request, request.params.name, settings);
       const changes = withDeadLetterAuthor(request, context, settings);
+      const before = context.storage().topic(request.params.name);
       const topic = await context.storage().alterTopic(request.params.name, changes, options);
-      return describeChanged(context, topic, request.query);
+      return describeChanged(context, topic, request.query, before && (await moveWarnings(context, before, topic)));
     },
   );
 
@@ -218,8 +221,9 @@ async function describeChanged(
   context: AdminContext,
   topic: Topic,
   query: WithWarnings['Querystring'],
+  ofMoves: readonly string[] = [],
 ): Promise<object> {
-  const warnings = query.warnings === undefined ? [] : await scheduleWarnings(context, topic);
+  const warnings = [...ofMoves, ...(query.warnings === undefined ? [] : await scheduleWarnings(context, topic))];
   return { ...describeTopic(topic), ...(warnings.length > 0 && { warnings }) };
 }
 

@@ -1,0 +1,23 @@
+import type { Topic } from '@robustmq/core';
+import { settlesWithin, storedBatchWarnings } from '@robustmq/core/internal';
+import type { AdminContext } from '../../admin/context.ts';
+
+const LOOKUP_MS = 2000;
+
+/** Warns of a new engine or tier that may not take the stored batches, unless all segments are known to be smaller. */
+export async function moveWarnings(context: AdminContext, before: Topic, after: Topic): Promise<string[]> {
+  const limitOf = (instance: string): number | undefined =>
+    context.engines().find(({ name }) => name === instance)?.definition.capabilities.maxBatchBytes;
+  const possible = storedBatchWarnings({ before, after }, limitOf);
+  if (possible.length === 0) return [];
+  const largest = largestSegmentBytes(context, before).catch(() => undefined);
+  if (!(await settlesWithin(context.clock, LOOKUP_MS, largest))) return possible;
+  return storedBatchWarnings({ before, after }, limitOf, await largest);
+}
+
+async function largestSegmentBytes(context: AdminContext, topic: Topic): Promise<number> {
+  const shards = context.storage().shards(topic);
+  const segments = (await Promise.all(shards.map((shard) => shard.segments()))).flat();
+  const sizes = segments.map(({ state, bytes }) => (state === 'RECOVERING' ? Number.POSITIVE_INFINITY : bytes));
+  return sizes.reduce((largest, bytes) => Math.max(largest, bytes), 0);
+}
