@@ -9,6 +9,7 @@ export default defineKeyValueEngine<{ path: string }>({
   version: '1.0.0',
   durability: 'object-store',
   shared: true,
+  maxBatchBytes: 4 * 1024 * 1024,
   configSchema: { properties: { path: { type: 'string' } } },
   open: ({ config: { path } }) => stores.get(path) ?? stores.set(path, new MemoryStore()).get(path),
 });

@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { chownSync, statSync } from 'node:fs';
 import { settingsOf } from '@robustmq/conformance';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import engine from '../../examples/robust-engine-postgres/src/index.ts';
@@ -13,7 +15,7 @@ const holds = (value?: string) => ({ key, value: value === undefined ? undefined
 const EVERYTHING = { gte: Buffer.of(), lt: Buffer.of(255), limit: 100 };
 
 async function open(table: string, login = {}) {
-  const store = await openStore({ ...server.login, ...login, table, ssl: false, requestTimeoutMs: 60_000 });
+  const store = await openStore({ ...server.login, ssl: false, ...login, table, requestTimeoutMs: 60_000 });
   onTestFinished(async () => void (await store.close()));
   return store;
 }
@@ -63,6 +65,18 @@ test('an existing table needs no right to create or alter tables', async () => {
   await server.query('GRANT SELECT, INSERT, UPDATE, DELETE ON granted TO plain');
   const store = await open('granted', { user: 'plain', password: 'plain', database: 'postgres' });
   expect(await store.batch([put('one')], holds())).toBe(true);
+});
+
+test('TLS trusts a private authority only if it is given', async () => {
+  const dir = String((await server.query('SHOW data_directory'))[0]?.data_directory);
+  const request = 'req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=localhost';
+  execFileSync('openssl', request.split(' '), { cwd: dir, stdio: 'ignore' });
+  chownSync(`${dir}/server.key`, statSync(dir).uid, statSync(dir).gid);
+  await reload('ssl', 'on');
+  await expect(open('tls', { host: 'localhost', ssl: true })).rejects.toThrow('self-signed');
+  const store = await open('tls', { host: 'localhost', authorities: `${dir}/server.crt` });
+  expect(await store.batch([put('one')])).toBe(true);
+  expect(await server.query('SELECT ssl FROM pg_stat_ssl')).toContainEqual({ ssl: true });
 });
 
 const NAMES = ['a"; SELECT 1; --', "it's \\ $1", 'My.Table', '123', 'select', 'excluded', 'guard', 'durable', 'part'];

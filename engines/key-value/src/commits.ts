@@ -17,6 +17,8 @@ interface Capacity {
 interface Needs extends Reads {
   /** For an append, which changes only its segment's row: the size of the segment so far. */
   readonly segmentBytes?: number;
+  /** The size of data that is written even to a full store. */
+  readonly reserveBytes?: number;
   readonly isProbe?: boolean;
 }
 
@@ -109,14 +111,15 @@ export class Commits {
 
 function takeGroup(queue: Operation[], maxRows: number): { readonly group: Operation[]; readonly bytes: number } {
   const ids = new Set<string | undefined>();
-  let [count, bytes, rows] = [0, 0, 0];
+  let [count, bytes, reserveBytes, rows] = [0, 0, 0, 0];
   for (const operation of queue) {
     if (operation.segmentBytes === undefined) rows += OPERATION_ROWS;
     else if (!ids.has(operation.id)) rows++;
     if (rows > maxRows) break;
     count++;
     bytes += operation.bytes ?? 0;
-    if (bytes >= GROUP_BYTES || ids.add(operation.id).size >= GROUP_SEGMENTS) break;
+    reserveBytes += operation.reserveBytes ?? 0;
+    if (bytes + reserveBytes >= GROUP_BYTES || ids.add(operation.id).size >= GROUP_SEGMENTS) break;
   }
   return { group: queue.splice(0, count), bytes };
 }

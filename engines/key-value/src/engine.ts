@@ -145,13 +145,14 @@ export class KeyValueEngine implements StorageEngine {
 
   async #extendCopy(contents: Contents, part: Uint8Array, { mayUseReserve }: IngestOptions): Promise<Contents> {
     const extend = (draft: Draft): Contents => draft.extendCopy(contents, part);
-    try {
-      return await this.#commits.submit(this.#path.lane, { bytes: part.length }, extend);
-    } catch (error) {
-      if (!mayUseReserve || !isStorageError(error, 'DISK_FULL') || this.#client.reportsRoom) throw error;
-      if ((await this.#disk?.hasReserve(part.length)) === false) throw error;
-      return await this.#commits.submit(this.#path.lane, {}, extend);
-    }
+    const { lane } = this.#path;
+    if (!mayUseReserve || this.#client.reportsRoom || (await this.#disk?.hasReserve(part.length)) === false)
+      return await this.#commits.submit(lane, { bytes: part.length }, extend);
+    return await this.#commits.submit(lane, { reserveBytes: part.length }, extend).catch((error) => {
+      if (!isStorageError(error, 'IO_ERROR')) throw error;
+      // the failure has released the reserve, and the same part gives the same rows
+      return this.#commits.submit(lane, { reserveBytes: part.length }, extend);
+    });
   }
 
   async #hasRoom(bytes: number, segmentBytes: number): Promise<boolean> {

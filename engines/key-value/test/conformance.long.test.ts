@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { conformance } from '@robustmq/conformance';
 import type { EngineContext } from '@robustmq/core';
 import { afterEach, beforeEach, describe, it } from 'vitest';
-import { defineKeyValueEngine, type KeyValueStore } from '../src/index.ts';
+import { defineKeyValueEngine, type KeyValueStore, type StoreLimits } from '../src/index.ts';
 import { MemoryStore } from './memory-store.ts';
 
 const MAX_HEAP_VALUE_BYTES = 4096;
@@ -28,7 +28,7 @@ for (const shared of [false, true]) {
     version: '1.0.0',
     durability: 'pipeline',
     shared,
-    open,
+    open: (ctx) => open(ctx, shared ? { maxValueBytes: 100_000, maxBatchChanges: 100 } : {}),
   });
   // the checks of the store itself share no Meta
   const engine = { ...defined, store: { ...defined.store, open: async () => storeNamed('direct') } };
@@ -36,15 +36,18 @@ for (const shared of [false, true]) {
 }
 
 /** Instances share a store if they share Meta. A simulated crash cuts Meta, and with it the writes to the store. */
-async function open({ meta, random }: EngineContext): Promise<KeyValueStore> {
+async function open({ meta, random }: EngineContext, limits: StoreLimits): Promise<KeyValueStore> {
   if ((await meta.get('store')) === undefined)
     await meta.commit({ id: random.uuid(), puts: [{ key: 'store', value: Buffer.from(random.uuid()) }] });
   const store = storeNamed(String((await meta.get('store'))?.value));
+  store.limits = limits;
   return {
+    limits,
     get: (key) => store.get(key).then((value) => value && load(value)),
     range: async (range) => (await store.range(range)).map(([key, value]) => [key, load(value)]),
     async batch(changes, condition) {
       await meta.get('store');
+      store.checkLimits(changes);
       return store.batch(
         changes.map((each) =>
           each.type === 'put' ? { ...each, key: unpooled(each.key), value: save(each.value) } : each,

@@ -15,6 +15,7 @@ import { defineKeyValueEngine, type KeyValueStore } from '../src/index.ts';
 import type { MemoryStore } from './memory-store.ts';
 
 export const TIMEOUT_MS = 100;
+export const SMALLEST_LIMITS = { maxValueBytes: 8000, maxBatchChanges: 8, maxBatchBytes: 16_000 } as const;
 export const CREATE = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) } as const;
 
 interface Options {
@@ -22,6 +23,7 @@ interface Options {
   readonly random: Random;
   readonly node?: number;
   readonly shared?: boolean;
+  readonly reportsRoom?: boolean;
   readonly durability?: 'fsync' | 'none';
   readonly meta?: MemoryMeta;
   /** Runs whenever the store is opened. */
@@ -35,14 +37,15 @@ export type Link = <T>(call: () => Promise<T>, method: 'get' | 'range' | 'batch'
 export function openOn(
   store: MemoryStore,
   link: Link,
-  { shared = true, durability = 'none', connect, ...options }: Options,
+  { shared = true, reportsRoom = true, durability = 'none', connect, ...options }: Options,
 ): Promise<OpenEngineInstance> {
   const linked: KeyValueStore = {
     get: (key) => link(() => store.get(key), 'get'),
     range: (range) => link(() => store.range(range), 'range'),
     batch: (changes, condition) => link(() => store.batch(changes, condition), 'batch'),
     close: () => store.close(),
-    hasRoom: async () => !store.isFull,
+    limits: store.limits,
+    ...(reportsRoom && { hasRoom: async () => !store.isFull }),
   };
   const open = () => connect?.().then(() => linked) ?? linked;
   return openInstance(defineKeyValueEngine({ name: 'test', version: '1.0.0', durability, shared, open }), {

@@ -1,9 +1,15 @@
-import type { Change, Condition, Entry, KeyRange, KeyValueStore } from '../src/index.ts';
+import assert from 'node:assert/strict';
+import type { Change, Condition, Entry, KeyRange, KeyValueStore, StoreLimits } from '../src/index.ts';
 
 /** A sorted array. Each call takes effect at once, and closing keeps the entries. */
 export class MemoryStore implements KeyValueStore {
   readonly entries: (readonly [Buffer, Buffer])[] = [];
   isFull = false;
+  limits: StoreLimits;
+
+  constructor(limits: StoreLimits = {}) {
+    this.limits = limits;
+  }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
     return this.#find(key);
@@ -15,6 +21,7 @@ export class MemoryStore implements KeyValueStore {
   }
 
   async batch(changes: readonly Change[], condition?: Condition): Promise<boolean> {
+    this.checkLimits(changes);
     if (condition && this.#find(condition.key)?.toString('hex') !== condition.value?.toString('hex')) return false;
     for (const change of changes) {
       const added = change.type === 'put' ? [[change.key, change.value] as const] : [];
@@ -24,6 +31,14 @@ export class MemoryStore implements KeyValueStore {
   }
 
   async close(): Promise<void> {}
+
+  checkLimits(changes: readonly Change[]): void {
+    const { maxValueBytes = Infinity, maxBatchChanges = Infinity, maxBatchBytes = Infinity } = this.limits;
+    const values = changes.flatMap((each) => (each.type === 'put' ? [each.value] : []));
+    const bytes = [...values, ...changes.map(({ key }) => key)].reduce((sum, { length }) => sum + length, 0);
+    assert.ok(changes.length <= maxBatchChanges && bytes <= maxBatchBytes, 'the batch is too large');
+    for (const { length } of values) assert.ok(length <= maxValueBytes, 'a value is too large');
+  }
 
   #find(key: Buffer): Buffer | undefined {
     const entry = this.entries[this.#seek(key)];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isStorageError, type OpenEngineInstance, type StorageEngine, sleep } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { test } from 'vitest';
-import { batchAt, CREATE, dataKeys, drive, type Link, maintain, openOn, TIMEOUT_MS } from './instance.ts';
+import { batchAt, CREATE, dataKeys, drive, type Link, maintain, openOn, SMALLEST_LIMITS, TIMEOUT_MS } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
 
 const SEEDS = process.env.ROBUST_CONFORMANCE_WHOLE === undefined ? 8 : 150;
@@ -44,6 +44,7 @@ class World {
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
+    if (seed % 2 === 1) this.#store.limits = SMALLEST_LIMITS;
   }
 
   async run(): Promise<void> {
@@ -91,7 +92,7 @@ class World {
     const appends: Promise<void>[] = [];
     for (let base = 0; base < 30; base++) {
       appends.push(
-        writer.append([batchAt(base, segment.id)], { base }).then(
+        writer.append([batchOf(segment.id, base)], { base }).then(
           ({ next }) => {
             segment.acknowledged = next;
           },
@@ -109,7 +110,7 @@ class World {
 
   async #copy(engine: StorageEngine, segment: Segment): Promise<void> {
     async function* batches(): AsyncGenerator<Uint8Array> {
-      for (let base = 0; base < COPY_END; base++) yield batchAt(base, segment.id);
+      for (let base = 0; base < COPY_END; base++) yield batchOf(segment.id, base);
     }
     segment.ends.add(COPY_END);
     segment.creating++;
@@ -140,7 +141,7 @@ class World {
     assert.ok(acknowledged <= end && end <= refused, `${id} ends at ${end}, outside ${acknowledged} to ${refused}`);
     if (segment.isAbsent) return;
     const { bytes } = await (await this.#engine().openReader(id)).read(0, { maxBytes: 1_000_000 });
-    assert.ok(Buffer.concat(Array.from({ length: end }, (_, base) => batchAt(base, id))).equals(bytes), id);
+    assert.ok(Buffer.concat(Array.from({ length: end }, (_, base) => batchOf(id, base))).equals(bytes), id);
     await this.#engine().delete(id);
   }
 
@@ -194,6 +195,11 @@ class World {
   #below(limit: number): number {
     return Math.floor(this.#random.next() * limit);
   }
+}
+
+/** Some take several calls in a store with limits. */
+function batchOf(id: string, base: number): Uint8Array {
+  return batchAt(base, id.repeat(base % 8 === 1 ? 6000 : 1));
 }
 
 function tolerate(error: unknown): undefined {

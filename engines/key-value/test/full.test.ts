@@ -1,0 +1,90 @@
+import { nodeFileSystem, type StorageEngine } from '@robustmq/core';
+import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DiskSpace } from '../src/disk-space.ts';
+import type { Change, Condition } from '../src/index.ts';
+import { batchAt, CREATE, drive, openOn } from './instance.ts';
+import { MemoryStore } from './memory-store.ts';
+
+const MiB = 1024 * 1024;
+const VALUE = 'x'.repeat(400_000);
+
+/** Refuses puts that would cross the quota or, like Redis, once it has been crossed. */
+class QuotaStore extends MemoryStore {
+  quota = 10 * MiB;
+  overshoots = false;
+
+  override async batch(changes: readonly Change[], condition?: Condition): Promise<boolean> {
+    const added = changes.reduce((sum, each) => sum + (each.type === 'put' ? each.value.length : 0), 0);
+    const used = this.entries.reduce((sum, [, value]) => sum + value.length, 0);
+    if (added > 0 && used + (this.overshoots ? 0 : added) > this.quota) throw new Error('refused');
+    return await super.batch(changes, condition);
+  }
+}
+
+describe.each([
+  { shared: false, overshoots: false },
+  { shared: true, overshoots: false },
+  { shared: true, overshoots: true },
+])('a store with a quota, %j', ({ shared, overshoots }) => {
+  async function startFull() {
+    const world = { clock: new VirtualClock(), random: new SeededRandom(1), shared, reportsRoom: false };
+    const store = Object.assign(new QuotaStore(), { overshoots });
+    const open = (node = 1) => drive(world.clock, openOn(store, (call) => call(), { ...world, node }));
+    const fill = async (engine: StorageEngine, id: string): Promise<{ end: number; code: string }> => {
+      let end = 0;
+      const append = async (): Promise<never> => {
+        const writer = await engine.create(id, CREATE);
+        for (; ; end++) await writer.append([batchAt(end, VALUE)], { base: end });
+      };
+      return await drive(world.clock, append()).catch(({ code }) => ({ end, code }));
+    };
+    const instance = await open();
+    return { ...world, store, open, fill, instance, end: (await fill(instance.engine, 'a')).end };
+  }
+
+  test('reports that it is full, and after a restart recovers and deletes an open segment', async () => {
+    const { clock, open, fill, instance, end } = await startFull();
+    for (const id of 'bcdefg') await fill(instance.engine, id);
+    expect(await fill(instance.engine, 'h')).toEqual({ end: 0, code: 'DISK_FULL' });
+    await clock.advance(3000);
+    expect(instance.health.status).toBe('full');
+    await instance.close();
+    const { engine } = await open(shared ? 2 : 1);
+    expect(await drive(clock, engine.recover('a', { epoch: 2 }))).toEqual({ end });
+    for (const id of 'abcdefgh') await drive(clock, engine.delete(id));
+    expect((await fill(engine, 'z')).end).toBeGreaterThanOrEqual(end - 1);
+  });
+
+  test('has room for the copy that shrinks a large segment', async () => {
+    const { clock, instance } = await startFull();
+    async function* batches(): AsyncGenerator<Uint8Array> {
+      for (let base = 0; base < 5; base++) yield batchAt(base, VALUE);
+    }
+    const options = { ...CREATE, end: 5, uid: 'one', mayUseReserve: true };
+    await drive(clock, instance.engine.ingest('b', options, batches()));
+    expect((await (await instance.engine.openReader('b')).read(0, { maxBytes: 4 * MiB })).next).toBe(5);
+  });
+
+  test('deletes although the space of the reserve is gone, and is healthy again without traffic', async () => {
+    const { clock, store, fill, instance } = await startFull();
+    store.quota = 4 * MiB;
+    await drive(clock, instance.engine.delete('a'));
+    await clock.advance(3000);
+    expect(instance.health.status).toBe('ok');
+    expect((await fill(instance.engine, 'b')).end).toBeGreaterThan(4);
+  });
+});
+
+test.each([
+  { free: 40, used: 100, hasRoom: true },
+  { free: 30, used: 100, hasRoom: false },
+  { free: 30, used: 90, hasRoom: true },
+  { free: 10, used: 90, hasRoom: false },
+  { free: 10, used: 10, hasRoom: true },
+])('a file of 100 MiB that holds $used, with $free free on its disk, has room: $hasRoom', async (each) => {
+  const spy = vi.spyOn(nodeFileSystem, 'freeBytes').mockResolvedValue(each.free * MiB);
+  onTestFinished(() => spy.mockRestore());
+  const disk = new DiskSpace('/unused', () => ({ bytes: each.used * MiB, peakBytes: 100 * MiB }));
+  expect(await disk.hasRoom(1)).toBe(each.hasRoom);
+});
