@@ -9,6 +9,8 @@ import type { StoreClient } from './store-client.ts';
 const UNIT_BYTES = 256 * 1024;
 /** To shrink a large segment, core copies up to 8 MiB of it. The reserve grows with a segment to allow that. */
 const COPY = { share: 1 / 4, maxBytes: 10 * 1024 * 1024 };
+/** A store may need several times the size of a batch to process it. Redis counts the request's buffers. */
+const MAX_TRIAL_FACTOR = 8;
 const ROW_BYTES = 32 * 1024;
 /** After this much data, a node checks that no other has released the reserve. A store with less data gets none. */
 const CHECK_EVERY_BYTES = 64 * 1024;
@@ -27,6 +29,8 @@ export class Reserve {
   #releases = 0;
   /** How much is known to have fit besides the reserve, since the last failure. */
   #provenUnits = Number.POSITIVE_INFINITY;
+  #trialFactor = 1;
+  #hasJustPassedTrial = false;
   #refused: { readonly units: number; readonly until: number } | undefined;
   #last: Promise<unknown> = Promise.resolve();
 
@@ -76,14 +80,16 @@ export class Reserve {
       this.#releases = client.releases;
       this.#units = 0;
       this.#provenUnits = 0;
+      if (this.#hasJustPassedTrial) this.#trialFactor = Math.min(2 * this.#trialFactor, MAX_TRIAL_FACTOR);
     }
+    this.#hasJustPassedTrial = false;
     const wanted = 1 + copyUnits + Math.min(dataUnits, Math.ceil(client.limits.maxBatchBytes / UNIT_BYTES));
     if (this.#units < wanted || this.#uncheckedBytes >= CHECK_EVERY_BYTES) {
       this.#units = Number((await client.get(RESERVE_SIZE_KEY))?.toString()) || 0;
       if (this.#isUsed) this.#uncheckedBytes = 0;
     }
     // a refused trial is harmless, while a refused append has an unknown outcome and ends its segment
-    const trialUnits = dataUnits > this.#provenUnits ? dataUnits : 0;
+    const trialUnits = dataUnits > this.#provenUnits ? dataUnits * this.#trialFactor : 0;
     if (this.#units >= wanted && trialUnits === 0) return;
     const units = Math.max(this.#units, wanted);
     for (let unit = this.#units; unit < units + trialUnits; unit++) await this.#writeUnit(unit);
@@ -93,6 +99,7 @@ export class Reserve {
     ]);
     if (trialUnits > 0)
       await client.clear({ gte: reserveKey(units, 0), lt: rangeOf('r').lt }, UNIT_BYTES / ROW_BYTES, this.#ctx.signal);
+    this.#hasJustPassedTrial = trialUnits > 0;
     this.#isUsed = true;
     this.#units = units;
     this.#provenUnits = Math.max(this.#provenUnits, dataUnits);

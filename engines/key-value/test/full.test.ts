@@ -9,28 +9,33 @@ import { MemoryStore } from './memory-store.ts';
 const MiB = 1024 * 1024;
 const VALUE = 'x'.repeat(400_000);
 
-/** Refuses puts that would cross the quota or, like Redis, once it has been crossed. */
+/** Refuses puts above a quota, and accepts deletions. */
 class QuotaStore extends MemoryStore {
   quota = 10 * MiB;
-  overshoots = false;
+  /** How many times a batch itself counts. */
+  weight = 1;
 
   override async batch(changes: readonly Change[], condition?: Condition): Promise<boolean> {
     const added = changes.reduce((sum, each) => sum + (each.type === 'put' ? each.value.length : 0), 0);
     const used = this.entries.reduce((sum, [, value]) => sum + value.length, 0);
-    if (added > 0 && used + (this.overshoots ? 0 : added) > this.quota) throw new Error('refused');
+    if (added > 0 && used + this.weight * added > this.quota) throw new Error('refused');
     return await super.batch(changes, condition);
   }
 }
 
 describe.each([
-  { shared: false, overshoots: false },
-  { shared: true, overshoots: false },
-  { shared: true, overshoots: true },
-])('a store with a quota, %j', ({ shared, overshoots }) => {
+  { shared: false, weight: 1 },
+  { shared: true, weight: 3 },
+  { shared: true, weight: 0 },
+])('a store with a quota, %j', ({ shared, weight }) => {
   async function startFull() {
     const world = { clock: new VirtualClock(), random: new SeededRandom(1), shared, reportsRoom: false };
-    const store = Object.assign(new QuotaStore(), { overshoots });
-    const open = (node = 1) => drive(world.clock, openOn(store, (call) => call(), { ...world, node }));
+    const store = Object.assign(new QuotaStore(), { weight });
+    const open = (node = 1) =>
+      drive(
+        world.clock,
+        openOn(store, (call) => call(), { ...world, node }),
+      );
     const fill = async (engine: StorageEngine, id: string): Promise<{ end: number; code: string }> => {
       let end = 0;
       const append = async (): Promise<never> => {
@@ -72,7 +77,7 @@ describe.each([
     await drive(clock, instance.engine.delete('a'));
     await clock.advance(3000);
     expect(instance.health.status).toBe('ok');
-    expect((await fill(instance.engine, 'b')).end).toBeGreaterThan(4);
+    expect((await fill(instance.engine, 'b')).end).toBeGreaterThan(2);
   });
 });
 

@@ -2,7 +2,17 @@ import assert from 'node:assert/strict';
 import { isStorageError, type OpenEngineInstance, type StorageEngine, sleep } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { test } from 'vitest';
-import { batchAt, CREATE, dataKeys, drive, type Link, maintain, openOn, SMALLEST_LIMITS, TIMEOUT_MS } from './instance.ts';
+import {
+  batchAt,
+  CREATE,
+  dataKeys,
+  drive,
+  type Link,
+  maintain,
+  openOn,
+  SMALLEST_LIMITS,
+  TIMEOUT_MS,
+} from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
 
 const SEEDS = process.env.ROBUST_CONFORMANCE_WHOLE === undefined ? 8 : 150;
