@@ -7,7 +7,7 @@ import {
   nodeFileSystem,
 } from '@robustmq/core';
 import { KeyValueEngine } from './engine.ts';
-import { demandsOn, resolveLimits, type StoreDemands } from './limits.ts';
+import { DEFAULT_LIMITS, demandsOn, resolveLimits, type StoreDemands } from './limits.ts';
 import { LocalTable } from './local-table.ts';
 import { openShared } from './open-shared.ts';
 import { DEFAULT_MAX_BATCH_BYTES } from './rows.ts';
@@ -57,7 +57,8 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
     open,
     ...rest
   } = options;
-  const windowUnit = options.maxBatchBytes ?? 4 * 1024 * 1024;
+  const windowUnit = options.maxBatchBytes ?? DEFAULT_LIMITS.maxValueBytes;
+  const defaultLimits = options.maxBatchBytes === undefined ? DEFAULT_LIMITS : {};
   const defaults = { requestTimeoutMs: shared ? 5000 : 60_000, windowBytes: 4 * windowUnit };
   const clients = new Map<string, StoreClient>();
 
@@ -102,7 +103,7 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
     store: {
       kind: 'key-value',
       open: async (ctx) => await open(ctx),
-      demands: ({ limits }) => demandsOn(resolveLimits(limits), maxBatchBytes),
+      demands: ({ limits }) => demandsOn(resolveLimits(limits, defaultLimits), maxBatchBytes),
     },
     async open(given) {
       const ctx = { ...given, dir: directory?.(given.config) ?? given.dir };
@@ -113,7 +114,7 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
       const connect = async (incarnation?: string): Promise<KeyValueEngine> => {
         // before the store answers, so that a takeover waits for it
         await (incarnation === undefined ? client.dropLease() : client.requireLease(incarnation));
-        await client.open(async () => await open(ctx));
+        await client.open(async () => await open(ctx), defaultLimits);
         const table = await (shared ? SharedTable.open(ctx, client, incarnation) : LocalTable.open(ctx, client));
         return new KeyValueEngine(ctx, {
           client,

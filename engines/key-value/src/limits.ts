@@ -23,13 +23,16 @@ const LANE_ROWS = 2;
 const MAX_KEY_BYTES = 130;
 const MINIMUMS: Limits = { maxValueBytes: 8000, maxBatchChanges: 8, maxBatchBytes: 16_000 };
 
+/** What release 0.1.1 asked of a store whose engine sets no `maxBatchBytes`. Such a store may not take more. */
+export const DEFAULT_LIMITS = { maxValueBytes: 4_194_304, maxBatchBytes: 13_107_200 } as const;
+
 /** @throws INVALID_ARGUMENT */
-export function resolveLimits(declared: StoreLimits = {}): Limits {
+export function resolveLimits(declared: StoreLimits = {}, defaults: StoreLimits = {}): Limits {
   if (typeof declared !== 'object' || declared === null) throw invalid('limits must be an object');
   for (const name of Object.keys(declared))
     if (!(name in MINIMUMS)) throw invalid(`limits.${name} is unknown: use ${Object.keys(MINIMUMS).join(', ')}`);
   const read = (name: keyof Limits): number => {
-    const value = declared[name] ?? Number.POSITIVE_INFINITY;
+    const value = declared[name] ?? defaults[name] ?? Number.POSITIVE_INFINITY;
     if (value === Number.POSITIVE_INFINITY || (Number.isInteger(value) && value >= MINIMUMS[name])) return value;
     throw invalid(`limits.${name} is ${String(value)}, it must be an integer of at least ${MINIMUMS[name]}`);
   };
@@ -57,9 +60,9 @@ export function demandsOn(limits: Limits, recordBatchBytes: number): StoreDemand
   };
 }
 
-/** The format of a store after a commit under these limits. */
-export function formatAfter(format: number, { maxValueBytes }: Limits): number {
-  return Math.max(format, Number.isFinite(maxValueBytes) ? FORMAT : FORMAT_WITHOUT_PARTS);
+/** The format of a store after a commit under these limits. The default limits split only rare values. */
+export function formatAfter(format: number, { maxValueBytes }: Limits, hasParts: boolean): number {
+  return Math.max(format, hasParts || maxValueBytes < DEFAULT_LIMITS.maxValueBytes ? FORMAT : FORMAT_WITHOUT_PARTS);
 }
 
 /** How many rows one commit can change atomically. */

@@ -90,7 +90,7 @@ export class LocalTable implements Table, Lane {
     const { bytes, peakBytes } = this.usage();
     const medium = {
       ...before,
-      format: formatAfter(before.format, this.#client.limits),
+      format: formatAfter(before.format, this.#client.limits, draft.hasParts),
       peakBytes: hasNewData ? Math.max(peakBytes, bytes + growth) : peakBytes,
       commits: before.commits + 1,
       nextKey: draft.nextKey,

@@ -162,7 +162,7 @@ class SharedLane implements Lane {
     changes.unshift({ type: 'put', key: this.#head, value: token });
     const medium = {
       ...view.medium,
-      format: formatAfter(view.medium.format, this.#client.limits),
+      format: formatAfter(view.medium.format, this.#client.limits, draft.hasParts),
       nextKey: draft.nextKey,
     };
     // only the catalog allocates keys

@@ -29,14 +29,14 @@ export class StoreClient {
     this.isShared = isShared;
   }
 
-  async open(open: () => Promise<KeyValueStore>): Promise<void> {
+  async open(open: () => Promise<KeyValueStore>, defaultLimits?: KeyValueStore['limits']): Promise<void> {
     if (this.#store !== undefined) return;
     const opening = open();
     try {
       // an embedded store may need any time to replay its log
       const store = await (this.isShared ? this.#limit('open', opening) : opening);
       if (this.#isClosed) throw new StorageError('CLOSED', 'the engine is closed');
-      this.limits = resolveLimits(store.limits);
+      this.limits = resolveLimits(store.limits, defaultLimits);
       this.#store = store;
     } catch (error) {
       opening.then((late) => late.close()).catch(() => {});

@@ -2,7 +2,7 @@
  * An ordered key-value store: all that the author of an engine supplies.
  *
  * Keys and values are arbitrary bytes. Keys sort like `Buffer.compare`: by unsigned bytes, and a prefix first. A value
- * may be empty, or as large as the engine's `maxBatchBytes` (about 8 MiB by default) unless `limits` says otherwise.
+ * may be empty, or as large as 4 MiB or a `maxBatchBytes` that the engine sets, unless `limits` says otherwise.
  * Calls run concurrently, and every read sees all batches that completed before it began, so do not read from a
  * replica. Do not change or reuse a buffer that you were given or have returned.
  *

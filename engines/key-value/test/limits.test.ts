@@ -39,8 +39,7 @@ describe.each([false, true])('shared: %s', (shared) => {
       yield* batches;
     }
     await before.ingest('copied', { ...options, end: 5, uid: 'one' }, chunks());
-    // the last release reads format 2
-    expect(String(await store.get(Buffer.from('m')))).toContain(`"format":${Object.keys(first).length > 0 ? 3 : 2}`);
+    expect(store.entries.filter(([, value]) => value.length > 4 * 1024 * 1024)).toHaveLength(0);
     store.limits = second;
     const engine = await open(store);
     for (const id of ['appended', 'copied']) {
@@ -50,6 +49,15 @@ describe.each([false, true])('shared: %s', (shared) => {
       await engine.delete(id);
     }
     expect(dataKeys(store)).toEqual([]);
+  });
+
+  test.each([
+    [{}, 4_000_000, 2],
+    [{ maxValueBytes: 100_000 }, 10, 3],
+  ])('under %j, a record of %i bytes gives format %i, and the last release reads 2', async (limits, bytes, format) => {
+    const store = new MemoryStore(limits);
+    await (await (await open(store)).create('a', CREATE)).append([batchAt(0, text(bytes))], { base: 0 });
+    expect(String(await store.get(Buffer.from('m')))).toContain(`"format":${format}`);
   });
 
   test('many segments with the longest ids stay within the smallest limits', async () => {
