@@ -62,5 +62,5 @@ test("the README's engine stores a topic", async () => {
 });
 
 test("the README's engine passes the conformance checks of a store", async () => {
-  expect(await run(blocksOf('Check an engine')[0])).toMatch(/All MUST (of this run )?passed/);
+  expect(await run(blocksOf('Check an engine')[0])).toMatch(/All MUST (of this run )?passed|No MUST failed/);
 }, 300_000);

@@ -56,10 +56,17 @@ export interface Requirement {
 }
 
 /**
- * Thrown by a check that finds out while running that the promise does not apply, for example because the engine does
- * no I/O that faults could be injected into.
+ * Thrown by a check that finds out while running that the promise does not apply, for example because the engine lacks
+ * an optional method.
  */
 export class NotClaimed extends Error {}
+
+/** Thrown if the promise applies but cannot be tested in this run. The message says why, and what would test it. */
+export class NotTested extends NotClaimed {}
+
+export const NO_RESTART = 'no restart command was given: pass --restart-service CMD';
+export const BYPASSES_CTX_FS =
+  'simulated power cuts and disk faults need an engine that does all its I/O through ctx.fs';
 
 /** A failure with the seed that reproduces it. It differs from the run's seed if the check generates its own seeds. */
 export class FailedWithSeed extends Error {
@@ -126,6 +133,14 @@ export interface Facts {
   readonly daysPassed?: number | string;
   /** Rounds of kill -9 of a process that wrote directly to a key-value or object store. */
   readonly storeKills?: number;
+  /** HTTP errors and truncated replies that were injected, each into one request of one call. */
+  readonly errorReplies?: { readonly tried: number; readonly of: number };
+  /** Writes that failed under a file size limit. */
+  readonly failedWrites?: number;
+  /** Writes whose system calls showed that they were synced before their acknowledgement. */
+  readonly tracedWrites?: number;
+  /** System calls that strace made fail. */
+  readonly failedSystemCalls?: { readonly reads: number; readonly syncs: number };
   /** Whether the backing store was restarted. */
   readonly storeRestart?: string;
   /** Number of commands that the model-based check ran and compared with the oracle. */
@@ -284,8 +299,14 @@ export interface Log {
   reopen(options: { readonly crash: boolean }): Promise<void>;
 }
 
-/** @throws NotClaimed if the harness cannot open further instances */
+/** @throws NotTested if the harness cannot open further instances */
 export function workshopOf({ workshop }: EngineHarness): EngineFactory {
-  if (workshop === undefined) throw new NotClaimed('the harness has no workshop');
+  if (workshop === undefined) throw new NotTested('the harness cannot open further instances: give it a `workshop`');
   return workshop;
+}
+
+/** @throws NotTested if no child process can import the engine */
+export function moduleOf({ workshop }: EngineHarness): string {
+  if (workshop?.module === undefined) throw new NotTested('a child process cannot import the engine: pass `module`');
+  return workshop.module;
 }

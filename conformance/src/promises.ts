@@ -13,6 +13,7 @@ import { compactionChecks } from './checks/compaction.ts';
 import { crashPointChecks } from './checks/crash-points.ts';
 import { deletionChecks } from './checks/deletion.ts';
 import { durabilityChecks } from './checks/durability.ts';
+import { errorReplyChecks } from './checks/error-replies.ts';
 import { failingChecks } from './checks/failing.ts';
 import { fencingChecks } from './checks/fencing.ts';
 import { fullDiskChecks } from './checks/full-disks.ts';
@@ -27,6 +28,7 @@ import { modelChecks } from './checks/model.ts';
 import { multiplexingChecks } from './checks/multiplexing.ts';
 import { nodeChecks } from './checks/nodes.ts';
 import { orderChecks } from './checks/order.ts';
+import { ownFileChecks } from './checks/own-files.ts';
 import { processChecks } from './checks/process.ts';
 import { producerChecks } from './checks/producers.ts';
 import { quietChecks } from './checks/quiet.ts';
@@ -91,6 +93,8 @@ export const checks: readonly Check[] = [
   ...compactionChecks,
   ...acceptedLossChecks,
   ...sharedStoreChecks,
+  ...errorReplyChecks,
+  ...ownFileChecks,
 ].sort((a, b) => (a.id < b.id ? -1 : 1));
 
 /** Including the checks of both short interfaces. */

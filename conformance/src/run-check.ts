@@ -7,6 +7,7 @@ import {
   FailedWithSeed,
   type Log,
   NotClaimed,
+  NotTested,
   type ShardHarness,
 } from './check.ts';
 import { withDeadline } from './deadline.ts';
@@ -37,6 +38,8 @@ export interface RunOptions {
    */
   readonly command?: string;
   onFacts?(facts: Facts): void;
+  /** Called if the check applies but could not be tested, with the reason and what would test it. */
+  onNotTested?(reason: string): void;
 }
 
 /** True when the check belongs on this stage. */
@@ -58,7 +61,7 @@ export function isClaimed(
   return check.claimed?.(capabilities, harness) ?? true;
 }
 
-/** Runs one check on a fresh harness. @returns false if the check does not apply to the engine */
+/** Runs one check on a fresh harness. @returns false if the check does not apply, or could not be tested */
 export async function runCheck(
   check: Check,
   definition: EngineDefinition,
@@ -89,6 +92,7 @@ export async function runCheck(
     try {
       if (runs) await withTimeout(timeoutMs, runOn(check, definition, stage.kind, harness, options));
     } catch (error) {
+      if (error instanceof NotTested) options.onNotTested?.(error.message);
       if (error instanceof NotClaimed) runs = false;
       else failure = { error };
     }

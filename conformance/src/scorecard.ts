@@ -7,7 +7,10 @@ export interface Scorecard {
   readonly stage: Stage['kind'];
   readonly passed: readonly string[];
   readonly failed: readonly { readonly id: string; readonly error: Error }[];
+  /** Every check without a result, including those in `notTested`. */
   readonly notClaimed: readonly string[];
+  /** Checks that apply but could not be tested, with the reason and what would test them. */
+  readonly notTested?: readonly { readonly id: string; readonly reason: string }[];
   readonly seconds: number;
   readonly facts: Facts;
 }
@@ -27,6 +30,7 @@ export async function runScorecard(
   const passed: string[] = [];
   const failed: { id: string; error: Error }[] = [];
   const notClaimed: string[] = [];
+  const notTested: { id: string; reason: string }[] = [];
   const from = systemClock.monotonic();
   const only = options.only === undefined ? undefined : currentIds(options.only);
   let facts: Facts = {};
@@ -35,8 +39,12 @@ export async function runScorecard(
   };
   for (const check of checksOf(definition)) {
     if (!belongsOn(check, stage.kind) || only?.includes(check.id) === false) continue;
+    const onNotTested = (reason: string): void => {
+      notTested.push({ id: check.id, reason });
+      options.onNotTested?.(reason);
+    };
     try {
-      const ran = await runCheck(check, definition, stage, { ...options, onFacts });
+      const ran = await runCheck(check, definition, stage, { ...options, onFacts, onNotTested });
       (ran ? passed : notClaimed).push(check.id);
       options.onResult?.(check.id, ran ? 'passed' : 'not claimed');
     } catch (thrown) {
@@ -45,7 +53,15 @@ export async function runScorecard(
       options.onResult?.(check.id, 'failed', error);
     }
   }
-  return { stage: stage.kind, passed, failed, notClaimed, facts, seconds: (systemClock.monotonic() - from) / 1000 };
+  return {
+    stage: stage.kind,
+    passed,
+    failed,
+    notClaimed,
+    notTested,
+    facts,
+    seconds: (systemClock.monotonic() - from) / 1000,
+  };
 }
 
 /**
@@ -61,11 +77,13 @@ export function formatScorecard(
   const count = (of: 'passed' | 'failed' | 'notClaimed'): number =>
     cards.reduce((sum, card) => sum + card[of].length, 0);
   const failed = cards.flatMap((card) => card.failed.map(({ id }) => `${card.stage} ${id}`));
+  const notTested = cards.flatMap((card) => card.notTested ?? []).length;
   return [
     name.padEnd(12),
     `passed ${count('passed')} (${cards.map(({ stage, passed }) => `${stage} ${passed.length}`).join(', ')})`,
     `failed ${failed.length}${failed.length === 0 ? '' : ` (${failed.join(', ')})`}`,
-    `not claimed ${count('notClaimed')}`,
+    `not claimed ${count('notClaimed') - notTested}`,
+    ...(notTested === 0 ? [] : [`not tested ${notTested}`]),
     `${seconds.toFixed(1)} s`,
   ].join('   ');
 }

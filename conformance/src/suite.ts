@@ -96,11 +96,21 @@ function define(
   if (defined.length === 0) return;
   describe(title, () => {
     for (const check of defined) {
-      const run = async (): Promise<void> => {
-        await runCheck(check, engine, stage, options);
+      // with a named parameter, mocha and jest would wait for a `done` callback
+      const run = async function (this: unknown, ...args: unknown[]): Promise<void> {
+        const reasons: string[] = [];
+        await runCheck(check, engine, stage, { onNotTested: (reason) => reasons.push(reason), ...options });
+        for (const reason of reasons) skip(args[0] ?? this, `${check.id} not tested: ${reason}`);
       };
       // let the check's own timeout fire first, since its message says which promise hangs
       it(`${check.id} ${check.level} ${check.promise}`, run, 2 * timeoutOf(check, options) + 5000);
     }
   });
+}
+
+/** vitest and node:test pass the test's context as an argument, and mocha as `this`. Jest cannot skip at this point. */
+function skip(context: unknown, message: string): void {
+  const test: { skip?(message: string): void } = Object(context);
+  if (typeof test.skip === 'function') test.skip(message);
+  else process.stderr.write(`${message}\n`);
 }

@@ -100,7 +100,7 @@ describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
       });
       // the counts must match the report shown in the guide
       if (command === FULL_SUITE_COMMAND) for (const row of countsOf(reportInGuide())) expect(out).toContain(row);
-      expect(out).toMatch(/All MUST (of this run )?passed|fail 0|conformance 0\.1: partial, 1 passed/);
+      expect(out).toMatch(/All MUST (of this run )?passed|No MUST failed|fail 0|conformance 0\.1: partial, 1 passed/);
     },
   );
 

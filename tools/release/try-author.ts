@@ -100,7 +100,8 @@ function runFirstScorecard({ folder, tarballs, env }: Author, engine: string, fl
   );
   npmInstall(engine, env);
   const card = runExpectingSuccess(env, engine, 'npm', 'run', 'conformance');
-  expectMatch(card, /^All MUST passed\.$/m);
+  // without strace or prlimit, the durability of a store is not proven
+  expectMatch(card, /^All MUST passed\.$|(install strace|install prlimit|allow ptrace).*^No MUST failed/ms);
   return `${/passed +\d+/.exec(card)?.[0].replace(/ +/, ' ')}, of it the suite ${/took +(.*)/.exec(card)?.[1]}`;
 }
 

@@ -7,7 +7,7 @@ export interface Tally {
 
 /** The part of vitest's JSON report that is counted. */
 export interface VitestReport {
-  readonly testResults: readonly { readonly assertionResults: readonly { readonly status: string }[] }[];
+  readonly testResults: readonly { readonly assertionResults: readonly { readonly status: string; readonly title?: string }[] }[];
 }
 
 export interface Outcome {
@@ -39,7 +39,11 @@ export function noteOn(exitCode: number): string {
 }
 
 function fromReport({ testResults }: VitestReport, maySkip: boolean): Tally {
-  const statuses = testResults.flatMap(({ assertionResults }) => assertionResults.map(({ status }) => status));
+  const statuses = testResults
+    .flatMap(({ assertionResults }) => assertionResults)
+    // a conformance check skips itself if it cannot test the engine, as with power cuts on a service
+    .filter(({ status, title = '' }) => !(status === 'skipped' && /^(SHARD|KV|OBJECT)-\d+ (MUST|SHOULD) /.test(title)))
+    .map(({ status }) => status);
   const passed = statuses.filter((status) => status === 'passed').length;
   const failed = maySkip ? statuses.filter((status) => status === 'failed').length : statuses.length - passed;
   return { passed, failed };

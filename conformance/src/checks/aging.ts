@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { type Clock, isStorageError, type OpenEngineInstance, type StorageEngine, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { type Check, durable, type EngineFactory, type EngineTrial, NotClaimed, workshopOf } from '../check.ts';
+import {
+  type Check,
+  durable,
+  type EngineFactory,
+  type EngineTrial,
+  NO_RESTART,
+  NotClaimed,
+  NotTested,
+  workshopOf,
+} from '../check.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { IO_FAILURE_CODES, isIoFailure, withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
@@ -47,9 +56,9 @@ async function checkStoreRestart(trial: EngineTrial): Promise<void> {
   const { harness, note } = trial;
   const { restartService } = harness;
   if (restartService === undefined) {
-    if (hasExternalStore(trial))
-      note({ storeRestart: 'not shown: pass --restart-service with a command that restarts the store' });
-    throw new NotClaimed('no way to restart its store was given');
+    if (!hasExternalStore(trial)) throw new NotClaimed('it uses no service');
+    note({ storeRestart: 'not shown: pass --restart-service with a command that restarts the store' });
+    throw new NotTested(NO_RESTART);
   }
   const without = await summariesAfterAction(trial, systemClock, async () => {});
   const after = await summariesAfterAction(trial, systemClock, () => restartService());
@@ -92,7 +101,7 @@ async function checkClockJumps(trial: EngineTrial): Promise<void> {
     // an engine that keeps retrying requests rejected for clock skew has not lost data either
     if (!onlyEngineClockMoves || error instanceof assert.AssertionError) throw error;
     trial.note({ daysPassed: `not shown: ${CLOCK_SKEW_REASON}; ${DAYS_HINT}` });
-    throw new NotClaimed(CLOCK_SKEW_REASON, { cause: error });
+    throw new NotTested(`${CLOCK_SKEW_REASON}: ${DAYS_HINT}`, { cause: error });
   } finally {
     clock.end();
   }

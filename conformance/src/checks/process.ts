@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
-import { appendsDurably, type Check, NotClaimed } from '../check.ts';
+import { appendsDurably, type Check, moduleOf, workshopOf } from '../check.ts';
 import { withTempDir } from '../faults/scratch.ts';
 import { History } from '../process/history.ts';
 import { killRounds, readBack } from '../process/rounds.ts';
@@ -20,12 +20,9 @@ export const processChecks: readonly Check[] = [
     isLong: true,
     claimed: appendsDurably,
     async run({ harness, seed, effort, note }) {
-      const { workshop } = harness;
-      if (workshop?.module === undefined) {
-        note({ kills: 'n/a' });
-        throw new NotClaimed('no `module` was given from which a child process can import the engine');
-      }
-      const { module } = workshop;
+      if (harness.workshop?.module === undefined) note({ kills: 'n/a' });
+      const module = moduleOf(harness);
+      const workshop = workshopOf(harness);
       const meta = new MemoryMeta();
       const config = workshop.configOn(meta);
       const history = new History();

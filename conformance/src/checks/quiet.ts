@@ -1,5 +1,5 @@
 import { SeededRandom } from '@robustmq/core/testing';
-import { type Check, NotClaimed, survivesCrashes } from '../check.ts';
+import { BYPASSES_CTX_FS, type Check, NotClaimed, NotTested, survivesCrashes } from '../check.ts';
 import { corruptLastAppend } from '../faults/corrupt-last-append.ts';
 import { record } from '../faults/recording.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -23,8 +23,7 @@ export const quietChecks: readonly Check[] = [
       withScratch(async (dir) => {
         const { workshop } = harness;
         const recording = workshop === undefined ? undefined : await record(workshop, dir, idleOpenSegments);
-        if (workshop === undefined || recording === undefined)
-          throw new NotClaimed('its I/O does not all go through ctx.fs');
+        if (workshop === undefined || recording === undefined) throw new NotTested(BYPASSES_CTX_FS);
         const tail = lastTail(recording);
         if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
         const random = new SeededRandom(seed);

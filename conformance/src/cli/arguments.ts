@@ -30,7 +30,7 @@ or a path (./src/index.ts, or a folder with a package.json) whose default export
 
   --config FILE   settings of the instance, as YAML or JSON; missing ones default to the engine's schema
   --service HOST:PORT
-                  address of the running service that the engine talks to; the suite drops, cuts and delays its
+                  address of the running service that the engine talks to; the suite fails, cuts and delays its
                   requests. In the --config file, {host} and {port} are replaced by the address, and {world} by a
                   name that keeps the data of each test separate
   --restart-service CMD
@@ -46,6 +46,7 @@ or a path (./src/index.ts, or a folder with a package.json) whose default export
   --markdown      print a badge and a table for a README
   --help, --version
 
+On Linux, install strace and prlimit to test the syncs and failing writes of a store that opens its own files.
 All files are written to the system's temporary directory. Set TMPDIR=/mnt/disk to choose the disk.
 Exit code: 0 all MUST checks that ran passed; 1 a MUST check failed; 2 the engine, its settings or the command line are
 invalid, the engine ended the process, or nothing ran because the engine claims none of the checks in --only.

@@ -1,6 +1,7 @@
+import { describeEvidence } from './evidence.ts';
 import type { Proof } from './prove.ts';
 import type { Rates } from './rates.ts';
-import { type Failure, nothingRan, type Verdict } from './verdict.ts';
+import { type Failure, inapplicable, nothingRan, type Verdict } from './verdict.ts';
 
 /** Maximum number of lines printed from a failure's message. */
 const MAX_LINES = 40;
@@ -13,7 +14,7 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
   const rows: (readonly [string, string])[] = [
     ['passed', passedText(cards, verdict)],
     ['failed', countAndIds(verdict.failures.map(({ id, stage }) => `${stage} ${id}`))],
-    ['not claimed', countAndIds(verdict.notClaimed)],
+    ['not claimed', countAndIds(inapplicable(verdict))],
     ...(skipped.length === 0 ? [] : [['skipped', countAndIds(skipped)] as const]),
     ['durability', `${verdict.durability.claimed} claimed; shown: ${verdict.durability.shown}`],
     [
@@ -34,9 +35,32 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
     `${definition.name} ${definition.version} (${subject.source})`,
     ...rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`),
     '',
+    ...summaryOf(verdict).flatMap(([title, lines]) => [`${title}:`, ...lines.map((line) => `  - ${line}`)]),
+    '',
     conclusionOf(verdict),
     '',
   ].join('\n');
+}
+
+/** What was proven, what failed and what was not tested. */
+export function summaryOf(verdict: Verdict): (readonly [title: string, lines: readonly string[]])[] {
+  const { passed, failures, leftOut, proven = [], notTested = [] } = verdict;
+  const others = passed.length - proven.flatMap(({ ids }) => ids).length;
+  const remedy = failures.some(({ stage }) => stage === 'store') ? 'fix the store, and run' : 'run';
+  const sections = {
+    Proven: [
+      ...proven.map(describeEvidence),
+      ...(others === 0 ? [] : [`${proven.length === 0 ? '' : 'other '}checks of the contract (${others})`]),
+    ],
+    Failed: failures.map(({ id, level, promise }) => `${id} ${level} ${promise}`),
+    'Not tested': [
+      ...notTested.map(describeEvidence),
+      ...(leftOut.length === 0
+        ? []
+        : [`checks left out (${leftOut.length}); ${remedy} without --store, --quick and --only`]),
+    ],
+  };
+  return Object.entries(sections).map(([title, lines]) => [title, lines.length === 0 ? ['nothing'] : lines]);
 }
 
 /** This many digits are enough to tell digests apart; `--json` prints the full digest. */
@@ -64,8 +88,11 @@ function conclusionOf(verdict: Verdict): string {
   if (failures.some(({ stage }) => stage === 'store'))
     return 'A MUST of the store failed, so the other checks did not run. Fix the first failure, and rerun with --store.';
   if (failures.some(({ level }) => level === 'MUST')) return 'A MUST failed: do not trust this engine with data.';
-  if (leftOut.length === 0) return 'All MUST passed.';
-  return `All MUST of this run passed. This was a partial run: ${leftOut.length} checks were left out, so nothing is proven.`;
+  const unproven = `the durability "${verdict.durability.claimed}" is NOT proven: see what was not tested.`;
+  const isUnproven = verdict.isDurabilityProven === false;
+  if (leftOut.length === 0) return isUnproven ? `No MUST failed, but ${unproven}` : 'All MUST passed.';
+  const partial = `All MUST of this run passed. This was a partial run: ${leftOut.length} checks were left out`;
+  return isUnproven ? `${partial}, and ${unproven}` : `${partial}, so the engine as a whole is not proven.`;
 }
 
 export function formatFailure(failure: Failure): string {

@@ -33,11 +33,17 @@ async function begin({ url, config, seed }: Begin): Promise<void> {
 async function check({ kind, id }: Task): Promise<void> {
   const { definition, config, url, seed } = runContext;
   const stage = stageOf(kind, { definition, config, url });
-  const { passed, failed, facts } = await runScorecard(definition, stage, { seed, only: [id] });
+  const { passed, failed, facts, notTested } = await runScorecard(definition, stage, { seed, only: [id] });
   const [failure] = failed;
   const result = failure === undefined ? (passed.length > 0 ? 'passed' : 'not claimed') : 'failed';
   const reproducingSeed = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;
-  const outcome: FromChild = { result, facts, seen: serializeErrors(failure?.error), seed: reproducingSeed };
+  const outcome: FromChild = {
+    result,
+    notTested: notTested?.[0]?.reason,
+    facts,
+    seen: serializeErrors(failure?.error),
+    seed: reproducingSeed,
+  };
   process.send?.(outcome);
 }
 

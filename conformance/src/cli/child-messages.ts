@@ -16,6 +16,8 @@ export type FromChild = Outcome;
 
 export interface Outcome {
   readonly result: 'passed' | 'failed' | 'not claimed';
+  /** The reason, if the check could not be tested. */
+  readonly notTested: string | undefined;
   readonly facts: Facts;
   /** The error and its causes. */
   readonly seen: readonly SerializedFailure[];

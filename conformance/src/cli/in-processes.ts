@@ -62,6 +62,7 @@ function cardOf(stage: Stage['kind'], all: readonly FinishedTask[]): Scorecard {
     passed: of('passed').map(({ id }) => id),
     failed: of('failed').map(({ id, outcome }) => ({ id, error: failureOf(outcome) })),
     notClaimed: of('not claimed').map(({ id }) => id),
+    notTested: done.flatMap(({ id, outcome: { notTested: reason } }) => (reason === undefined ? [] : [{ id, reason }])),
     facts: done.reduce((facts: Facts, { outcome }) => mergeFacts(facts, outcome.facts), {}),
     seconds: done.reduce((sum, { seconds }) => sum + seconds, 0),
   };

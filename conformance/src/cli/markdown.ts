@@ -1,12 +1,13 @@
-import { ratesRows, testedRows } from './card.ts';
+import { ratesRows, summaryOf, testedRows } from './card.ts';
 import type { Proof } from './prove.ts';
-import { nothingRan, type Verdict } from './verdict.ts';
+import { inapplicable, nothingRan, type Verdict } from './verdict.ts';
 
 /** A badge and a table, for a README or the summary of a CI run. */
 export function formatMarkdown(proof: Proof, verdict: Verdict): string {
   const { definition } = proof.subject;
   const failed = verdict.failures.length;
   const { leftOut } = verdict;
+  const notClaimed = inapplicable(verdict);
   const { counted, color } = badgeOf(verdict);
   const label = `RobustMQ conformance ${proof.contract}`;
   const badge = `![${label}: ${counted}](https://img.shields.io/badge/${[label, counted, color].map(badgeText).join('-')})`;
@@ -15,13 +16,10 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
     ...testedRows(proof),
     ['passed', String(verdict.passed.length)],
     ['failed', failed === 0 ? '0' : verdict.failures.map(({ id, promise }) => `${id} ${promise}`).join('<br>')],
-    [
-      'not claimed',
-      verdict.notClaimed.length === 0 ? '0' : `${verdict.notClaimed.length}: ${verdict.notClaimed.join(', ')}`,
-    ],
+    ['not claimed', notClaimed.length === 0 ? '0' : `${notClaimed.length}: ${notClaimed.join(', ')}`],
     ...(leftOut.length === 0
       ? []
-      : [['left out', `${leftOut.length}: this was a partial run, so nothing is proven`] as const]),
+      : [['left out', `${leftOut.length}: this was a partial run, so the engine as a whole is not proven`] as const]),
     ['durability claimed', verdict.durability.claimed],
     ['durability shown', verdict.durability.shown],
     ...verdict.facts,
@@ -29,10 +27,16 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
     ['contract', `${proof.contract} (suite ${proof.suite}, seed ${proof.seed})`],
   ];
   const table = rows.map(([name, value]) => `| ${name} | ${value.replaceAll('|', '\\|').replaceAll('\n', ' ')} |`);
-  return [badge, '', '| | |', '| --- | --- |', ...table, ''].join('\n');
+  const summary = summaryOf(verdict).flatMap(([title, lines]) => [
+    `**${title}**`,
+    '',
+    ...lines.map((line) => `- ${line}`),
+    '',
+  ]);
+  return [badge, '', '| | |', '| --- | --- |', ...table, '', ...summary].join('\n');
 }
 
-/** Only a run of the whole suite gets a green badge. */
+/** Only a run of the whole suite that proves the declared durability gets a green badge. */
 function badgeOf(verdict: Verdict): { readonly counted: string; readonly color: string } {
   const { passed, failures, leftOut } = verdict;
   if (nothingRan(verdict)) return { counted: 'nothing ran', color: 'lightgrey' };
@@ -40,6 +44,8 @@ function badgeOf(verdict: Verdict): { readonly counted: string; readonly color: 
     const must = failures.some(({ level }) => level === 'MUST');
     return { counted: `${failures.length} failed`, color: must ? 'red' : 'yellow' };
   }
+  if (leftOut.length === 0 && verdict.isDurabilityProven === false)
+    return { counted: `${passed.length} passed, durability not proven`, color: 'yellow' };
   if (leftOut.length === 0) return { counted: `${passed.length} passed`, color: 'brightgreen' };
   return { counted: `partial, ${passed.length} passed, ${leftOut.length} left out`, color: 'lightgrey' };
 }

@@ -16,7 +16,7 @@ export class Progress {
     }
     const { stage, id, result, done, of } = step;
     const width = String(of).length;
-    const text = `[${String(done).padStart(width)}/${of}] ${stage} ${id} ${result}`;
+    const text = `[${String(done).padStart(width)}/${of}] ${stage} ${id} ${result === 'not claimed' ? 'not claimed or not tested' : result}`;
     if (result === 'failed') this.clear();
     this.#line(text, result === 'failed');
   }

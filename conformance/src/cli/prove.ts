@@ -128,6 +128,7 @@ function joined(first: Scorecard, second: Scorecard): Scorecard {
     passed: [...first.passed, ...second.passed],
     failed: [...first.failed, ...second.failed],
     notClaimed: [...first.notClaimed, ...second.notClaimed],
+    notTested: [...(first.notTested ?? []), ...(second.notTested ?? [])],
     seconds: first.seconds + second.seconds,
     facts: { ...first.facts, ...second.facts },
   };

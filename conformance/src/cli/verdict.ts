@@ -2,6 +2,7 @@ import { describeError, isStorageError, RobustError } from '@robustmq/core';
 import { type Facts, FailedWithSeed } from '../check.ts';
 import { allChecks, checksOf } from '../promises.ts';
 import { commandFor, rerunCommand } from '../run-again.ts';
+import { type Summary, summarize } from './evidence.ts';
 import { relevantFrames } from './frames.ts';
 import type { Proof } from './prove.ts';
 
@@ -20,9 +21,10 @@ export interface Failure {
 }
 
 /** The overall result of a run. */
-export interface Verdict {
+export interface Verdict extends Partial<Summary> {
   readonly passed: readonly string[];
   readonly failures: readonly Failure[];
+  /** Every check that ran without a result, including those in `notTested`. */
   readonly notClaimed: readonly string[];
   /** Checks that this run did not include. If there are any, the run is partial and proves nothing. */
   readonly leftOut: readonly string[];
@@ -33,7 +35,7 @@ export interface Verdict {
   readonly durability: { readonly claimed: string; readonly shown: string };
 }
 
-export function judge(proof: Proof): Verdict {
+export function judge(proof: Proof): Verdict & Summary {
   const failures = proof.cards.flatMap(({ stage, failed }) =>
     failed.map(({ id, error }) => failureOf(proof, stage, id, error)),
   );
@@ -42,6 +44,8 @@ export function judge(proof: Proof): Verdict {
   const notClaimed = unique(proof.cards.flatMap((card) => card.notClaimed)).filter(
     (id) => !failed.has(id) && !passed.includes(id),
   );
+  const summary = summarize(proof, passed, [...failed]);
+  const hasMustFailed = failures.some(({ level }) => level === 'MUST');
   return {
     passed,
     failures,
@@ -49,7 +53,7 @@ export function judge(proof: Proof): Verdict {
     leftOut: checksOf(proof.subject.definition)
       .map(({ id }) => id)
       .filter((id) => ![...failed, ...passed, ...notClaimed].includes(id)),
-    allMustPassed: passed.length > 0 && !failures.some(({ level }) => level === 'MUST'),
+    allMustPassed: passed.length > 0 && !hasMustFailed,
     facts: Object.entries(proof.facts).map(
       ([name, count]) => [inWords(name), `${countInWords(count)}${exhaustiveRunHint(name, count)}`] as const,
     ),
@@ -57,12 +61,19 @@ export function judge(proof: Proof): Verdict {
       claimed: proof.subject.definition.capabilities.durability,
       shown: describeDurabilityShown(proof, failures),
     },
+    ...summary,
+    isDurabilityProven: summary.isDurabilityProven && !hasMustFailed,
   };
 }
 
 /** True if the engine claims none of the selected checks, so the run says nothing about it. */
 export function nothingRan({ passed, failures }: Verdict): boolean {
   return passed.length + failures.length === 0;
+}
+
+/** The checks that do not apply to the engine. */
+export function inapplicable({ notClaimed, notTested = [] }: Verdict): string[] {
+  return notClaimed.filter((id) => !notTested.some(({ ids }) => ids.includes(id)));
 }
 
 function failureOf(proof: Proof, stage: string, id: string, error: Error): Failure {
@@ -120,17 +131,18 @@ function describeDurabilityShown(proof: Proof, failures: readonly Failure[]): st
   const durable = allChecks.filter(({ area }) => DURABILITY_AREAS.has(area)).map(({ id }) => id);
   const broken = unique(failures.map(({ id }) => id).filter((id) => durable.includes(id)));
   if (broken.length > 0) return `NOT shown: ${broken.join(', ')} failed`;
-  const { crashPoints, kills, storeKills } = proof.facts;
+  const { crashPoints, kills, storeKills, tracedWrites } = proof.facts;
   const rounds = typeof kills === 'object' ? kills.rounds : storeKills;
   const ran = proof.cards.flatMap(({ passed }) => passed).filter((id) => durable.includes(id)).length;
   if (ran === 0) return 'not tested in this run';
   const ways = [
     typeof crashPoints === 'object' ? `cut off at ${countInWords(crashPoints)} steps` : undefined,
     rounds === undefined ? undefined : `killed with -9 in ${rounds} rounds`,
+    tracedWrites === undefined ? undefined : `syncs traced for ${tracedWrites} writes`,
   ].filter((way) => way !== undefined);
   if (ways.length === 0) return 'by abandoned instances alone: no power cuts and no kills';
   // the kernel keeps what a killed process has written
-  const isSyncUnproven = durability === 'fsync' && typeof crashPoints !== 'object';
+  const isSyncUnproven = durability === 'fsync' && typeof crashPoints !== 'object' && tracedWrites === undefined;
   return `${ways.join(', ')}${isSyncUnproven ? '; no power cuts, so a missing sync would not be seen' : ''}`;
 }
 
@@ -156,6 +168,7 @@ const SAMPLED_FACTS: Readonly<Record<string, string>> = {
   bitFlips: 'SHARD-222',
   bitFlipsOpen: 'SHARD-223',
   failedReads: 'SHARD-287',
+  errorReplies: 'SHARD-313',
   lateRequests: 'SHARD-296',
   cutsAfterKills: 'SHARD-297',
 };

@@ -1,6 +1,6 @@
 import { type StorageEngine, systemClock } from '@robustmq/core';
 import type { StepFault } from '@robustmq/core/testing';
-import { type EngineTrial, NotClaimed } from '../check.ts';
+import { BYPASSES_CTX_FS, type EngineTrial, NotClaimed, NotTested } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
 import { bypassesCtxFs } from '../faults/recording.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -38,7 +38,7 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
   if (all === 0) {
     if (harness.link !== undefined) throw noRequestsError();
     trial.note({ faultSteps: 'n/a' });
-    throw new NotClaimed('its I/O goes neither through ctx.fs nor through a link');
+    throw new NotTested(BYPASSES_CTX_FS);
   }
   let firstUnreached = MAX_STEPS + 1;
   function* reachable(from: number, to: number): Generator<number> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { nodeFileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { type DiskImage, FaultPlan, faultyFileSystem, READS, RecordedLog } from '@robustmq/core/testing';
-import { type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
+import { BYPASSES_CTX_FS, type EngineFactory, type EngineTrial, NotClaimed, NotTested } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
 import { RecordedMeta } from '../faults/recorded-meta.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -59,7 +59,7 @@ async function failReadsOneByOne(
   const reads = await countReads(start);
   if (reads === 0) {
     note({ failedReads: 'n/a' });
-    throw new NotClaimed('it reads neither through ctx.fs nor through a link, or its data is stored elsewhere');
+    throw new NotTested(BYPASSES_CTX_FS);
   }
   let tried = 0;
   const until = systemClock.monotonic() + TIME_BUDGET_MS * effort;

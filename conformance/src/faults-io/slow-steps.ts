@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
-import { NotClaimed } from '../check.ts';
+import { BYPASSES_CTX_FS, NotTested } from '../check.ts';
 import { assertReads, chunks, ingestOptions, open } from '../checks/segments.ts';
 import { assertHolds } from '../expect.ts';
 import { pause } from '../resources.ts';
@@ -35,7 +35,7 @@ export async function delaySteps(trial: EngineTrial, every: number): Promise<voi
       bodies.map(({ length }) => 5 + length),
     );
     await withTimeout('ingest', ingest(engine, `${environment.prefix}in`));
-    if (late() === 0) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
+    if (late() === 0) throw new NotTested(BYPASSES_CTX_FS);
     await withTimeout('close', engine.close());
     environment.heal();
     const again = await withTimeout('open', environment.reopen(false));
@@ -111,7 +111,7 @@ export async function holdDurableSteps(trial: EngineTrial): Promise<void> {
       await assertWaitsForSync(environment, 'recover', () => engine.recover(id('two'), { epoch: 2 })),
     ];
     await withTimeout('close', engine.close());
-    if (!held.includes(true)) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
+    if (!held.includes(true)) throw new NotTested(BYPASSES_CTX_FS);
   } finally {
     environment.heal();
     await environment.dispose();

@@ -31,4 +31,8 @@ export interface LinkFault {
   readonly forMs?: number;
   /** Repeats the fault at this interval of requests. */
   readonly every?: number;
+  /** @internal Replaces `how`: answers with this status, or truncates the reply. Other protocols are left alone. */
+  readonly http?: number | 'truncate';
+  /** @internal Called when `http` takes effect. */
+  onHttp?(): void;
 }

@@ -2,6 +2,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { type Clock, systemClock, type Timer } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import type { FlakyLink, LinkFault } from './flaky-link.ts';
+import { answerWithError, isHttpRequest, truncatedLength } from './http-replies.ts';
 import { LinkFaults } from './link-faults.ts';
 
 export interface FlakyProxyOptions {
@@ -156,6 +157,10 @@ class ProxiedConnection {
   #held: { readonly pieces: Buffer[]; bytes: number } | undefined;
   /** Called once the held request or reply has taken effect. */
   #release: ((hasArrived: boolean) => void) | undefined;
+  /** Receives the client's bytes once the proxy has begun to answer in the service's place. */
+  #divert: ((bytes: Buffer) => void) | undefined;
+  /** What has been delivered of a reply whose body is to be truncated. */
+  #replyHead: Buffer | undefined;
 
   constructor(client: Socket, service: Socket, options: ConnectionOptions) {
     this.#client = client;
@@ -215,9 +220,11 @@ class ProxiedConnection {
   }
 
   #onClientData(bytes: Buffer): void {
-    if (!this.#inRequest) {
+    if (!this.#inRequest && this.#divert === undefined) {
       this.#inRequest = true;
       this.#fault = this.#options.next();
+      this.#replyHead = undefined;
+      if (this.#fault?.http !== undefined) this.#beginHttpFault(this.#fault, bytes);
       if (this.#fault?.how === 'delay' || this.#fault?.how === 'delay-request') this.#hold(this.#fault);
       if (this.#fault?.how === 'cut') {
         // forward only the first part of the request
@@ -225,15 +232,38 @@ class ProxiedConnection {
         this.#service.end(bytes.subarray(0, this.#options.cutAt(bytes.length)), () => this.end());
       }
     }
-    if (this.#held !== undefined) this.#keep(bytes, this.#held);
+    if (this.#divert !== undefined) this.#divert(bytes);
+    else if (this.#held !== undefined) this.#keep(bytes, this.#held);
     else if (this.#fault?.how === 'refuse') this.end();
     else if (this.#fault?.how !== 'cut' && !this.#service.write(bytes)) this.#client.pause();
   }
 
+  #beginHttpFault({ http, onHttp }: LinkFault, start: Buffer): void {
+    this.#fault = undefined;
+    if (!isHttpRequest(start)) return;
+    onHttp?.();
+    if (typeof http === 'number') this.#divert = answerWithError(this.#client, http);
+    else this.#replyHead = Buffer.alloc(0);
+  }
+
+  #truncate(head: Buffer, bytes: Buffer): void {
+    const reply = Buffer.concat([head, bytes]);
+    const length = truncatedLength(reply);
+    if (length === undefined) {
+      this.#replyHead = head.length === 0 ? reply : undefined;
+      this.#client.write(bytes);
+    } else {
+      this.#divert = () => {};
+      this.#client.end(reply.subarray(head.length, length));
+    }
+  }
+
   #onServiceData(bytes: Buffer): void {
+    if (this.#divert !== undefined) return;
     this.#inRequest = false;
     this.#markReleased(true);
     if (this.#fault?.how === 'drop-reply' || this.#client.destroyed) this.destroy();
+    else if (this.#replyHead !== undefined) this.#truncate(this.#replyHead, bytes);
     else if (!this.#client.write(bytes)) this.#service.pause();
   }
 

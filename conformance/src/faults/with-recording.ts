@@ -1,4 +1,4 @@
-import { type EngineFactory, type EngineTrial, type Facts, NotClaimed } from '../check.ts';
+import { BYPASSES_CTX_FS, type EngineFactory, type EngineTrial, type Facts, NotTested } from '../check.ts';
 import { type Recording, record, type Stage } from './recording.ts';
 import { withScratch } from './scratch.ts';
 
@@ -12,7 +12,7 @@ export interface RecordedEngine {
 /**
  * Records a workload on the engine and passes the recording to `use`.
  * @param none the facts to record if the engine's disk cannot be rebuilt
- * @throws NotClaimed in that case
+ * @throws NotTested in that case
  */
 export function withRecording<T>(
   { harness, note }: EngineTrial,
@@ -26,7 +26,7 @@ export function withRecording<T>(
     const recording = workshop === undefined ? undefined : await record(workshop, dir, workload);
     if (workshop === undefined || recording === undefined) {
       note(none);
-      throw new NotClaimed('its I/O does not all go through ctx.fs');
+      throw new NotTested(BYPASSES_CTX_FS);
     }
     return await use({ workshop, recording, dir });
   });

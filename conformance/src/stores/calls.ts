@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
+import { setTimeout } from 'node:timers/promises';
 import { inspect } from 'node:util';
+import { systemClock } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import { withDeadline } from '../deadline.ts';
 
 /** Shorter than the timeout of a check, whose message does not name the method. */
 const CALL_TIMEOUT_MS = 15_000;
 const CONCURRENT_CALLS = 25;
+const RETRY_MS = 50;
+const RECOVERY_MS = 20_000;
 
 /** More entries than most services return in one page. */
 export const OVER_ONE_PAGE = 1025;
@@ -16,6 +20,17 @@ export function call<T>(what: string, method: () => T | Promise<T>): Promise<T> 
     throw new Error(`${what} threw: ${errorMessage(cause)}`, { cause });
   });
   return withDeadline(result, CALL_TIMEOUT_MS, () => new Error(`${what} did not end within ${CALL_TIMEOUT_MS} ms`));
+}
+
+/** Repeats a call while the store recovers from a fault. A wrong result is not retried. */
+export async function eventually<T>(failure: string, method: () => Promise<T>, ms: number = RECOVERY_MS): Promise<T> {
+  for (const deadline = systemClock.monotonic() + ms; ; await setTimeout(RETRY_MS))
+    try {
+      return await method();
+    } catch (cause) {
+      if (cause instanceof assert.AssertionError) throw cause;
+      if (systemClock.monotonic() > deadline) throw new Error(`${failure}: ${errorMessage(cause)}`, { cause });
+    }
 }
 
 export async function callForEach<T>(items: readonly T[], method: (item: T) => Promise<unknown>): Promise<void> {

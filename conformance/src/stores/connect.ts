@@ -15,7 +15,7 @@ import { call } from './calls.ts';
 import type { Client } from './client.ts';
 import { KeyValueClient } from './key-value-client.ts';
 import { ObjectClient } from './object-client.ts';
-import { declaredStore } from './ports.ts';
+import { type Demands, declaredStore } from './ports.ts';
 
 export interface Target {
   readonly config: unknown;
@@ -26,11 +26,24 @@ export interface Target {
 }
 
 /** Opens the author's store without the engine around it. */
-export async function connect(definition: EngineDefinition, { config, node, dir, root }: Target): Promise<Client> {
+export async function connect(definition: EngineDefinition, target: Target): Promise<Client> {
   const store = declaredStore(definition);
   assert.ok(store !== undefined, 'the engine has no `store`');
-  await mkdir(dir, { recursive: true });
-  const ctx: EngineContext = {
+  await mkdir(target.dir, { recursive: true });
+  const ctx = contextOf(target);
+  if (store.kind === 'object-store')
+    return new ObjectClient(await call('open()', () => store.open(ctx)), target.root, Object(target.config));
+  const opened = await call('open()', () => store.open(ctx));
+  try {
+    return new KeyValueClient(opened, target.root, store.demands?.(opened) ?? defaultDemands(definition));
+  } catch (error) {
+    await call('close()', () => opened.close());
+    throw error;
+  }
+}
+
+export function contextOf({ config, node, dir }: Target): EngineContext {
+  return {
     instance: 'proven',
     node,
     dir,
@@ -47,7 +60,16 @@ export async function connect(definition: EngineDefinition, { config, node, dir,
     usage: () => {},
     signal: new AbortController().signal,
   };
-  return store.kind === 'key-value'
-    ? new KeyValueClient(await call('open()', () => store.open(ctx)), root)
-    : new ObjectClient(await call('open()', () => store.open(ctx)), root);
+}
+
+/** For releases of the library that do not state their demands. */
+function defaultDemands({ capabilities: { maxBatchBytes } }: EngineDefinition): Demands {
+  return {
+    maxKeyBytes: 130,
+    maxValueBytes: maxBatchBytes,
+    maxBatchChanges: 1536,
+    maxBatchBytes: 2 * maxBatchBytes,
+    maxRangeEntries: 1024,
+    maxRangeBytes: Math.min(8 * maxBatchBytes, 32 * 1024 * 1024),
+  };
 }

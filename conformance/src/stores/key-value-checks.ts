@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import type { Check } from '../check.ts';
 import { all, assertBytes, assertListed, binary, callForEach, OVER_ONE_PAGE } from './calls.ts';
 import { END, type KeyValueClient, type Write } from './key-value-client.ts';
-import { outageCheck } from './outage-check.ts';
+import { processChecks } from './process-checks.ts';
+import { serviceChecks } from './service-checks.ts';
+import { keyValueSizeCheck } from './size-checks.ts';
 import { type StoreCheck, shared, storeCheck } from './store-check.ts';
 import { writeChecks } from './write-checks.ts';
 
@@ -35,18 +37,19 @@ const own: StoreCheck<KeyValueClient>[] = [
   {
     id: 'KV-002',
     area: 'limits',
-    promise: 'keep any bytes in keys and values, from an empty value to one of `maxBatchBytes`',
+    promise: 'keep any bytes in keys and values, from an empty value to the largest one',
     why: 'Keys and records are binary. A text column or a conversion to a string changes them.',
-    async run(connections, { definition }) {
+    async run(connections) {
       const store = await connections.open();
-      const sizes = [300, 1, 0, 70_000, definition.capabilities.maxBatchBytes];
+      const { maxValueBytes } = store.demands;
+      const sizes = [300, 1, 0, Math.min(70_000, maxValueBytes), maxValueBytes];
       for (const size of sizes) {
         await store.batch([['value', binary(size)]]);
         assertBytes(await store.get('value'), binary(size), 'get() did not return the bytes that batch() put');
         const [entry] = await store.range('value', END, 1);
         assertBytes(entry?.[1], binary(size), 'range() did not return the bytes that batch() put');
       }
-      await store.batch(KEYS.map((key) => put(key)));
+      await store.batches(KEYS.map((key) => put(key)));
       // compared only after all reads, in case the store reuses a buffer
       const values = await all(KEYS.map((key) => store.get(key)));
       for (const [i, key] of KEYS.entries())
@@ -61,7 +64,7 @@ const own: StoreCheck<KeyValueClient>[] = [
     async run(connections) {
       const store = await connections.open();
       for (const half of [0, 1])
-        await store.batch(
+        await store.batches(
           KEYS.filter((_, i) => i % 2 === half)
             .reverse()
             .map((key) => put(key)),
@@ -96,7 +99,7 @@ const own: StoreCheck<KeyValueClient>[] = [
           `range() with ${JSON.stringify({ gte, lt, limit })}`,
         );
       const many = Array.from({ length: OVER_ONE_PAGE }, (_, i) => `m${1000 + i}`);
-      await store.batch(many.map((key) => put(key)));
+      await store.batches(many.map((key) => put(key)));
       assertListed(await keysIn(store, 'm', 'n', many.length), many, `range() with a limit of ${many.length}`);
     },
   },
@@ -185,7 +188,7 @@ const own: StoreCheck<KeyValueClient>[] = [
       await store.clear('b', 'c');
       const many = Array.from({ length: OVER_ONE_PAGE }, (_, i) => `b${i}`);
       const kept = ['a\xff', 'c', 'c\0'];
-      await store.batch([...kept, 'b', 'b\xff', ...many].map((key) => put(key)));
+      await store.batches([...kept, 'b', 'b\xff', ...many].map((key) => put(key)));
       await store.clear('b', 'c');
       for (const key of kept) assertBytes(await store.get(key), put(key)[1], 'clear() deleted a key outside its range');
       assert.ok((await store.range('b', 'c', 1)).length === 0, 'clear() left a key in its range');
@@ -196,7 +199,9 @@ const own: StoreCheck<KeyValueClient>[] = [
 export const keyValueChecks: readonly Check[] = [
   ...own.map(storeCheck),
   ...writeChecks('KV', 'batch()').map(storeCheck),
-  storeCheck(outageCheck('KV', 'batch()', 'range()')),
+  ...serviceChecks('KV').map(storeCheck),
+  ...processChecks('KV').map(storeCheck),
+  storeCheck(keyValueSizeCheck),
 ];
 
 async function keysIn(store: KeyValueClient, gte: string, lt: string, limit: number): Promise<string[]> {

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import type { Check } from '../check.ts';
 import { all, assertBytes, assertListed, binary, callForEach, OVER_ONE_PAGE, shown } from './calls.ts';
 import type { ObjectClient } from './object-client.ts';
-import { outageCheck } from './outage-check.ts';
+import { processChecks } from './process-checks.ts';
+import { serviceChecks } from './service-checks.ts';
+import { objectSizeCheck } from './size-checks.ts';
 import { type StoreCheck, storeCheck } from './store-check.ts';
 import { writeChecks } from './write-checks.ts';
 
@@ -126,7 +128,9 @@ const own: StoreCheck<ObjectClient>[] = [
 export const objectChecks: readonly Check[] = [
   ...own.map(storeCheck),
   ...writeChecks('OBJECT', 'put()').map(storeCheck),
-  storeCheck(outageCheck('OBJECT', 'put()', 'list()')),
+  ...serviceChecks('OBJECT').map(storeCheck),
+  ...processChecks('OBJECT').map(storeCheck),
+  storeCheck(objectSizeCheck),
 ];
 
 async function keysIn(store: ObjectClient, prefix: string): Promise<string[]> {

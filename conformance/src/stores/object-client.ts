@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { contentOf, type Item, MISSING, sizeOf, versionIn } from '../items/item.ts';
 import { call, callForEach, shown } from './calls.ts';
 import type { Client } from './client.ts';
 import type { ObjectEntry, ObjectStore } from './ports.ts';
@@ -6,14 +7,27 @@ import type { ObjectEntry, ObjectStore } from './ports.ts';
 const VERSIONED = 'versioned';
 const VERSION_DIGITS = 16;
 const VERSIONED_BYTES = 640 * 1024;
+const MAX_READ_BYTES = 16 * 1024 * 1024;
+/** Protects the suite's own memory from very large settings. */
+const MAX_OBJECT_BYTES = 256 * 1024 * 1024;
+/** For headers. It is odd, so that the last part of an upload is not full. */
+const OVERHEAD_BYTES = 1001;
+
+/** The library's settings that bound an object: a write-ahead object holds up to a whole window. */
+interface SizeSettings {
+  readonly windowBytes?: number;
+  readonly partBytes?: number;
+}
 
 /** Calls the author's store under a prefix, and checks the types of its results. */
 export class ObjectClient implements Client {
   readonly #store: ObjectStore;
   readonly #root: string;
+  readonly #maxBytes: number;
   readonly #written = new Set<string>([VERSIONED]);
 
-  constructor(store: ObjectStore, root: string) {
+  constructor(store: ObjectStore, root: string, { windowBytes = 0, partBytes = MAX_READ_BYTES }: SizeSettings) {
+    this.#maxBytes = Math.min(MAX_OBJECT_BYTES, Math.max(windowBytes, partBytes)) + OVERHEAD_BYTES;
     this.#store = store;
     this.#root = root;
   }
@@ -52,6 +66,36 @@ export class ObjectClient implements Client {
     });
   }
 
+  /** Shaped like the key of a part of a segment with the longest id. With the root, it has 250 characters. */
+  longKey(start: string, end: string): string {
+    return `${start.padEnd(22, 'c')}/seg/${'i'.repeat(128)}/${end.padStart(75, '0')}`;
+  }
+
+  fit(item: Item): Item {
+    return { ...item, parts: 1, partBytes: Math.min(sizeOf(item), this.#maxBytes) };
+  }
+
+  async write(item: Item, version: number): Promise<void> {
+    if (version === MISSING) await this.delete(this.#keyOf(item));
+    else await this.put(this.#keyOf(item), contentOf(item, version));
+  }
+
+  async read(item: Item): Promise<number> {
+    const key = this.#keyOf(item);
+    this.#written.add(key); // perhaps by another process
+    const parts: Uint8Array[] = [];
+    for (let at = 0; at < sizeOf(item); at += MAX_READ_BYTES) {
+      const part = await this.get(key, at, Math.min(MAX_READ_BYTES, sizeOf(item) - at));
+      if (part !== undefined) parts.push(part);
+      if (part?.length !== MAX_READ_BYTES) break;
+    }
+    return versionIn(item, parts);
+  }
+
+  async has(item: Item): Promise<boolean> {
+    return (await this.list(this.#keyOf(item))).some(({ key }) => key === this.#keyOf(item));
+  }
+
   async writeVersion(version: number): Promise<void> {
     await this.put(VERSIONED, Buffer.alloc(VERSIONED_BYTES, String(version).padEnd(VERSION_DIGITS)));
   }
@@ -69,16 +113,16 @@ export class ObjectClient implements Client {
     await this.delete(VERSIONED);
   }
 
-  async isEmpty(): Promise<boolean> {
-    return (await this.list('')).length === 0;
-  }
-
   async cleanUp(): Promise<void> {
     await callForEach([...this.#written], (key) => this.delete(key));
   }
 
   async close(): Promise<void> {
     await call('close()', () => this.#store.close?.());
+  }
+
+  #keyOf({ name, hasLongKeys }: Item): string {
+    return hasLongKeys ? this.longKey(name, '') : name;
   }
 }
 

@@ -12,6 +12,16 @@ export interface KeyValueStore {
   close(): Promise<unknown>;
 }
 
+/** The most that the library asks of a key-value store in one call, within the store's declared limits. */
+export interface Demands {
+  readonly maxKeyBytes: number;
+  readonly maxValueBytes: number;
+  readonly maxBatchChanges: number;
+  readonly maxBatchBytes: number;
+  readonly maxRangeEntries: number;
+  readonly maxRangeBytes: number;
+}
+
 export type Change =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'del'; readonly key: Buffer };
@@ -31,7 +41,11 @@ export interface ObjectEntry {
 }
 
 export type DeclaredStore =
-  | { readonly kind: 'key-value'; open(ctx: EngineContext): KeyValueStore | Promise<KeyValueStore> }
+  | {
+      readonly kind: 'key-value';
+      open(ctx: EngineContext): KeyValueStore | Promise<KeyValueStore>;
+      demands?(store: KeyValueStore): Demands;
+    }
   | { readonly kind: 'object-store'; open(ctx: EngineContext): ObjectStore | Promise<ObjectStore> };
 
 /** The author's store, if the engine was made by `defineKeyValueEngine` or `defineObjectEngine`. */

@@ -23,7 +23,9 @@ export function storeCheck<C extends Client>(check: StoreCheck<C>): Check {
     isOfStore: true,
     run: (trial) =>
       withTempDir('store', async (dir) => {
-        const config = workshopOf(trial.harness).configOn(new MemoryMeta());
+        const meta = new MemoryMeta();
+        // a restarted service may have another address
+        const config = (): unknown => workshopOf(trial.harness).configOn(meta);
         const connections = new Connections<C>(trial.definition, config, dir);
         try {
           await check.run(connections, trial);
@@ -39,26 +41,26 @@ export function storeCheck<C extends Client>(check: StoreCheck<C>): Check {
 /** The connections of one check to one store. */
 export class Connections<C extends Client> {
   readonly #definition: EngineDefinition;
-  readonly #config: unknown;
+  readonly #config: () => unknown;
   readonly #dir: string;
   readonly #root: string;
   readonly #open: C[] = [];
 
-  constructor(definition: EngineDefinition, config: unknown, dir: string) {
+  constructor(definition: EngineDefinition, config: () => unknown, dir: string) {
     this.#definition = definition;
     this.#config = config;
     this.#dir = dir;
     // credentials of an object store may be restricted to the instance's prefix
-    const { prefix } = Object(config);
+    const { prefix } = Object(config());
     const isFolder = typeof prefix === 'string' && /^[ -~]+\/$/.test(prefix);
     this.#root = `${isFolder ? prefix : ''}check-${systemRandom.uuid().slice(-12)}/`;
   }
 
   target(node = 1): Target {
-    return { config: this.#config, node, dir: join(this.#dir, `node-${node}`), root: this.#root };
+    return { config: this.#config(), node, dir: join(this.#dir, `node-${node}`), root: this.#root };
   }
 
-  async open(node = 1, config: unknown = this.#config): Promise<C> {
+  async open(node = 1, config: unknown = this.#config()): Promise<C> {
     // checks are selected by the store's kind
     const client = (await connect(this.#definition, { ...this.target(node), config })) as C;
     this.#open.push(client);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { durable, NotClaimed, workshopOf } from '../check.ts';
+import { durable, moduleOf } from '../check.ts';
 import { all } from './calls.ts';
 import type { Client } from './client.ts';
 import { killWriter } from './kill-writer.ts';
@@ -83,8 +83,7 @@ export function writeChecks(series: string, writer: string): StoreCheck<Client>[
       isLong: true,
       claimed: durable,
       async run(connections, { harness, random, effort, note }) {
-        const { module } = workshopOf(harness);
-        if (module === undefined) throw new NotClaimed('no `module` was given for a child process to import');
+        const module = moduleOf(harness);
         const rounds = Math.ceil(KILLS * effort);
         let calls = 0;
         for (let round = 0; round < rounds; round++) {

@@ -1,14 +1,17 @@
 /** A key-value store in a log file, with the one bug that its settings name. */
-import { appendFileSync, readFileSync } from 'node:fs';
+import { appendFileSync, closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { storeEngine } from './store-engine.ts';
+import { storeEngine, sync } from './store-engine.ts';
 
 /** The rows of each open store, which its connections share. */
 const databases = new Map<string, Map<string, string>>();
 
+const SMALL = { maxKeyBytes: 130, maxValueBytes: 8000, maxBatchChanges: 8, maxBatchBytes: 16_000, maxRangeEntries: 1024, maxRangeBytes: 80_000 };
+
 export default storeEngine('key-value', ({ path, bug }) => {
   const file = `${path}/log`;
-  const rows = databases.get(file) ?? replay(file);
+  const rows = databases.get(file) ?? replay(file, bug);
+  sync(path);
   databases.set(file, rows);
   const cache = new Map();
   let buffered = '';
@@ -17,14 +20,30 @@ export default storeEngine('key-value', ({ path, bug }) => {
   const text = (bytes) => bytes?.toString(encoding);
   const bytes = (text) => (text === undefined ? undefined : Buffer.from(text, encoding));
 
+  function append(line) {
+    if (bug === 'ignores short writes') {
+      const fd = openSync(file, 'a');
+      writeSync(fd, line);
+      closeSync(fd);
+    } else appendFileSync(file, line);
+    try {
+      if (bug !== 'never syncs') sync(file);
+    } catch (error) {
+      if (bug !== 'repeats a failed sync') throw error;
+      sync(file);
+    }
+  }
+
   function commit(changes) {
+    const size = changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
+    if (bug === 'declares limits' && (changes.length > SMALL.maxBatchChanges || size > SMALL.maxBatchBytes)) throw new Error('too large');
     const pairs = changes
       .filter(({ type, key }) => !(bug === 'ignores conflicts' && type === 'put' && rows.has(text(key))))
-      .map(({ key, value }) => [text(key), text(value) ?? null]);
+      .map(({ key, value }) => [text(key).slice(0, bug === 'truncates keys' ? 128 : undefined), text(value) ?? null]);
     const logged = bug === 'logs no deletes' ? pairs.filter(([, value]) => value !== null) : pairs;
     const line = `\n${JSON.stringify(logged)}\t`;
     if (bug === 'buffers writes') buffered += line;
-    else appendFileSync(file, line);
+    else append(line);
     apply(rows, pairs);
     cache.clear();
   }
@@ -36,11 +55,13 @@ export default storeEngine('key-value', ({ path, bug }) => {
     }
     if (bug === 'locks only its connection' || (bug === 'cannot lock a missing row' && !condition?.value))
       await setImmediate();
+if (bug === 'splits large batches') while (changes.length > 100) commit(changes.splice(0, 100));
     if (bug !== 'has no transaction') return commit(changes);
     for (const change of changes) await setImmediate(commit([change]));
   }
 
   return {
+demands: bug === 'declares limits' ? SMALL : undefined,
     async get(key) {
       if (bug !== 'caches reads' || !cache.has(text(key))) cache.set(text(key), rows.get(text(key)));
       const value = cache.get(text(key));
@@ -53,7 +74,7 @@ export default storeEngine('key-value', ({ path, bug }) => {
         .sort(bug === 'sorts by locale' ? (a, b) => a.localeCompare(b) : undefined)
         .slice(0, bug === 'reads one page' ? Math.min(limit, 1000) : limit)
         .map((key) => [bytes(key), bytes(rows.get(key))]),
-    batch: (changes, condition) => (lock = lock.then(() => batch(changes, condition))),
+    batch: (changes, condition) => (lock = lock.catch(() => {}).then(() => batch(changes, condition))),
     async clear({ gte, lt }) {
       const keys = [...rows.keys()].filter((key) => key >= text(gte) && key < text(lt)).map(bytes);
       commit([...keys, ...(bug === 'clears its upper bound' ? [lt] : [])].map((key) => ({ type: 'del', key })));
@@ -65,10 +86,17 @@ export default storeEngine('key-value', ({ path, bug }) => {
   };
 });
 
-function replay(file: string): Map<string, string> {
+function replay(file: string, bug: string): Map<string, string> {
   const rows = new Map();
-  for (const line of readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n'))
+try {
+  for (const line of readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
+    if (bug === 'skips long entries at its start' && line.length > 2 ** 20) continue;
     if (line.endsWith('\t')) apply(rows, JSON.parse(line));
+    else if (bug === 'stops at a torn entry' && line !== '') break;
+  }
+} catch (error) {
+  if (bug !== 'starts empty after a read error') throw error;
+}
   return rows;
 }
 

@@ -1,3 +1,4 @@
+import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { ENGINE_API_VERSION } from '@robustmq/core';
 
 /** An engine that cannot open, to show that the short checks need only its store. */
@@ -13,6 +14,15 @@ export function storeEngine(kind: string, open: (settings: Record<string, string
     },
     capabilities: { durability: 'fsync', placement: 'cluster', append: true, maxBatchBytes: 1024 * 1024 },
     open: () => Promise.reject(new Error('the engine was opened')),
-    store: { kind, open: ({ config }) => open(config) },
+    store: { kind, open: ({ config }) => open(config), demands: (store) => store.demands },
   };
+}
+
+export function sync(path: string): void {
+  const fd = openSync(path, 'r');
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
 }

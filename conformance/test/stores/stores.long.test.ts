@@ -29,11 +29,13 @@ async function check(kind: string, bug: string, ...flags: string[]) {
 
 describe('the checks of a store', { timeout: 180_000 }, () => {
   it.each([
-    ['key-value', 12],
-    ['object-store', 10],
+    ['key-value', 14],
+    ['object-store', 12],
   ])('pass a correct %s, and run alone with --store', async (kind, count) => {
     const { code, stdout } = await check(kind, '', '--store');
-    expect(stdout).toContain(`(engine ${count}, shard 0)`);
+    // these need strace or prlimit
+    const withTools = stdout.match(/(?<=Proven:.*)-01[789]\)(?=.*Failed:)/gs) ?? [];
+    expect(stdout).toContain(`(engine ${count + withTools.length}, shard 0)`);
     expect(stdout).toContain('killed with -9');
     expect(stdout).toContain('This was a partial run');
     expect(code).toBe(0);
@@ -75,9 +77,9 @@ describe('the checks of a store', { timeout: 180_000 }, () => {
 
   it.each([
     ['none', '(engine 1, shard 0)'],
-    ['get', 'get() returned undefined when its request failed'],
-    ['range', 'range() returned nothing when its request failed'],
-    ['batch', 'batch() resolved although its request failed'],
+    ['get', 'get() returned undefined instead of'],
+    ['range', 'range() returned no data when the connection broke'],
+    ['batch', 'batch() of 1500 bytes resolved when the connection broke'],
   ])('KV-014 finds the method that swallows network errors: %s', async (bug, message) => {
     const server = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());

@@ -115,7 +115,12 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
         await (incarnation === undefined ? client.dropLease() : client.requireLease(incarnation));
         await client.open(async () => await open(ctx));
         const table = await (shared ? SharedTable.open(ctx, client, incarnation) : LocalTable.open(ctx, client));
-        return new KeyValueEngine(ctx, { client, table, windowBytes: Math.max(windowBytes, 2 * maxBatchBytes), release });
+        return new KeyValueEngine(ctx, {
+          client,
+          table,
+          windowBytes: Math.max(windowBytes, 2 * maxBatchBytes),
+          release,
+        });
       };
       try {
         return await (shared ? openShared(ctx, { connect, release }, durability !== 'none') : connect());
