@@ -13,7 +13,7 @@ export default {
     fs.open = async (...args) => {
       const file = await nodeFileSystem.open(...args);
       const write = file.write.bind(file);
-      if (ctx.config.bug === 'never syncs') file.sync = async () => {};
+      if (ctx.config.bug === 'never syncs') file.datasync = async () => {};
       if (ctx.config.bug === 'ignores failed writes') file.write = (...given) => write(...given).catch(() => {});
       return file;
     };
