@@ -118,6 +118,7 @@ export function defineKeyValueEngine<Config = Record<string, unknown>>(
         return new KeyValueEngine(ctx, {
           client,
           table,
+          isOnDisk: unlock !== undefined,
           windowBytes: Math.max(windowBytes, 2 * maxBatchBytes),
           release,
         });
