@@ -7,7 +7,9 @@ export interface Tally {
 
 /** The part of vitest's JSON report that is counted. */
 export interface VitestReport {
-  readonly testResults: readonly { readonly assertionResults: readonly { readonly status: string; readonly title?: string }[] }[];
+  readonly testResults: readonly {
+    readonly assertionResults: readonly { readonly status: string; readonly title?: string }[];
+  }[];
 }
 
 export interface Outcome {

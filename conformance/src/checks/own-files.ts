@@ -28,6 +28,7 @@ async function runOn(trial: EngineTrial, check: DiskCheck): Promise<void> {
     const target = { config: workshop.configOn(meta), node: 1, dir, root: systemRandom.uuid() };
     let store: ItemStore | undefined;
     const open = async (): Promise<ItemStore> => {
+      await store?.close();
       store = segmentItems((await workshop.open({ dir, meta })).instance, definition.capabilities.append);
       return store;
     };

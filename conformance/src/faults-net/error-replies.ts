@@ -19,6 +19,8 @@ export const NOT_HTTP =
   'error replies need HTTP/1.1 without TLS: give --service such a port, or make the service refuse writes yourself';
 
 const STATUSES = [503, 500, 429, 403];
+/** Tried once each, for clients that only know the statuses above. */
+const RARE_STATUSES = [307, 400, 502];
 /** Of a call with more requests, the first ones, the middle one and the last two are tried. */
 const FIRST_REQUESTS = 5;
 const SHORT_OUTAGE_MS = 100;
@@ -35,8 +37,14 @@ export function linkOf({ harness, definition }: EngineTrial): FlakyLink {
 export function errorReplies(requests: number): CallFault[] {
   return positions(requests).flatMap((nth) => {
     const request = `when request ${nth} of ${requests}`;
+    const once = (http: number): CallFault => ({
+      nth,
+      fault: { how: 'refuse', http },
+      lastsMs: 0,
+      when: `${request} got HTTP ${http}`,
+    });
     const errors = STATUSES.flatMap((http): CallFault[] => [
-      { nth, fault: { how: 'refuse', http }, lastsMs: 0, when: `${request} got HTTP ${http}` },
+      once(http),
       {
         nth,
         fault: { how: 'refuse', http, every: 1 },
@@ -45,7 +53,7 @@ export function errorReplies(requests: number): CallFault[] {
       },
     ]);
     const fault: LinkFault = { how: 'drop-reply', http: 'truncate' };
-    return [...errors, { nth, fault, lastsMs: 0, when: `${request} got a truncated body` }];
+    return [...errors, ...RARE_STATUSES.map(once), { nth, fault, lastsMs: 0, when: `${request} got a truncated body` }];
   });
 }
 

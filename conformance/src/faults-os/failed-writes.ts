@@ -11,6 +11,8 @@ import { fileSizes } from './site-files.ts';
 
 /** A store may wait for a fault to end instead of failing. */
 export const MAX_FAULT_MS = 2000;
+/** Linux ignores a limit of 0 if it pipes dumps to a program, but not a limit of 1. */
+const NO_CORE_DUMP = '--core=1:';
 const DURING = 'while a file size limit made writes fail or stop short';
 const AFTER = 'after an earlier write had failed';
 
@@ -57,11 +59,19 @@ export async function failWrites(site: Site): Promise<number> {
     }
     const deleted = await child.newItem(1, 300);
     if (await succeeds(ledger.write(child, deleted, AFTER))) await writeUnder(1, deleted, MISSING);
-    await writeFreely();
-    // no write follows this one, so nothing can make up for an error that was ignored
+    const end = await writeFreely();
+    // no write succeeds after this one, so nothing can make up for an error that was ignored
     await writeUnder(1, await child.newItem(2, 300));
+
+    // a crash in the middle of a write, which gives the store no chance to remove the written part
+    const torn = await child.newItem(3, 30_000);
+    await succeeds(prlimit(`--pid=${child.pid}`, NO_CORE_DUMP));
+    await child.call('dieAtLimit');
+    await writeUnder(end + Math.floor(sizeOf(torn) / 2), torn);
   });
-  await verifySite(site, 'after failed writes and kill -9');
+  const store = await verifySite(site, 'after failed writes and a crash');
+  await ledger.write(store, store.fit({ name: 'last', parts: 2, partBytes: 300 }), 'after a crash had torn a write');
+  await verifySite(site, 'after another restart');
   if (failures === 0)
     throw new NotTested('no write failed under a file size limit: if another process stores the data, pass --service');
   return failures;

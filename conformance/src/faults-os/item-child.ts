@@ -19,6 +19,8 @@ export interface Commands {
   has(item: Item): Promise<boolean>;
   /** Kills this process as soon as the start of the item can be read. */
   dieOnSight(item: Item): Promise<void>;
+  /** Lets the kernel kill this process when a write exceeds the file size limit. */
+  dieAtLimit(): void;
   close(): Promise<void>;
 }
 
@@ -58,6 +60,10 @@ const commands: Commands = {
   async dieOnSight(item) {
     while (!(await store.has(item))) await setImmediate();
     process.kill(process.pid, 'SIGKILL');
+  },
+  dieAtLimit() {
+    // Node ignores this signal, but removing its last listener restores the default action
+    process.on('SIGXFSZ', () => {}).removeAllListeners('SIGXFSZ');
   },
   close: () => store.close(),
 };

@@ -16,7 +16,7 @@ export interface Site {
   readonly target: Target;
   readonly meta: Meta;
   readonly ledger: ItemLedger;
-  /** Opens the storage in this process, and closes it when the check ends. */
+  /** Opens the storage in this process, and closes it at the next call or when the check ends. */
   open(): Promise<ItemStore>;
 }
 
@@ -42,11 +42,12 @@ export async function withProcess<T>(
 }
 
 /** Opens the site after its process was killed, and compares it with the ledger. */
-export async function verifySite(site: Site, when: string): Promise<void> {
+export async function verifySite(site: Site, when: string): Promise<ItemStore> {
   const store = await site.open().catch((cause: unknown) => {
     throw new Error(`open() failed ${when}`, { cause });
   });
   await site.ledger.verify(store, when);
+  return store;
 }
 
 export class ItemProcess {
@@ -118,9 +119,13 @@ export class ItemProcess {
   }
 
   async kill(): Promise<void> {
-    if (this.pid !== this.#process.pid && this.#process.connected) {
-      // Node kills itself, and its wrapper gets time to finish its output
-      this.#process.disconnect();
+    if (this.pid !== undefined && this.pid !== this.#process.pid && this.#process.connected) {
+      try {
+        process.kill(this.pid, 'SIGKILL');
+      } catch {
+        // it has just ended
+      }
+      // the wrapper finishes its output
       await settlesWithin(systemClock, EXIT_TIMEOUT_MS, this.#ended);
     }
     this.#process.kill('SIGKILL');

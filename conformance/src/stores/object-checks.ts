@@ -84,7 +84,7 @@ const own: StoreCheck<ObjectClient>[] = [
     why: 'A prefix is not a folder or a pattern. A restore misses the objects that a listing leaves out.',
     async run(connections) {
       const [one, other] = await connections.openPair();
-      const keys = ['a/1', 'a/10', 'a/b/c/2', 'ab/3', 'a_/4', 'a.b', 'a%2Fb', 'b/a/1', 'c=d+e f'];
+      const keys = ['a/1', 'a/10', 'a/b/c/2', 'ab/3', 'a_/4', 'a.b', 'a%2Fb', 'b/a/1', 'c=d+e f', 'd&e#f?g'];
       assertListed(await keysIn(other, ''), [], 'list() of an unused prefix');
       await callForEach(keys, (key) => one.put(key, binary(1)));
       for (const prefix of ['', 'a/', 'a', 'a/1', 'a/b/c/2', 'a_', 'a.', 'a%', 'c=d+', 'missing/'])

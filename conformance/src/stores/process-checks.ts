@@ -17,7 +17,7 @@ export function processChecks(series: Series): StoreCheck<Client>[] {
     target: connections.target(),
     meta: new MemoryMeta(),
     ledger: new ItemLedger(METHODS[series]),
-    open: () => connections.open(),
+    open: () => connections.close().then(() => connections.open()),
   });
   return [
     ...diskChecks({ writes: `${series}-017`, syncs: `${series}-018`, calls: `${series}-019` }).map(

@@ -55,12 +55,20 @@ describe('the scorecard', () => {
 
   it('never reads as passed while a durability claim is untested', () => {
     const untested = ['SHARD-200', 'SHARD-315'];
-    const proof = proofOf({}, checks.map(({ id }) => id).filter((id) => !untested.includes(id)));
-    proof.subject.definition = { ...MEMORY_ENGINE, capabilities: { ...MEMORY_ENGINE.capabilities, durability: 'fsync' } };
+    const proof = proofOf(
+      {},
+      checks.map(({ id }) => id).filter((id) => !untested.includes(id)),
+    );
+    proof.subject.definition = {
+      ...MEMORY_ENGINE,
+      capabilities: { ...MEMORY_ENGINE.capabilities, durability: 'fsync' },
+    };
     Object.assign(proof.cards[0], { notClaimed: untested, notTested: [{ id: 'SHARD-315', reason: 'install strace' }] });
     const verdict = judge(proof);
     expect(verdict).toMatchObject({ allMustPassed: true, isDurabilityProven: false, notClaimed: untested });
-    expect(formatCard(proof, verdict)).toMatch(/Not tested:\n.*synced.*install strace\n\nNo MUST failed, but .* NOT proven/);
+    expect(formatCard(proof, verdict)).toMatch(
+      /Not tested:\n.*synced.*install strace\n\nNo MUST failed, but .* NOT proven/,
+    );
     expect(formatMarkdown(proof, verdict)).toContain('durability%20not%20proven-yellow)');
   });
 

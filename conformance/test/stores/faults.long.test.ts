@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { conformance, openServiceWorld, openWorld, runScorecard, settingsOf } from '@robustmq/conformance';
@@ -6,6 +8,7 @@ import { defineObjectEngine } from '@robustmq/engine-objects';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import httpStore, { objectService } from './http-store.ts';
 import keyValue from './key-value.ts';
+import { storeEngine } from './store-engine.ts';
 
 let path: string;
 let service: Awaited<ReturnType<typeof objectService>>;
@@ -19,7 +22,11 @@ afterEach(() => {
 });
 
 async function resultOf(engine, id: string, open): Promise<string> {
-  const { failed, notTested, passed } = await runScorecard(engine, { kind: 'engine', open }, { only: [id], effort: 0.2 });
+  const { failed, notTested, passed } = await runScorecard(
+    engine,
+    { kind: 'engine', open },
+    { only: [id], effort: 0.2 },
+  );
   return failed[0]?.error.cause.message ?? (passed.length > 0 ? 'passed' : `not tested: ${notTested[0]?.reason}`);
 }
 
@@ -72,6 +79,23 @@ describe('the faults of a service', { timeout: 180_000 }, () => {
       expect(await overHttp(id, '', {}, keyValue)).toMatch(/^not tested: no request came/);
   });
 
+  it('include no error replies in another protocol', async () => {
+    const echo = createServer((socket) => socket.on('error', () => {}).pipe(socket)).listen(0, '127.0.0.1');
+    onTestFinished(() => void echo.close());
+    await once(echo, 'listening');
+    const engine = storeEngine('key-value', (config) => {
+      const store = keyValue.store.open({ config });
+      const socket = connect(Number(config.address.split(':')[1]), '127.0.0.1');
+      const batch = (...args) => {
+        socket.write('PING\r\n');
+        return once(socket, 'data').then(() => store.batch(...args));
+      };
+      return { ...store, batch, close: () => socket.destroy() };
+    });
+    const options = { service: { host: '127.0.0.1', port: echo.address().port } };
+    expect(await overHttp('KV-015', '', options, engine)).toMatch(/^not tested: error replies need HTTP/);
+  });
+
   it('include a restart, if there is a command for it', async () => {
     expect(await overHttp('OBJECT-016', '')).toMatch(/^not tested: .*--restart-service/);
     expect(await overHttp('OBJECT-016', '', { restartService: async () => {} })).toBe('passed');
@@ -86,6 +110,7 @@ describe('the faults of a disk', { timeout: 180_000 }, () => {
   it.each([
     ['KV-017', 'ignores short writes', /resolved while a file size limit/],
     ['KV-017', 'stops at a torn entry', /resolved after an earlier write had failed/],
+    ['KV-017', 'stops at an entry torn by a crash', /resolved after a crash had torn a write/],
     ['KV-017', 'splits large batches', /batch\(\) is not atomic/],
     ['KV-018', 'never syncs', /resolved before its data in .*log was synced/],
     ['KV-019', 'repeats a failed sync', /resolved although its sync failed/],

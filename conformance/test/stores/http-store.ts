@@ -30,7 +30,10 @@ export default storeEngine('object-store', ({ address, bug }) => {
   const retries = bug === 'retries' || bug === 'gives up silently' ? 2 : 0;
   async function send(method, query, body?, left = retries) {
     const sent = request(`http://${address}/?${new URLSearchParams(query)}`, { method, agent }).end(body);
-    const [response] = await once(sent.on('error', () => {}), 'response');
+    const [response] = await once(
+      sent.on('error', () => {}),
+      'response',
+    );
     const chunks: Buffer[] = [];
     try {
       for await (const chunk of response) chunks.push(chunk);

@@ -1,12 +1,19 @@
 /** A key-value store in a log file, with the one bug that its settings name. */
-import { appendFileSync, closeSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { appendFileSync, closeSync, openSync, readFileSync, statSync, truncateSync, writeSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { storeEngine, sync } from './store-engine.ts';
 
 /** The rows of each open store, which its connections share. */
 const databases = new Map<string, Map<string, string>>();
 
-const SMALL = { maxKeyBytes: 130, maxValueBytes: 8000, maxBatchChanges: 8, maxBatchBytes: 16_000, maxRangeEntries: 1024, maxRangeBytes: 80_000 };
+const SMALL = {
+  maxKeyBytes: 130,
+  maxValueBytes: 8000,
+  maxBatchChanges: 8,
+  maxBatchBytes: 16_000,
+  maxRangeEntries: 1024,
+  maxRangeBytes: 80_000,
+};
 
 export default storeEngine('key-value', ({ path, bug }) => {
   const file = `${path}/log`;
@@ -25,7 +32,15 @@ export default storeEngine('key-value', ({ path, bug }) => {
       const fd = openSync(file, 'a');
       writeSync(fd, line);
       closeSync(fd);
-    } else appendFileSync(file, line);
+    } else {
+      const { size } = statSync(file);
+      try {
+        appendFileSync(file, line);
+      } catch (error) {
+        if (bug === 'stops at an entry torn by a crash') truncateSync(file, size);
+        throw error;
+      }
+    }
     try {
       if (bug !== 'never syncs') sync(file);
     } catch (error) {
@@ -36,7 +51,8 @@ export default storeEngine('key-value', ({ path, bug }) => {
 
   function commit(changes) {
     const size = changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-    if (bug === 'declares limits' && (changes.length > SMALL.maxBatchChanges || size > SMALL.maxBatchBytes)) throw new Error('too large');
+    if (bug === 'declares limits' && (changes.length > SMALL.maxBatchChanges || size > SMALL.maxBatchBytes))
+      throw new Error('too large');
     const pairs = changes
       .filter(({ type, key }) => !(bug === 'ignores conflicts' && type === 'put' && rows.has(text(key))))
       .map(({ key, value }) => [text(key).slice(0, bug === 'truncates keys' ? 128 : undefined), text(value) ?? null]);
@@ -55,13 +71,13 @@ export default storeEngine('key-value', ({ path, bug }) => {
     }
     if (bug === 'locks only its connection' || (bug === 'cannot lock a missing row' && !condition?.value))
       await setImmediate();
-if (bug === 'splits large batches') while (changes.length > 100) commit(changes.splice(0, 100));
+    if (bug === 'splits large batches') while (changes.length > 100) commit(changes.splice(0, 100));
     if (bug !== 'has no transaction') return commit(changes);
     for (const change of changes) await setImmediate(commit([change]));
   }
 
   return {
-demands: bug === 'declares limits' ? SMALL : undefined,
+    demands: bug === 'declares limits' ? SMALL : undefined,
     async get(key) {
       if (bug !== 'caches reads' || !cache.has(text(key))) cache.set(text(key), rows.get(text(key)));
       const value = cache.get(text(key));
@@ -88,15 +104,15 @@ demands: bug === 'declares limits' ? SMALL : undefined,
 
 function replay(file: string, bug: string): Map<string, string> {
   const rows = new Map();
-try {
-  for (const line of readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
-    if (bug === 'skips long entries at its start' && line.length > 2 ** 20) continue;
-    if (line.endsWith('\t')) apply(rows, JSON.parse(line));
-    else if (bug === 'stops at a torn entry' && line !== '') break;
+  try {
+    for (const line of readFileSync(file, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
+      if (bug === 'skips long entries at its start' && line.length > 2 ** 20) continue;
+      if (line.endsWith('\t')) apply(rows, JSON.parse(line));
+      else if (bug.startsWith('stops at') && line !== '') break;
+    }
+  } catch (error) {
+    if (bug !== 'starts empty after a read error') throw error;
   }
-} catch (error) {
-  if (bug !== 'starts empty after a read error') throw error;
-}
   return rows;
 }
 

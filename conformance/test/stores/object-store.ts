@@ -17,17 +17,17 @@ export default storeEngine('object-store', ({ path, bug }) => {
       writeFileSync(file, '');
       await setImmediate();
       writeFileSync(file, bug === 'stores the backing buffer' ? Buffer.from(bytes.buffer) : bytes, { flag: 'r+' });
-sync(file);
-renameSync(file, fileOf(key));
-if (bug !== 'never syncs its directory') sync(path);
+      sync(file);
+      renameSync(file, fileOf(key));
+      if (bug !== 'never syncs its directory') sync(path);
     },
     async get(key, { offset, length }) {
       try {
-      return readFileSync(fileOf(key)).subarray(offset, offset + length + (bug === 'has inclusive ranges' ? 1 : 0));
-} catch (error) {
-if (bug === 'takes any error for missing') return undefined;
-if (error.code !== 'ENOENT' || bug === 'throws for a missing object') throw error;
-}
+        return readFileSync(fileOf(key)).subarray(offset, offset + length + (bug === 'has inclusive ranges' ? 1 : 0));
+      } catch (error) {
+        if (bug === 'takes any error for missing') return undefined;
+        if (error.code !== 'ENOENT' || bug === 'throws for a missing object') throw error;
+      }
     },
     delete: async (key) => rmSync(fileOf(key), { force: bug !== 'cannot delete twice' }),
     async *list(prefix) {

@@ -76,11 +76,11 @@ describe('the checks of a store', { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ['none', '(engine 1, shard 0)'],
+    ['none', '(engine 2, shard 0)'],
     ['get', 'get() returned undefined instead of'],
     ['range', 'range() returned no data when the connection broke'],
     ['batch', 'batch() of 1500 bytes resolved when the connection broke'],
-  ])('KV-014 finds the method that swallows network errors: %s', async (bug, message) => {
+  ])('KV-014 and 015 find the method that swallows network errors: %s', async (bug, message) => {
     const server = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
     await once(server, 'listening');
@@ -90,7 +90,7 @@ describe('the checks of a store', { timeout: 180_000 }, () => {
       '--service',
       `127.0.0.1:${server.address().port}`,
       '--only',
-      'KV-014',
+      'KV-014,KV-015',
     );
     expect(stdout).toContain(message);
   });
