@@ -25,6 +25,8 @@ export async function main(words: readonly string[]): Promise<void> {
   const scratch = scratchFolder();
   if (scratch === undefined) return;
   process.env.TMPDIR = scratch;
+  // many short-lived child processes load the same modules
+  process.env.NODE_COMPILE_CACHE ??= join(scratch, 'compile-cache');
   const clean = (): void => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => {

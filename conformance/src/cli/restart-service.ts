@@ -28,7 +28,9 @@ async function runInShell(command: string): Promise<void> {
   const outputPath = join(dir, 'output');
   const output = await open(outputPath, 'w');
   try {
-    const child = spawn(command, { shell: true, stdio: ['ignore', output.fd, output.fd] });
+    // the service outlives the directory of this run's cache
+    const env = { ...process.env, NODE_COMPILE_CACHE: undefined };
+    const child = spawn(command, { shell: true, env, stdio: ['ignore', output.fd, output.fd] });
     const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
     if (code === 0) return;
     const text = (await readFile(outputPath, 'utf8')).trim().slice(-SHOWN_CHARS);

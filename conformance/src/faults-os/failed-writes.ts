@@ -34,7 +34,7 @@ export async function failWrites(site: Site): Promise<number> {
       const result = succeeds(ledger.write(child, item, DURING, version));
       await settlesWithin(systemClock, MAX_FAULT_MS, result);
       await limit('unlimited');
-      if (!(await result)) failures++;
+      if (!(await result) && !child.hasEnded) failures++;
     };
     /** @returns the size of the file that the write was appended to, or 0 */
     const writeFreely = async (): Promise<number> => {

@@ -1,5 +1,6 @@
 /** Writes ever higher versions to the author's store until it is killed, and reports each one that was acknowledged. */
 import { writeSync } from 'node:fs';
+import nodeModule from 'node:module';
 import { connect, type Target } from './connect.ts';
 
 export interface WriterStart {
@@ -15,6 +16,7 @@ const REPORT_FD = 3;
 process.once('disconnect', () => process.exit());
 process.once('message', async ({ module, target, first, last }: WriterStart) => {
   const client = await connect((await import(module)).default, target);
+  nodeModule.flushCompileCache?.(); // a killed process does not save it
   for (let version = first; version <= last; version++) {
     await client.writeVersion(version);
     writeSync(REPORT_FD, '.');
