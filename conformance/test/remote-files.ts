@@ -104,6 +104,8 @@ export function remoteFiles({
         });
         reply.on('error', reject);
         reply.on('end', () => {
+          if (reply.statusCode !== 200)
+            return reject(Object.assign(new Error(`status ${reply.statusCode}`), { code: 'EIO' }));
           const failure: { code?: string; message?: string } = JSON.parse(text);
           if (failure.message === undefined) resolve();
           else reject(Object.assign(new Error(failure.message), { code: failure.code }));

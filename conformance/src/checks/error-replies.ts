@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '@robustmq/core';
 import { type Check, durable, type EngineTrial, NotClaimed, NotTested } from '../check.ts';
+import { withDeadline } from '../deadline.ts';
 import { shuffled } from '../faults/shuffled.ts';
 import {
   type CallFault,
@@ -18,6 +19,7 @@ import { declaredStore } from '../stores/ports.ts';
 
 /** Multiplied by the effort. */
 const TIME_BUDGET_MS = 15_000;
+const HANG_MS = 90_000;
 /** The versions that `segmentItems` appends and ingests. */
 const [APPENDED, INGESTED] = [1, 3];
 
@@ -76,7 +78,7 @@ async function answerWithErrors(trial: EngineTrial): Promise<void> {
   let runs = 0;
   const run = async (scenario: Scenario, attempt: Attempt, when: string): Promise<void> => {
     const item = { name: `item-${runs++}`, parts: 2, partBytes: 2000 };
-    await scenario(item, attempt, when);
+    await withDeadline(scenario(item, attempt, when), HANG_MS, () => new Error(`a call never settled ${when}`));
     await eventually(`open() did not work again after a failure ${when}`, restart);
     await ledger.verify(store, 'after a restart', [item]);
     await store.write(item, MISSING);
