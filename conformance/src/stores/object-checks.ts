@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import type { Check } from '../check.ts';
 import { all, assertBytes, assertListed, binary, callForEach, OVER_ONE_PAGE, shown } from './calls.ts';
 import type { ObjectClient } from './object-client.ts';
-import { outageCheck } from './outage-check.ts';
+import { processChecks } from './process-checks.ts';
+import { serviceChecks } from './service-checks.ts';
+import { objectSizeCheck } from './size-checks.ts';
 import { type StoreCheck, storeCheck } from './store-check.ts';
 import { writeChecks } from './write-checks.ts';
 
@@ -82,7 +84,7 @@ const own: StoreCheck<ObjectClient>[] = [
     why: 'A prefix is not a folder or a pattern. A restore misses the objects that a listing leaves out.',
     async run(connections) {
       const [one, other] = await connections.openPair();
-      const keys = ['a/1', 'a/10', 'a/b/c/2', 'ab/3', 'a_/4', 'a.b', 'a%2Fb', 'b/a/1', 'c=d+e f'];
+      const keys = ['a/1', 'a/10', 'a/b/c/2', 'ab/3', 'a_/4', 'a.b', 'a%2Fb', 'b/a/1', 'c=d+e f', 'd&e#f?g'];
       assertListed(await keysIn(other, ''), [], 'list() of an unused prefix');
       await callForEach(keys, (key) => one.put(key, binary(1)));
       for (const prefix of ['', 'a/', 'a', 'a/1', 'a/b/c/2', 'a_', 'a.', 'a%', 'c=d+', 'missing/'])
@@ -126,7 +128,9 @@ const own: StoreCheck<ObjectClient>[] = [
 export const objectChecks: readonly Check[] = [
   ...own.map(storeCheck),
   ...writeChecks('OBJECT', 'put()').map(storeCheck),
-  storeCheck(outageCheck('OBJECT', 'put()', 'list()')),
+  ...serviceChecks('OBJECT').map(storeCheck),
+  ...processChecks('OBJECT').map(storeCheck),
+  storeCheck(objectSizeCheck),
 ];
 
 async function keysIn(store: ObjectClient, prefix: string): Promise<string[]> {
