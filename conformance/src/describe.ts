@@ -34,6 +34,6 @@ This page is generated from the suite (\`@robustmq/conformance\`) by \`node tool
 changes. Promises marked "an engine and a shard" are checked twice: directly on an engine's segments, and on core's shard on top of them.
 Checks for capabilities that an engine does not declare are skipped, and the scorecard counts them as not claimed. A check that applies but lacks a flag or tool is listed as not tested.
 
-An engine that talks to a service is tested against that service (\`npx @robustmq/conformance <module> --config file --service host:port\`, or \`serviceConformance\` with a test runner).
+An engine that talks to a service is tested against that service (\`npx --no-install robust-conformance <module> --config file --service host:port\`, or \`serviceConformance\` with a test runner).
 The I/O fault checks then refuse, cut, drop and delay its requests, answer them with HTTP errors, or deliver them long after it has abandoned them. A crash cuts its connections and its access to Meta.
 Checks that need a local disk (200, 220 to 223, full disks, failed syncs) do not run. [testcontainers.md](testcontainers.md) shows the setup.`;

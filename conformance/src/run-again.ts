@@ -12,12 +12,12 @@ export interface CommandOptions {
 }
 
 /**
- * The command that reruns the suite, without the check and the seed. It uses the package name, because npx would look
+ * The command that reruns the suite, without the check and the seed. Without `--no-install`, npx would look
  * up an uninstalled command's name in the registry, where anyone could claim it.
  */
 export function commandFor({ module, config, service, restartService }: CommandOptions): string {
   return [
-    'npx @robustmq/conformance',
+    'npx --no-install robust-conformance',
     module === undefined ? '<module>' : quoted(asUserPath(module)),
     ...(config === undefined ? [] : ['--config', config.startsWith('<') ? config : quoted(config)]),
     ...(service === undefined

@@ -33,7 +33,7 @@ export interface RunOptions {
   /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */
   readonly effort?: number;
   /**
-   * The rerun command that a failure prints, without the check and the seed: `npx @robustmq/conformance` and its
+   * The rerun command that a failure prints, without the check and the seed: `robust-conformance` and its
    * arguments.
    */
   readonly command?: string;

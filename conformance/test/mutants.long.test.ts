@@ -54,6 +54,6 @@ describe('a failure', () => {
     expect(message).toContain('SHARD-071 MUST return at least one batch, even if it exceeds maxBytes');
     expect(message).toContain('bytes were read');
     expect(message).toContain('why: If nothing is returned, a consumer');
-    expect(message).toContain('run just this: npx @robustmq/conformance <module> --only SHARD-071 --seed 7');
+    expect(message).toContain('run just this: npx --no-install robust-conformance <module> --only SHARD-071 --seed 7');
   });
 });

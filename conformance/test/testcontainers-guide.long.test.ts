@@ -81,7 +81,7 @@ describe('conformance/testcontainers.md', { timeout: 300_000 }, () => {
   it('contains exactly the commands that are run here', () => {
     expect(commands).toEqual([
       'node --test engine.test.ts',
-      'npx @robustmq/conformance ./engine.ts --config service.yaml --service 127.0.0.1:9000',
+      'npx --no-install robust-conformance ./engine.ts --config service.yaml --service 127.0.0.1:9000',
     ]);
   });
 

@@ -59,7 +59,9 @@ it.each([
     expect(failures.map(({ id }) => id)).toEqual([broken.caughtBy]);
     expect(failures[0]?.seen).toMatch(broken.seen);
     expect(failures[0]?.at[0]).toMatch(broken.at);
-    expect(failures[0]?.run).toBe(`npx @robustmq/conformance ./src/index.ts --only ${broken.caughtBy} --seed 1`);
+    expect(failures[0]?.run).toBe(
+      `npx --no-install robust-conformance ./src/index.ts --only ${broken.caughtBy} --seed 1`,
+    );
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -50,7 +50,7 @@ const COMMANDS_RUN_ELSEWHERE = [
 
 const commands = blocks.filter(({ language }) => language === 'sh').flatMap(({ text }) => text.trim().split('\n'));
 
-const FULL_SUITE_COMMAND = 'npx @robustmq/conformance ./tiny.ts';
+const FULL_SUITE_COMMAND = 'npx --no-install robust-conformance ./tiny.ts';
 
 function reportInGuide(): string {
   return blocks.find(({ text }) => text.startsWith('tiny 0.1.0'))?.text ?? '';

@@ -100,7 +100,7 @@ test.each([
   expect(await project.run(program)).toContain('"startNode"');
   const check = command.replace('robust-server', 'robust-conformance');
   project.write('engine.js', "export { default } from 'robustmq/engine-memory';");
-  expect(await project.run(`${check} ./engine.js --only SHARD-070`)).toMatch(/MUST.* passed/);
+  expect(await project.run(`${check} ./engine.js --only SHARD-070`)).toMatch(/All MUST.* passed|No MUST.* failed/);
 });
 
 test('an author with npm-10 on Node 20 generates an engine, runs the whole suite, and installs the engine', async () => {

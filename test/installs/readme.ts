@@ -16,14 +16,14 @@ export async function followReadme(project: Project): Promise<void> {
   project.write('my-engine.js', engine);
   const output = await useEngine(project, move + forecast);
   for (const line of [/SEALED +local/, /cold .*\d\.\d\d/]) expect(output).toMatch(line);
-  expect(await project.run(blocksOf('Check an engine')[0], OFFLINE)).toMatch(/MUST.* passed/);
+  expect(await project.run(blocksOf('Check an engine')[0], OFFLINE)).toMatch(/All MUST.* passed|No MUST.* failed/);
 }
 
 /** Generates an engine as the guide says, checks it, packs it and installs it next to the server. */
 export async function followEngineGuide(project: Project, checks: string): Promise<void> {
   const [generate, ...rest] = blocksOf('Quick start', 'writing-an-engine.md')[0].trim().split('\n');
   await project.run(generate, OFFLINE);
-  expect(await project.run(`${rest.join(' && ')} -- ${checks}`)).toMatch(/MUST.* passed/);
+  expect(await project.run(`${rest.join(' && ')} -- ${checks}`)).toMatch(/All MUST.* passed|No MUST.* failed/);
   await project.run(`${rest[0]} && npm run check && npm run build && npm pack --ignore-scripts --pack-destination ..`);
   await project.run('npm install ./robust-engine-my-engine-*.tgz', OFFLINE);
   project.write('robust.yaml', 'engines: { mine: { use: my-engine } }');

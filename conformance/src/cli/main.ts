@@ -1,4 +1,4 @@
-/** The command line: what `npx @robustmq/conformance` runs. */
+/** The command line: what `npx --no-install robust-conformance` runs. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
