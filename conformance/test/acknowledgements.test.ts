@@ -31,3 +31,16 @@ it.each([
   const disk = new TracedDisk({ real: (path) => path, existedBefore: () => false });
   expect(acknowledgementsIn([mark('begin'), ...lines, mark('100')].join('\n'), disk)).toMatchObject([{ state }]);
 });
+
+const JOURNAL = ['1 write(7</d/journal>, ""..., 9) = 9', '1 fsync(7</d/journal>) = 0'];
+const UNLINK = '1 unlink("/d/journal") = 0';
+
+it.each([
+  ['an unsynced commit record', [WRITE, SYNC, WRITE], '/d/log'],
+  ['a synced commit record', [WRITE, SYNC, WRITE, SYNC], undefined],
+  ['an unsynced deletion of a rollback journal', [...JOURNAL, WRITE, SYNC, UNLINK], '/d/journal'],
+  ['a synced deletion of a rollback journal', [...JOURNAL, WRITE, SYNC, UNLINK, SYNC_DIR], undefined],
+])('tells what is pending after %s', (_, lines, pending) => {
+  const disk = new TracedDisk({ real: (path) => path, existedBefore: () => false });
+  expect(acknowledgementsIn([mark('begin'), ...lines, mark('100')].join('\n'), disk)[0].pending).toBe(pending);
+});

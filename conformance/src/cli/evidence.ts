@@ -26,7 +26,10 @@ interface Guarantee {
 
 const ofStores = (number: string): string[] => [`KV-${number}`, `OBJECT-${number}`];
 
-const KILLS = { what: 'acknowledged data survives kill -9', ids: [...ofStores('013'), 'SHARD-240'] };
+const KILLS = {
+  what: 'acknowledged data survives kill -9',
+  ids: [...ofStores('013'), ...ofStores('020'), 'SHARD-240'],
+};
 const SYNCS = { what: 'data is synced before it is acknowledged', ids: [...ofStores('018'), 'SHARD-315', 'SHARD-200'] };
 const WRITES = { what: 'failed writes are reported', ids: [...ofStores('017'), 'SHARD-314', 'SHARD-210'] };
 const READS = { what: 'failed reads and syncs are reported', ids: [...ofStores('019'), 'SHARD-316', 'SHARD-287'] };
@@ -73,10 +76,10 @@ export function summarize({ subject, cards }: Proof, passed: readonly string[], 
       ids: others.filter((each) => each[1] === reason).map(([id]) => id),
       reason,
     });
+  const hasMustFailed = checksOf(definition).some(({ id, level }) => level === 'MUST' && failed.includes(id));
   // few machines let strace attach, and a store that maps its files makes no read calls
-  const isDurabilityProven = guarantees.every(
-    (each) => each === READS || proven.some(({ what }) => what === each.what),
-  );
+  const isDurabilityProven =
+    !hasMustFailed && guarantees.every((each) => each === READS || proven.some(({ what }) => what === each.what));
   return { proven, notTested, isDurabilityProven };
 }
 

@@ -53,7 +53,17 @@ export function errorReplies(requests: number): CallFault[] {
       },
     ]);
     const fault: LinkFault = { how: 'drop-reply', http: 'truncate' };
-    return [...errors, ...RARE_STATUSES.map(once), { nth, fault, lastsMs: 0, when: `${request} got a truncated body` }];
+    return [
+      ...errors,
+      ...RARE_STATUSES.map(once),
+      { nth, fault, lastsMs: 0, when: `${request} got a truncated body` },
+      {
+        nth,
+        fault: { ...fault, every: 1 },
+        lastsMs: SHORT_OUTAGE_MS,
+        when: `${request} and all after it got a truncated body`,
+      },
+    ];
   });
 }
 
@@ -98,7 +108,9 @@ export class FaultedCalls {
     const hits = this.#link.fail(nth, { ...fault, onHttp: () => void this.replies++ });
     const result = Promise.allSettled([call()]);
     if (fault.every === undefined) await result;
-    while (hits() === 0 && !(await settlesWithin(systemClock, 10, result)));
+    // a resumed download must itself be interrupted
+    const minHits = fault.http === 'truncate' ? 2 : 1;
+    while (hits() < minHits && !(await settlesWithin(systemClock, 10, result)));
     const ms = Math.min(lastsMs, Math.max(this.#budgetMs, 2 * SHORT_OUTAGE_MS));
     if (!(await settlesWithin(systemClock, ms, result))) this.#budgetMs -= ms;
     this.#link.heal();

@@ -7,6 +7,8 @@ export interface Acknowledgement {
   /** 0 for a deletion. */
   readonly bytes: number;
   readonly path?: string | undefined;
+  /** A file that is synced at other times, but whose last change or deletion was not. That may be the commit itself. */
+  readonly pending?: string | undefined;
 }
 
 /** Writes that overlap in time. */
@@ -55,7 +57,9 @@ function stateOf(disk: TracedDisk, group: Group, opened: number): Omit<Acknowled
       if (!suffice(synced.filter((_, i) => names[i] === undefined)))
         return { state: since < 0 ? 'unsynced name from open' : 'unsynced name', path: names.find(Boolean) };
     }
-    return { state: 'durable' };
+    const changed = writes.find(({ state, file }) => state === 'written' && file.wasSynced && file.path !== undefined);
+    const deleted = [...disk.unsyncedDeletions].find(([, line]) => line > group.began);
+    return { state: 'durable', pending: changed?.path ?? deleted?.[0] };
   }
   // writes to mapped memory are invisible, so only the sync can be checked
   const mapped = [...disk.files.values()].filter(({ isMapped }) => isMapped);

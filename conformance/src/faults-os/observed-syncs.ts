@@ -63,6 +63,12 @@ export async function observeSyncs(site: Site): Promise<number> {
 
   if (found.length === 0 || found.some(({ state, bytes }) => state === 'unseen' && bytes > 0))
     throw new NotTested('its data was not seen going to a file: run strace on the process that stores it');
+  // overlapping writes and compactions leave such a change now and then, and a commit record always
+  const pending = found.flatMap((each) => each.pending ?? []);
+  if (pending.length > found.length / 2)
+    throw new NotTested(
+      `its data is synced, but the last change or deletion of "${basename(pending[0] ?? '')}" is not, which may be the commit: use the store's strictest sync mode`,
+    );
   const early = found.find(({ state }) => state === 'unsynced name from open')?.path;
   if (early !== undefined)
     throw new NotTested(

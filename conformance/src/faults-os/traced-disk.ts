@@ -32,6 +32,8 @@ export class TracedDisk {
   readonly writes: TracedWrite[] = [];
   /** The line on which each name was created. */
   readonly unsyncedNames: Map<string, number> = new Map();
+  /** The line on which each synced file was deleted. */
+  readonly unsyncedDeletions: Map<string, number> = new Map();
   /** Synced files that were replaced with unsynced ones. */
   readonly replacedEarly: string[] = [];
   /** The line on which the last successful sync began. */
@@ -55,7 +57,7 @@ export class TracedDisk {
     else if (/^open|^creat/.test(name)) this.#open(call);
     else if (name.startsWith('mkdir')) this.unsyncedNames.set(path(0), ended);
     else if (/^rename|^link/.test(name)) this.#rename(path(0), path(1), ended);
-    else if (name.startsWith('unlink')) this.#remove(path(0));
+    else if (name.startsWith('unlink')) this.#unlink(path(0), ended);
     else if (name === 'mmap') this.#map(call);
     // each of Node's event loops has a ring of 256 entries, which it does not use for files
     else if (name.startsWith('io_') && !args.startsWith('256,')) this.hasAsyncIo = true;
@@ -84,8 +86,8 @@ export class TracedDisk {
       return;
     }
     this.lastSync = Math.max(this.lastSync, began);
-    for (const [path, line] of this.unsyncedNames)
-      if (line < began && covers(dirname(path))) this.unsyncedNames.delete(path);
+    for (const names of [this.unsyncedNames, this.unsyncedDeletions])
+      for (const [path, line] of names) if (line < began && covers(dirname(path))) names.delete(path);
   }
 
   #write({ name, args, result: bytes, ended, files }: SystemCall): void {
@@ -121,6 +123,11 @@ export class TracedDisk {
       this.files.set(file.path, file);
     }
     this.unsyncedNames.set(to, line);
+  }
+
+  #unlink(path: string, line: number): void {
+    if (this.files.get(path)?.wasSynced) this.unsyncedDeletions.set(path, line);
+    this.#remove(path);
   }
 
   #remove(path: string): void {

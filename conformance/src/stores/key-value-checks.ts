@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Check } from '../check.ts';
 import { all, assertBytes, assertListed, binary, callForEach, OVER_ONE_PAGE } from './calls.ts';
+import { churnCheck } from './churn-check.ts';
 import { END, type KeyValueClient, type Write } from './key-value-client.ts';
 import { processChecks } from './process-checks.ts';
 import { serviceChecks } from './service-checks.ts';
@@ -201,7 +202,7 @@ export const keyValueChecks: readonly Check[] = [
   ...writeChecks('KV', 'batch()').map(storeCheck),
   ...serviceChecks('KV').map(storeCheck),
   ...processChecks('KV').map(storeCheck),
-  storeCheck(keyValueSizeCheck),
+  ...[keyValueSizeCheck, churnCheck].map(storeCheck),
 ];
 
 async function keysIn(store: KeyValueClient, gte: string, lt: string, limit: number): Promise<string[]> {

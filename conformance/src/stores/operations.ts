@@ -22,9 +22,10 @@ export interface Operation {
 
 /** Clients split larger objects into several requests. */
 const MULTIPART_BYTES = 17 * 1024 * 1024;
+const BLOCKS_BYTES = 9 * 1024 * 1024;
 
-/** @param withLarge adds calls that need several pages or parts */
-export function operationsOf(store: Client, series: Series, trial: EngineTrial, withLarge: boolean): Operation[] {
+/** @param withPages adds a listing of several pages */
+export function operationsOf(store: Client, series: Series, trial: EngineTrial, withPages: boolean): Operation[] {
   const methods = METHODS[series];
   const ledger = new ItemLedger(methods);
   const itemOf = (name: string, parts = 3, partBytes = 500): Item => store.fit({ name, parts, partBytes });
@@ -55,11 +56,11 @@ export function operationsOf(store: Client, series: Series, trial: EngineTrial, 
   }
   if (store instanceof ObjectClient) {
     operations.push(gettingRange(store, itemOf('ranged')), listing(store, 5));
-    if (withLarge)
-      operations.push(listing(store, OVER_ONE_PAGE), {
-        ...writing(itemOf('large', 1, MULTIPART_BYTES)),
-        wants: (fault, requests) => fewFaults(fault, requests) && (fault.nth === 2 || fault.nth === requests),
-      });
+    if (withPages) operations.push(listing(store, OVER_ONE_PAGE));
+    operations.push(
+      { ...writing(itemOf('large', 1, MULTIPART_BYTES)), wants: transferFaults },
+      { ...readingOf(itemOf('large-read', 1, BLOCKS_BYTES)), wants: transferFaults },
+    );
   }
   return operations;
 }
@@ -67,6 +68,11 @@ export function operationsOf(store: Client, series: Series, trial: EngineTrial, 
 /** The small operations have covered each status, and calls of one request. */
 function fewFaults({ fault: { http = 500 } }: CallFault, requests: number): boolean {
   return requests > 1 && (http === 500 || http === 'truncate');
+}
+
+/** Large transfers often have their own retries, even in one request. */
+function transferFaults({ nth, fault: { http = 500 } }: CallFault, requests: number): boolean {
+  return (nth === 2 || nth === requests) && (http === 500 || http === 'truncate');
 }
 
 function reading(write: () => Promise<unknown>, call: () => Finding): Operation {
