@@ -32,7 +32,10 @@ const KILLS = {
 };
 const SYNCS = { what: 'data is synced before it is acknowledged', ids: [...ofStores('018'), 'SHARD-315', 'SHARD-200'] };
 const WRITES = { what: 'failed writes are reported', ids: [...ofStores('017'), 'SHARD-314', 'SHARD-210'] };
-const READS = { what: 'failed reads and syncs are reported', ids: [...ofStores('019'), 'SHARD-316', 'SHARD-287'] };
+const READS = {
+  what: 'failed reads, syncs, renames and deletions are reported',
+  ids: [...ofStores('019'), 'SHARD-316', 'SHARD-287'],
+};
 const OF_SERVICES: readonly Guarantee[] = [
   { what: 'broken connections are reported', ids: [...ofStores('014'), 'SHARD-210'] },
   { what: 'error replies are reported', ids: [...ofStores('015'), 'SHARD-313'] },
@@ -54,7 +57,7 @@ export function summarize({ subject, cards }: Proof, passed: readonly string[], 
   for (const guarantee of guarantees) {
     const { what } = guarantee;
     const ids = guarantee.ids.filter((id) => checksOf(definition).some((check) => check.id === id));
-    if (ids.some((id) => failed.includes(id))) continue;
+    if ([...ids, ...(guarantee === WRITES ? READS.ids : [])].some((id) => failed.includes(id))) continue;
     // faults in ctx.fs prove nothing about an engine's other files, so the first check that applies decides
     const id = ids.find((each) => passed.includes(each) || reasons.has(each));
     if (id !== undefined && passed.includes(id))

@@ -35,7 +35,7 @@ export function engineHarnessOpener(subject: StageSubject, withoutEngine = false
   const more = {
     withoutEngine,
     ...(url === undefined ? {} : { module: url }),
-    ...serviceControlFor(subject.restartService),
+    ...serviceControlFor(subject.restartService, service?.address),
   };
   return service === undefined
     ? () => openWorld(definition, { config, ...more })

@@ -39,7 +39,8 @@ export function diskChecks(ids: Readonly<Record<'writes' | 'syncs' | 'calls', st
     {
       ...COMMON,
       id: ids.calls,
-      promise: 'never take a failed read of its own files for missing data, or a failed sync for success',
+      promise:
+        'never take a failed read of its own files for missing data, or a full disk or a failed sync, rename or deletion for success',
       why: 'A store that starts empty after a read error overwrites its data. After a failed sync, the kernel may drop the pages.',
       claimed: durable,
       async run(site, trial) {

@@ -1,17 +1,12 @@
 import assert from 'node:assert/strict';
-import { dirname } from 'node:path';
-import { systemClock } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
 import { NotTested } from '../check.ts';
-import { describeVersion, type Item, METHODS } from '../items/item.ts';
+import { describeVersion, METHODS } from '../items/item.ts';
 import { succeeds } from '../items/item-ledger.ts';
 import { acknowledgementsIn } from './acknowledgements.ts';
-import { MAX_FAULT_MS } from './failed-writes.ts';
+import { failChanges } from './failed-changes.ts';
+import { countInjected, inject, newDisk, watchWrite } from './injection.ts';
 import { type ItemProcess, type Site, verifySite, withProcess } from './item-process.ts';
-import { realPath } from './observed-syncs.ts';
-import { entriesOf } from './site-files.ts';
 import { attached, requireStrace, SYNC_CALLS, WRITE_CALLS } from './strace.ts';
-import { TracedDisk } from './traced-disk.ts';
 
 const READS = 'read,readv,pread64,preadv';
 const READ_FAULTS = [
@@ -22,14 +17,15 @@ const READ_FAULTS = [
 /** The first sync of each thread fails, and Node has four threads for files. */
 const SYNCED_WRITES = 5;
 
-/** Makes reads and syncs fail with strace. @returns how many of each failed */
+/** Makes system calls fail with strace. @returns how many reads and syncs failed */
 export async function failCalls(site: Site, claimsSync: boolean): Promise<{ reads: number; syncs: number }> {
   await requireStrace();
   const failed = await withProcess(site, async (child) => ({
     reads: await failReads(site, child),
     syncs: claimsSync ? await failSyncs(site, child) : 0,
   }));
-  await verifySite(site, 'after failed reads, failed syncs and kill -9');
+  await withProcess(site, (child) => failChanges(site, child, claimsSync));
+  await verifySite(site, 'after failed system calls and kill -9');
   const spared = [...(failed.reads === 0 ? ['read'] : []), ...(claimsSync && failed.syncs === 0 ? ['sync'] : [])];
   if (spared.length > 0)
     throw new NotTested(
@@ -41,24 +37,15 @@ export async function failCalls(site: Site, claimsSync: boolean): Promise<{ read
 async function failReads(site: Site, child: ItemProcess): Promise<number> {
   const methods = METHODS[site.series];
   const item = await child.newItem(3, 20_000);
-  const dirs = await directoriesWritten(site, child, item);
+  const { dirs } = await watchWrite(site, child, item);
   if (dirs.length === 0) return 0;
   const version = await child.read(item);
   let failed = 0;
   /** @returns `undefined` if the call failed */
   const during = async <T>(calls: string, code: string, call: () => Promise<T>): Promise<T | undefined> => {
-    const paths = [...dirs, ...(await Promise.all(dirs.map(entriesOf))).flat()].flatMap((path) => ['-P', path]);
-    let result: Promise<T | undefined> | undefined;
-    const trace = await attached(
-      child,
-      [...paths, '-e', `trace=${calls}`, '-e', `inject=${calls}:error=${code}`],
-      () => {
-        result = call().catch(() => undefined);
-        return settlesWithin(systemClock, MAX_FAULT_MS, result);
-      },
-    );
-    failed += countInjected(trace);
-    return await result;
+    const injected = await inject(child, { calls, code, dirs, withEntries: true }, call);
+    failed += injected.failed;
+    return injected.result;
   };
   const look = (): Promise<[number, boolean]> =>
     Promise.all([child.read(item).catch(() => version), child.call('has', item).catch(() => true)]);
@@ -80,12 +67,6 @@ async function failReads(site: Site, child: ItemProcess): Promise<number> {
   return failed;
 }
 
-async function directoriesWritten({ ledger }: Site, child: ItemProcess, item: Item): Promise<string[]> {
-  const disk = newDisk();
-  acknowledgementsIn(await attached(child, ['-e', `trace=${WRITE_CALLS}`], () => ledger.write(child, item)), disk);
-  return [...new Set(disk.writes.flatMap(({ file }) => (file.path === undefined ? [] : [dirname(file.path)])))];
-}
-
 async function failSyncs({ ledger, series }: Site, child: ItemProcess): Promise<number> {
   const options = ['-e', `trace=${WRITE_CALLS}`, '-e', `inject=${SYNC_CALLS}:error=EIO:when=1`];
   const trace = await attached(child, options, async () => {
@@ -98,12 +79,4 @@ async function failSyncs({ ledger, series }: Site, child: ItemProcess): Promise<
     `${METHODS[series].write} resolved although its sync failed with EIO; it must throw, because a second sync does not write the data`,
   );
   return countInjected(trace);
-}
-
-function newDisk(): TracedDisk {
-  return new TracedDisk({ real: realPath, existedBefore: () => true });
-}
-
-function countInjected(trace: string): number {
-  return trace.split('(INJECTED)').length - 1;
 }

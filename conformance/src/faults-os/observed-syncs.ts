@@ -89,6 +89,11 @@ async function writeEachKind({ ledger, series }: Site, child: ItemProcess): Prom
     if (series === 'KV') await ledger.write(child, item, undefined, MISSING);
   }
   for (let i = 0; i < LARGE_WRITES; i++) await ledger.write(child, await child.newItem(4, 256 * 1024));
+  await ledger.write(child, await child.newItem(4, Number.POSITIVE_INFINITY));
+  // an existing store is opened by other code than a new one
+  await child.call('close');
+  await child.open();
+  await ledger.write(child, await child.newItem(3, 20_000));
   for (const gapMs of [0, 1, SYNC_DELAY_MS / 2]) {
     // each is far larger than the one before, whose overhead therefore cannot stand in for it
     const items = await all([1000, 10_000, 90_000].map((bytes) => child.newItem(1, bytes)));

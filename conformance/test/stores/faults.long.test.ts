@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { conformance, openServiceWorld, openWorld, runScorecard, settingsOf } from '@robustmq/conformance';
 import { defineObjectEngine } from '@robustmq/engine-objects';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { serviceControlFor } from '../../src/cli/restart-service.ts';
 import httpStore, { objectService } from './http-store.ts';
 import keyValue from './key-value.ts';
 import { storeEngine } from './store-engine.ts';
@@ -99,6 +100,8 @@ describe('the faults of a service', { timeout: 180_000 }, () => {
   it('include a restart, if there is a command for it', async () => {
     expect(await overHttp('OBJECT-016', '')).toMatch(/^not tested: .*--restart-service/);
     expect(await overHttp('OBJECT-016', '', { restartService: async () => {} })).toBe('passed');
+    const idle = serviceControlFor('true', { host: '127.0.0.1', port: service.port });
+    expect(await overHttp('OBJECT-016', '', idle)).toMatch(/^not tested: .*stayed open/);
     const restartService = async () => service.objects.clear();
     expect(await overHttp('OBJECT-016', '', { restartService })).toMatch(/after a restart .* found no data/);
   });
@@ -120,6 +123,12 @@ describe('the faults of a disk', { timeout: 180_000 }, () => {
     ['KV-021', 'declares limits', /^passed/],
     ['OBJECT-018', 'never syncs its directory', /before the new name .* was synced/],
     ['OBJECT-019', 'takes any error for missing', /get\(\) returned no data when reading/],
+    ['OBJECT-018', 'syncs only when new', /resolved before its data/],
+    ['OBJECT-018', 'syncs only small objects', /resolved before its data/],
+    ['OBJECT-019', 'ignores a failed rename', /put\(\) .* resolved while renaming/],
+    ['OBJECT-019', 'ignores a failed deletion', /delete\(\) resolved while renaming or deleting/],
+    ['OBJECT-019', 'ignores a failed directory sync', /sync of its directory failed/],
+    ['OBJECT-019', 'is correct', /^passed/],
     ['SHARD-314', 'ignores failed writes', /file size limit|failed writes/],
     ['SHARD-315', 'never syncs', /resolved before its data/],
     ['SHARD-315', 'is correct', /^passed/],

@@ -10,6 +10,14 @@ export default storeEngine('object-store', ({ path, bug }) => {
     if (bug === 'uses LIKE') return new RegExp(`^${prefix.replaceAll('_', '.')}`).test(key);
     return key.startsWith(prefix) && !(bug === 'lists one level' && key.includes('/', prefix.length));
   };
+  const isReopened = readdirSync(path).length > 0;
+  const step = (name, run) => {
+    try {
+      run();
+    } catch (error) {
+      if (bug !== `ignores a failed ${name}`) throw error;
+    }
+  };
   return {
     async put(key, bytes) {
       const temporary = `${path}/.${bug === 'shares a temporary file' ? encodeURIComponent(key) : randomUUID()}`;
@@ -17,9 +25,9 @@ export default storeEngine('object-store', ({ path, bug }) => {
       writeFileSync(file, '');
       await setImmediate();
       writeFileSync(file, bug === 'stores the backing buffer' ? Buffer.from(bytes.buffer) : bytes, { flag: 'r+' });
-      sync(file);
-      renameSync(file, fileOf(key));
-      if (bug !== 'never syncs its directory') sync(path);
+      if (!{ 'syncs only when new': isReopened, 'syncs only small objects': bytes.length > 5e6 }[bug]) sync(file);
+      step('rename', () => renameSync(file, fileOf(key)));
+      if (bug !== 'never syncs its directory') step('directory sync', () => sync(path));
     },
     async get(key, { offset, length }) {
       try {
@@ -29,7 +37,7 @@ export default storeEngine('object-store', ({ path, bug }) => {
         if (error.code !== 'ENOENT' || bug === 'throws for a missing object') throw error;
       }
     },
-    delete: async (key) => rmSync(fileOf(key), { force: bug !== 'cannot delete twice' }),
+    delete: async (key) => step('deletion', () => rmSync(fileOf(key), { force: bug !== 'cannot delete twice' })),
     async *list(prefix) {
       const keys = readdirSync(path)
         .map((name) => name.replaceAll('~', '/'))

@@ -39,6 +39,11 @@ test('a session is told once that its connection has closed, whatever the cause,
       (socket) => socket.write('Ea'),
       (socket) => socket.write('Ta'),
       (socket) => socket.end('Ha'),
+      async (socket) => {
+        socket.write('H');
+        await expect.poll(() => sessions.at(-1)).toEqual(['H']);
+        socket.end('a');
+      },
       () => {},
     ]) {
       const socket = connect(portOf(node, 'letters'), '127.0.0.1').on('error', () => {});
@@ -46,7 +51,7 @@ test('a session is told once that its connection has closed, whatever the cause,
       await once(socket, 'data');
       await act(socket);
     }
-    await expect.poll(() => sessions.flat()).toHaveLength(11);
+    await expect.poll(() => sessions.flat()).toHaveLength(13);
     await expect.poll(() => node.metrics.text()).toMatch(/^robust_protocol_connections{.*} 1$/m);
   });
   expect(sessions).toEqual([
@@ -55,6 +60,7 @@ test('a session is told once that its connection has closed, whatever the cause,
     ['read ECONNRESET'],
     ['E', 'closed'],
     ['T', 'thrown'],
+    ['H', 'closed'],
     ['H', 'closed'],
     ['the node is shutting down'],
   ]);

@@ -97,6 +97,10 @@ export class ProtocolConnection implements ProtocolClient {
     });
     this.#timer = clock.timer(config.connectTimeoutMs, () => this.close('the client did not log in in time'));
     for (const event of ['end', 'close']) stream.once(event, () => this.#windDown());
+    // 'end' waits until all data is read, and no public member tells earlier that the peer has closed
+    stream.on('readable', () => {
+      if (Reflect.get(stream, '_readableState')?.ended) this.#windDown();
+    });
   }
 
   /** Resolves when the client has disconnected and the frames that it sent are handled. Never rejects. */
