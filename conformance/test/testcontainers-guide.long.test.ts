@@ -94,7 +94,7 @@ describe('conformance/testcontainers.md', { timeout: 300_000 }, () => {
 
   it('tests an engine against a server that is already running', async () => {
     const server = await fileServer();
-    const [, , ...args] = (commands[1] ?? '').replace('127.0.0.1:9000', `127.0.0.1:${server.port}`).split(' ');
+    const [, , , ...args] = (commands[1] ?? '').replace('127.0.0.1:9000', `127.0.0.1:${server.port}`).split(' ');
     const bin = join(ROOT, 'conformance/bin/robust-conformance.js');
     const { code, out } = await run([bin, ...args, '--only', '1,213']);
     await server.close();

@@ -81,9 +81,9 @@ describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
     '%s',
     (command) => {
       const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
-      const [program, ...commandArgs] = command.replace(' \\\n', '').split(' ');
+      const [program, ...commandArgs] = command.replace(' \\\n', '').replace(' --no-install', '').split(' ');
       const bin = join(ROOT, 'conformance/bin/robust-conformance.js');
-      const start = { npx: commandArgs.shift() === '@robustmq/conformance' ? [bin] : undefined, node: ['--test'] }[
+      const start = { npx: commandArgs.shift() === 'robust-conformance' ? [bin] : undefined, node: ['--test'] }[
         program ?? ''
       ];
       expect(start, `no test runs the command: ${command}`).toBeDefined();

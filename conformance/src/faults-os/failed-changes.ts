@@ -12,12 +12,9 @@ export async function failChanges(site: Site, child: ItemProcess, claimsSync: bo
   if (dirs.length === 0) return;
   const faults: (Injection & { readonly what: string })[] = [
     { what: 'writing', calls: 'write,writev,pwrite64,pwritev', code: 'ENOSPC', dirs, withEntries: true },
+    { what: 'renaming a file', calls: '?rename,?renameat,?renameat2,?link,linkat', code: 'ENOSPC' },
     { what: 'creating a file', calls: '?open,?creat,openat', code: 'ENOSPC' },
-    {
-      what: 'renaming or deleting a file',
-      calls: '?rename,?renameat,?renameat2,?link,linkat,?unlink,unlinkat',
-      code: 'EIO',
-    },
+    { what: 'deleting a file', calls: '?unlink,unlinkat', code: 'EIO' },
   ];
   for (const fault of faults) {
     const when = `while ${fault.what} failed with ${fault.code}`;

@@ -7,7 +7,7 @@ import { emptyFolder, modifiedEngineSource } from './engines.ts';
 import { BIN, runNode } from './process.ts';
 
 describe('the rerun command', { timeout: 120_000 }, () => {
-  it('uses the package name and quotes each argument for the shell', () => {
+  it('installs nothing, and quotes each argument for the shell', () => {
     const command = commandFor({
       module: "./it's mine/$HOME.ts",
       config: 'my settings.yaml',
@@ -19,7 +19,7 @@ describe('the rerun command', { timeout: 120_000 }, () => {
       { encoding: 'utf8' },
     );
     expect(args.trim().split('\n')).toEqual([
-      ...['npx', '@robustmq/conformance', "./it's mine/$HOME.ts"],
+      ...['npx', '--no-install', 'robust-conformance', "./it's mine/$HOME.ts"],
       ...['--config', 'my settings.yaml', '--service', '[::1]:9', '--only', 'SHARD-001', '--seed', '7'],
     ]);
   });
@@ -27,7 +27,7 @@ describe('the rerun command', { timeout: 120_000 }, () => {
   it('converts a module URL to a path, and sets ROBUST_CONFORMANCE_EFFORT if it is above 1', () => {
     const command = commandFor({ module: new URL('./engines.ts', import.meta.url).href });
     expect(rerunCommand(command, { id: 'SHARD-222', seed: 1, effort: 20 })).toMatch(
-      /^ROBUST_CONFORMANCE_EFFORT=20 npx @robustmq\/conformance \.\/\S*test\/cli\/engines\.ts --only SHARD-222 --seed 1$/,
+      /^ROBUST_CONFORMANCE_EFFORT=20 npx --no-install robust-conformance \.\/\S*test\/cli\/engines\.ts --only SHARD-222 --seed 1$/,
     );
   });
 
@@ -39,7 +39,8 @@ describe('the rerun command', { timeout: 120_000 }, () => {
       cwd: folder.dir,
       env: FULL_EFFORT,
     });
-    const [, line = '', seed] = /^ {2}run {3}npx @robustmq\/conformance (.* --seed (\d+))$/m.exec(first.stdout) ?? [];
+    const [, line = '', seed] =
+      /^ {2}run {3}npx --no-install robust-conformance (.* --seed (\d+))$/m.exec(first.stdout) ?? [];
     expect(first.stdout).toContain(`Again: --seed ${seed}`);
     expect(seed).not.toBe('3');
     const replay = `exec '${process.execPath}' '${BIN}' ${line}`;

@@ -126,7 +126,7 @@ describe('the faults of a disk', { timeout: 180_000 }, () => {
     ['OBJECT-018', 'syncs only when new', /resolved before its data/],
     ['OBJECT-018', 'syncs only small objects', /resolved before its data/],
     ['OBJECT-019', 'ignores a failed rename', /put\(\) .* resolved while renaming/],
-    ['OBJECT-019', 'ignores a failed deletion', /delete\(\) resolved while renaming or deleting/],
+    ['OBJECT-019', 'ignores a failed deletion', /delete\(\) resolved while deleting/],
     ['OBJECT-019', 'ignores a failed directory sync', /sync of its directory failed/],
     ['OBJECT-019', 'is correct', /^passed/],
     ['SHARD-314', 'ignores failed writes', /file size limit|failed writes/],

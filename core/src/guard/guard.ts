@@ -102,6 +102,11 @@ class GuardedEngine implements StorageEngine {
     };
   }
 
+  get discardTrimmed(): StorageEngine['discardTrimmed'] {
+    const discard = this.#inner.discardTrimmed?.bind(this.#inner);
+    return discard && ((id, rest) => this.#call('discard trimmed records', id, () => discard(id, rest)));
+  }
+
   get erasure(): EngineErasure | undefined {
     const { erasure } = this.#inner;
     if (erasure === undefined) return undefined;

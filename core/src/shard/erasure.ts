@@ -140,7 +140,7 @@ export async function replace(
 }
 
 /** The shard state after the batches that lie wholly below `offset`. Replaying the copy then gives the same result. */
-async function stateAt(log: LogView, row: SegmentRow, offset: number): Promise<Uint8Array> {
+export async function stateAt(log: LogView, row: SegmentRow, offset: number): Promise<Uint8Array> {
   if (offset === row.end && row.endState !== undefined) return Buffer.from(row.endState, 'base64');
   return await useSegment(log, row, async (reader) => {
     const state = ShardState.decode(await reader.state(), row.id);

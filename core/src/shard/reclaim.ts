@@ -4,8 +4,8 @@
  */
 
 import { appliedRetention } from '../mirror/settings.ts';
-import type { SegmentRow } from './chain.ts';
-import { replace } from './erasure.ts';
+import { type SegmentRow, SegmentStats } from './chain.ts';
+import { replace, stateAt } from './erasure.ts';
 import type { LogView } from './log-view.ts';
 import { useSegment } from './reading.ts';
 import { batchesOf } from './recovery.ts';
@@ -13,6 +13,8 @@ import { heldFrom, trimTo } from './retention.ts';
 
 /** The records that stay are copied into the engine's reserve, which consumer state needs too. */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
+/** An engine that needs no copy still has the segment read, which is not worth it for less than the rest. */
+const MAX_KEPT_SHARE = 0.95;
 
 type Extent = Pick<SegmentRow, 'instance' | 'base' | 'end' | 'bytes' | 'erasedTo'>;
 
@@ -23,7 +25,7 @@ export async function sealReclaimable(log: LogView): Promise<void> {
   if (isReclaimable(log, { ...open.row, end: log.committed, bytes: open.stats.bytes })) await log.rollNow();
 }
 
-/** Replaces the oldest segment with a copy of the records that must stay. Call it in a `rewrite` job. */
+/** Shrinks the oldest segment to the records that must stay. Call it in a `rewrite` job. */
 export async function reclaimOldest(log: LogView): Promise<void> {
   const [row] = log.rows;
   if (row?.state !== 'SEALED' || !log.environment.shortage.affects(row.instance)) return;
@@ -35,12 +37,43 @@ export async function reclaimOldest(log: LogView): Promise<void> {
     if (retainedBytes(log, row) > keptBytes) return;
     await trimTo(log, start);
   }
-  if (log.logStart > (row.erasedTo ?? row.base)) await replace(log, row, { mayUseReserve: true });
+  if (log.logStart <= (row.erasedTo ?? row.base)) return;
+  if (canDiscard(log, row)) await discardTrimmed(log, row);
+  else await replace(log, row, { mayUseReserve: true });
+}
+
+function canDiscard(log: LogView, { instance }: Extent): boolean {
+  return log.environment.engines.get(instance)?.engine.discardTrimmed !== undefined;
+}
+
+/** After a crash, the row overstates the segment until this is repeated. */
+async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
+  const offset = Math.min(log.logStart, row.end);
+  // the engine may keep some trimmed bytes, so erasure.ts must still rewrite the segment in its time
+  const erasedTo = offset - 1;
+  if (row.erasedTo === erasedTo || !log.isDecided(row)) return;
+  const state = await stateAt(log, row, offset);
+  const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
+  await log.own();
+  await log.environment.engines
+    .get(row.instance)
+    ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
+  await log.change(() => (log.rows.includes(row) ? { puts: [{ ...row, ...stats, erasedTo }] } : undefined));
+}
+
+function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<SegmentStats> {
+  return useSegment(log, row, async (reader) => {
+    const stats = new SegmentStats(log.topic.internal);
+    for await (const { header, bytes, at } of batchesOf(reader, { from, end: row.end }))
+      stats.add(header, bytes, at, 0);
+    return stats;
+  });
 }
 
 function isReclaimable(log: LogView, extent: Extent): boolean {
   if (extent.bytes === 0 || extent.end > log.lastStable) return false;
   const keptBytes = Math.min(untrimmedBytes(log, extent), retainedBytes(log, extent));
+  if (canDiscard(log, extent)) return keptBytes <= extent.bytes * MAX_KEPT_SHARE;
   return keptBytes <= Math.min(MAX_KEPT_BYTES, extent.bytes / 2);
 }
 
@@ -61,7 +94,7 @@ function retainedBytes(log: LogView, { end, bytes }: Extent): number {
 /** The highest offset from which the segment has at least `bytes`. */
 function startOfLast(log: LogView, row: SegmentRow, bytes: number): Promise<number> {
   return useSegment(log, row, async (reader) => {
-    let leftBytes = row.bytes;
+    let leftBytes = canDiscard(log, row) ? (await statsFrom(log, row, row.base)).bytes : row.bytes;
     for await (const { header } of batchesOf(reader, { from: row.base, end: row.end })) {
       leftBytes -= header.bytes;
       if (leftBytes < bytes) return header.baseOffset;

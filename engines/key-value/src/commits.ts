@@ -11,12 +11,12 @@ const REFUSAL_MS = 60_000;
 
 interface Capacity {
   readonly limits: Limits;
-  hasRoom(bytes: number, segmentBytes: number): Promise<boolean>;
+  hasRoom(bytes: number): Promise<boolean>;
 }
 
 interface Needs extends Reads {
-  /** For an append, which changes only its segment's row: the size of the segment so far. */
-  readonly segmentBytes?: number;
+  /** An append changes only its segment's row. */
+  readonly isAppend?: boolean;
   /** The size of data that is written even to a full store. */
   readonly reserveBytes?: number;
   readonly isProbe?: boolean;
@@ -34,7 +34,7 @@ export class Commits {
   readonly #health: Health;
   readonly #busy = new Map<Lane, { readonly queue: Operation[]; readonly done: Promise<void> }>();
   readonly #clock: Clock;
-  #refused: { readonly bytes: number; readonly segmentBytes: number; readonly until: number } | undefined;
+  #refused: { readonly bytes: number; readonly until: number } | undefined;
   #isClosed = false;
 
   constructor(ctx: EngineContext, capacity: Capacity, ownLane: Lane) {
@@ -69,16 +69,15 @@ export class Commits {
   }
 
   #probeNeeds(): Needs {
-    const { bytes = 1, segmentBytes = 0, until = 0 } = this.#refused ?? {};
-    return this.#clock.monotonic() < until ? { bytes, segmentBytes, isProbe: true } : { bytes: 1, isProbe: true };
+    const { bytes = 1, until = 0 } = this.#refused ?? {};
+    return { bytes: this.#clock.monotonic() < until ? bytes : 1, isProbe: true };
   }
 
   async #hasRoom(group: readonly Operation[], bytes: number): Promise<boolean> {
-    const segmentBytes = group.reduce((largest, each) => Math.max(largest, each.segmentBytes ?? 0), 0);
-    const hasRoom = await this.#capacity.hasRoom(bytes, segmentBytes);
+    const hasRoom = await this.#capacity.hasRoom(bytes);
     if (hasRoom) this.#refused = undefined;
     else if (!group.some(({ isProbe }) => isProbe))
-      this.#refused = { bytes, segmentBytes, until: this.#clock.monotonic() + REFUSAL_MS };
+      this.#refused = { bytes, until: this.#clock.monotonic() + REFUSAL_MS };
     return hasRoom;
   }
 
@@ -113,7 +112,7 @@ function takeGroup(queue: Operation[], maxRows: number): { readonly group: Opera
   const ids = new Set<string | undefined>();
   let [count, bytes, reserveBytes, rows] = [0, 0, 0, 0];
   for (const operation of queue) {
-    if (operation.segmentBytes === undefined) rows += OPERATION_ROWS;
+    if (!operation.isAppend) rows += OPERATION_ROWS;
     else if (!ids.has(operation.id)) rows++;
     if (rows > maxRows) break;
     count++;

@@ -14,6 +14,7 @@ import {
   type Timer,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
+import type { Rest } from './draft.ts';
 import type { KeyValueEngine } from './engine.ts';
 import { PROBE_INTERVAL_MS } from './health.ts';
 
@@ -77,6 +78,10 @@ export class ConnectingEngine implements StorageEngine {
 
   async delete(id: string): Promise<void> {
     await this.#connected().delete(id);
+  }
+
+  async discardTrimmed(id: string, rest: Rest): Promise<void> {
+    await this.#connected().discardTrimmed(id, rest);
   }
 
   async list(options: Parameters<StorageEngine['list']>[0]): Promise<string[]> {

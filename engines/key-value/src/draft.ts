@@ -27,6 +27,13 @@ const CHUNK_BYTES = 128 * 1024;
 /** A search by time reads about this much. */
 export const INDEX_INTERVAL_BYTES: number = 256 * 1024;
 
+/** What remains of a trimmed segment. */
+export interface Rest {
+  readonly offset: number;
+  readonly state: Uint8Array;
+  readonly bytes: number;
+}
+
 interface Chunk {
   readonly prev: number;
   readonly batches: Uint8Array[];
@@ -164,6 +171,18 @@ export class Draft {
     return row.sealed && epoch === row.epoch ? row : this.#update({ ...row, epoch, sealed: true });
   }
 
+  trim(row: SegmentRow, { offset, state, bytes }: Rest): SegmentRow {
+    if (offset <= (row.trimmed?.offset ?? row.base)) return row;
+    const firstPart = (row.trimmed?.firstPart ?? 0) + ((row.trimmed ?? row).stateParts ?? 1);
+    const chunks = Math.ceil(((row.chunks ?? row.last - row.base) * bytes) / Math.max(1, row.bytes));
+    return this.#update({
+      ...row,
+      bytes,
+      chunks,
+      trimmed: { offset, firstPart, ...this.#putState(row.key, state, firstPart) },
+    });
+  }
+
   delete(row: SegmentRow): SegmentRow {
     this.#mark(row.key, { maxChunkBytes: row.maxChunkBytes });
     this.#set(stateKey(row.key), undefined);
@@ -220,9 +239,9 @@ export class Draft {
     for (const [index, part] of parts.entries()) this.#stage(partKey(row, index, parts.length), part);
   }
 
-  #putState(key: number, state: Uint8Array): Pick<SegmentRow, 'stateCrc' | 'stateParts'> {
+  #putState(key: number, state: Uint8Array, firstPart = 0): Pick<SegmentRow, 'stateCrc' | 'stateParts'> {
     const parts = splitValue(Buffer.from(state), this.#limits);
-    for (const [index, part] of parts.entries()) this.#stage(stateKey(key, index), part);
+    for (const [index, part] of parts.entries()) this.#stage(stateKey(key, firstPart + index), part);
     return { stateCrc: crc32(state), ...(parts.length > 1 && { stateParts: parts.length }) };
   }
 

@@ -15,7 +15,7 @@ import {
 } from '@robustmq/core';
 import { Commits } from './commits.ts';
 import { DiskSpace } from './disk-space.ts';
-import { type Draft, throwUnknownSegment, writerOf } from './draft.ts';
+import { type Draft, type Rest, throwUnknownSegment, writerOf } from './draft.ts';
 import { Reader } from './reader.ts';
 import { Reserve } from './reserve.ts';
 import type { Contents, SegmentRow } from './rows.ts';
@@ -123,6 +123,11 @@ export class KeyValueEngine implements StorageEngine {
     if (gone !== undefined) await this.#sweeper.remove(gone.key, gone);
   }
 
+  async discardTrimmed(id: string, rest: Rest): Promise<void> {
+    const trimmed = await this.#change(id, (draft, row) => draft.trim(row, rest));
+    if (trimmed !== undefined) await this.#sweeper.removeChunks(trimmed, rest.offset);
+  }
+
   list(options: Parameters<StorageEngine['list']>[0]): Promise<string[]> {
     return this.#table.list(options);
   }
@@ -155,9 +160,9 @@ export class KeyValueEngine implements StorageEngine {
     });
   }
 
-  async #hasRoom(bytes: number, segmentBytes: number): Promise<boolean> {
+  async #hasRoom(bytes: number): Promise<boolean> {
     if (this.#client.reportsRoom) return await this.#client.hasRoom(bytes);
-    return (await this.#disk?.hasRoom(bytes)) !== false && (await this.#reserve.hasRoom(bytes, segmentBytes));
+    return (await this.#disk?.hasRoom(bytes)) !== false && (await this.#reserve.hasRoom(bytes));
   }
 
   /**

@@ -45,10 +45,13 @@ export class Reader implements SegmentReader {
   }
 
   state(): Promise<SegmentState> {
-    return this.#withRow(async ({ id, key, stateCrc, stateParts = 1 }) => {
+    return this.#withRow(async ({ id, key, sealed }) => {
+      // the state must match the batches that are left
+      if (sealed) await this.#refresh();
+      const { stateCrc, stateParts = 1, firstPart } = this.row.trimmed ?? { ...this.row, firstPart: 0 };
       const parts: Buffer[] = [];
       await loadEach([...Array(stateParts).keys()], async (index) => {
-        const part = await this.#client.get(stateKey(key, index));
+        const part = await this.#client.get(stateKey(key, firstPart + index));
         if (part === undefined) throw damagedError(`the state of ${id}`);
         parts[index] = part;
       });
@@ -92,7 +95,8 @@ export class Reader implements SegmentReader {
     return entry.base;
   }
 
-  async #read(row: SegmentRow, from: number, maxBytes: number): Promise<SegmentRead> {
+  async #read(row: SegmentRow, asked: number, maxBytes: number): Promise<SegmentRead> {
+    const from = Math.max(asked, row.trimmed?.offset ?? 0);
     const { id, key, last, end, chunks = last - row.base } = row;
     if (from >= last) return { bytes: new Uint8Array(0), next: end };
     const found: Uint8Array[] = [];
@@ -135,14 +139,21 @@ export class Reader implements SegmentReader {
     return { bytes: Buffer.concat(found), next };
   }
 
-  /** Runs a read. If the segment was deleted in the meantime, apparent damage is reported as a deletion. */
+  /** Runs a read. Apparent damage may only mean that the segment was deleted or trimmed in the meantime. */
   async #withRow<T>(read: (row: SegmentRow) => Promise<T>): Promise<T> {
-    const { id, key } = this.row;
+    const { row } = this;
     try {
-      return await read(this.row);
+      return await read(row);
     } catch (error) {
-      if (isStorageError(error, 'CORRUPT') && (await this.#table.get(id))?.key !== key) throwUnknownSegment(id);
-      throw error;
+      if (isStorageError(error, 'CORRUPT')) await this.#refresh();
+      if (this.row.trimmed?.offset === row.trimmed?.offset) throw error;
+      return await this.#withRow(read);
     }
+  }
+
+  async #refresh(): Promise<void> {
+    const current = await this.#table.get(this.row.id);
+    if (current?.key !== this.row.key) throwUnknownSegment(this.row.id);
+    if (current.trimmed !== undefined) this.row = current;
   }
 }

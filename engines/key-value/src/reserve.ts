@@ -5,10 +5,8 @@ import { splitValue } from './limits.ts';
 import { RESERVE_SIZE_KEY, RESERVE_USED_KEY, rangeOf, reserveKey } from './rows.ts';
 import type { StoreClient } from './store-client.ts';
 
-/** The reserve grows in units of this size. One is enough to seal and delete segments. */
+/** The reserve grows in units of this size. One is enough to seal, trim and delete segments. */
 const UNIT_BYTES = 256 * 1024;
-/** To shrink a large segment, core copies up to 8 MiB of it. The reserve grows with a segment to allow that. */
-const COPY = { share: 1 / 4, maxBytes: 10 * 1024 * 1024 };
 /** A store may need several times the size of a batch to process it. Redis counts the request's buffers. */
 const MAX_TRIAL_FACTOR = 8;
 const ROW_BYTES = 32 * 1024;
@@ -39,28 +37,27 @@ export class Reserve {
     this.#client = client;
   }
 
-  async hasRoom(bytes: number, segmentBytes: number): Promise<boolean> {
+  async hasRoom(bytes: number): Promise<boolean> {
     this.#uncheckedBytes += bytes;
     this.#isUsed ??= (await this.#client.get(RESERVE_USED_KEY)) !== undefined;
     if (!this.#isUsed && this.#uncheckedBytes < CHECK_EVERY_BYTES) return true;
-    return await this.fits(bytes, Math.min(COPY.maxBytes, segmentBytes * COPY.share));
+    return await this.fits(bytes);
   }
 
   /** @returns false if the store repeatedly refuses puts, and accepts deletions in between */
-  fits(bytes: number, copyBytes = 0): Promise<boolean> {
-    const result = this.#last.then(() => this.#fits(Math.ceil(bytes / UNIT_BYTES), Math.floor(copyBytes / UNIT_BYTES)));
+  fits(bytes: number): Promise<boolean> {
+    const result = this.#last.then(() => this.#fits(Math.ceil(bytes / UNIT_BYTES)));
     this.#last = result.catch(() => {});
     return result;
   }
 
-  async #fits(dataUnits: number, copyUnits: number): Promise<boolean> {
-    const units = dataUnits + copyUnits;
+  async #fits(units: number): Promise<boolean> {
     const { clock, logger } = this.#ctx;
     if (this.#refused && units >= this.#refused.units && clock.monotonic() < this.#refused.until) return false;
     for (let isRetry = false; ; isRetry = true) {
       const { releases } = this.#client;
       try {
-        await this.#fill(dataUnits, copyUnits);
+        await this.#fill(units);
         if (clock.monotonic() >= (this.#refused?.until ?? 0)) this.#refused = undefined;
         return true;
       } catch (error) {
@@ -74,7 +71,7 @@ export class Reserve {
     }
   }
 
-  async #fill(dataUnits: number, copyUnits: number): Promise<void> {
+  async #fill(dataUnits: number): Promise<void> {
     const client = this.#client;
     if (this.#releases !== client.releases) {
       this.#releases = client.releases;
@@ -83,7 +80,7 @@ export class Reserve {
       if (this.#hasJustPassedTrial) this.#trialFactor = Math.min(2 * this.#trialFactor, MAX_TRIAL_FACTOR);
     }
     this.#hasJustPassedTrial = false;
-    const wanted = 1 + copyUnits + Math.min(dataUnits, Math.ceil(client.limits.maxBatchBytes / UNIT_BYTES));
+    const wanted = 1 + Math.min(dataUnits, Math.ceil(client.limits.maxBatchBytes / UNIT_BYTES));
     if (this.#units < wanted || this.#uncheckedBytes >= CHECK_EVERY_BYTES) {
       this.#units = Number((await client.get(RESERVE_SIZE_KEY))?.toString()) || 0;
       if (this.#isUsed) this.#uncheckedBytes = 0;

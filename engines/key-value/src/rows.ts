@@ -66,6 +66,11 @@ export interface SegmentRow extends Contents {
   readonly stateCrc: number;
   /** Set if the state has more than one row. */
   readonly stateParts?: number;
+  /** The batches below `offset` are gone, and another state begins at the part `firstPart`. */
+  readonly trimmed?: Pick<SegmentRow, 'stateCrc' | 'stateParts'> & {
+    readonly offset: number;
+    readonly firstPart: number;
+  };
 }
 
 export interface TimeRow {

@@ -52,8 +52,10 @@ export class Sweeper {
     await this.#last;
   }
 
-  async removeChunks({ key, maxChunkBytes }: Contents): Promise<void> {
-    await this.#client.clear(rangeOf('b', key), chunksPerPage(maxChunkBytes), this.#closing.signal);
+  /** Removes all chunks, or those that lie wholly below `offset`. */
+  async removeChunks({ key, maxChunkBytes }: Contents, offset?: number): Promise<void> {
+    const bounds = offset === undefined ? rangeOf('b', key) : { gte: chunkBound(key, 0), lt: chunkBound(key, offset) };
+    await this.#client.clear(bounds, chunksPerPage(maxChunkBytes), this.#closing.signal);
   }
 
   /** Removes what an interrupted commit has staged behind a sealed segment. If that fails, it goes with the segment. */

@@ -38,7 +38,7 @@ export class Writer extends Reader implements SegmentWriter {
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.#dispatched = next;
     credit.take(bytes);
-    const needs = { id: this.row.id, bytes, segmentBytes: this.row.bytes };
+    const needs = { id: this.row.id, bytes, isAppend: true };
     const written = commits.submit(lane, needs, (draft) => draft.append(this.row, batches, base));
     this.#last = written;
     try {

@@ -61,14 +61,18 @@ describe.each([
     expect((await fill(engine, 'z')).end).toBeGreaterThanOrEqual(end - 1);
   });
 
-  test('has room for the copy that shrinks a large segment', async () => {
-    const { clock, instance } = await startFull();
-    async function* batches(): AsyncGenerator<Uint8Array> {
-      for (let base = 0; base < 5; base++) yield batchAt(base, VALUE);
-    }
-    const options = { ...CREATE, end: 5, uid: 'one', mayUseReserve: true };
-    await drive(clock, instance.engine.ingest('b', options, batches()));
-    expect((await (await instance.engine.openReader('b')).read(0, { maxBytes: 4 * MiB })).next).toBe(5);
+  test('shrinks a large segment in place, also for a reader that is already open', async () => {
+    const { clock, fill, instance, end } = await startFull();
+    const { engine } = instance;
+    await drive(clock, engine.recover('a', { epoch: 2 }));
+    const [reader, other] = [await engine.openReader('a'), await engine.openReader('a')];
+    const rest = { offset: 10, state: Buffer.from('later'), bytes: (end - 10) * batchAt(0, VALUE).length };
+    await drive(clock, engine.discardTrimmed('a', rest));
+    expect((await reader.read(0, { maxBytes: 1 })).next).toBe(11);
+    expect(await reader.offsetForTimestamp(3)).toBe(10);
+    expect(await other.state()).toEqual(rest.state);
+    await clock.advance(3000);
+    expect((await fill(engine, 'b')).end).toBeGreaterThanOrEqual(9);
   });
 
   test('deletes although the space of the reserve is gone, and is healthy again without traffic', async () => {
