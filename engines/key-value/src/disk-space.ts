@@ -11,8 +11,12 @@ export class DiskSpace {
   readonly #dir: string;
   readonly #usage: () => Usage;
   #allowedBytes = 0;
+  #usedBytes = Number.POSITIVE_INFINITY;
+  /** A store that takes the disk below this is not reusing its space. Each deletion gives it another try. */
+  #minFreeBytes = 0;
 
-  constructor(dir: string, usage: () => Usage) {
+  /** @param usage omitted for a store that returns the space of deleted rows */
+  constructor(dir: string, usage: () => Usage = () => ({ bytes: 0, peakBytes: 0 })) {
     this.#dir = dir;
     this.#usage = usage;
   }
@@ -39,10 +43,12 @@ export class DiskSpace {
 
   async #fits(wanted: number): Promise<boolean> {
     const free = await this.#freeBytes();
+    const { bytes, peakBytes } = this.#usage();
+    if (bytes < this.#usedBytes || free >= RESERVE_BYTES) this.#minFreeBytes = Math.min(free, RESERVE_BYTES) / 2;
+    this.#usedBytes = bytes;
     if (free - wanted >= RESERVE_BYTES) return true;
     // SQLite and LMDB reuse the space of deleted rows, but never return it. If the reserve has shrunk all the same,
     // the new rows have more overhead than the old ones.
-    const { bytes, peakBytes } = this.#usage();
-    return bytes + wanted <= (free >= RESERVE_BYTES / 2 ? peakBytes : peakBytes / 2);
+    return free >= this.#minFreeBytes && bytes + wanted <= (free >= RESERVE_BYTES / 2 ? peakBytes : peakBytes / 2);
   }
 }

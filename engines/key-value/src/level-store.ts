@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { nodeFileSystem } from '@robustmq/core';
 import { LevelWrites } from '@robustmq/core/internal';
+import { DiskSpace } from './disk-space.ts';
 import { keyAfter, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, Entry, KeyRange, KeyValueStore } from './store.ts';
 
@@ -45,6 +46,7 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
       await db.close();
       throw error;
     });
+  const disk = dir === undefined ? undefined : new DiskSpace(dir);
   let hasFailed = false;
   let reopening: Promise<void> | undefined;
   let writes: Promise<unknown> = Promise.resolve();
@@ -95,6 +97,7 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
       }
       if (dir !== undefined) await compact(native, dir, { gte, lt });
     },
+    ...(disk && { hasRoom: (bytes: number) => disk.hasRoom(bytes) }),
     async close() {
       isClosed = true;
       await reopening?.catch(() => {});

@@ -97,3 +97,12 @@ test.each([
   const disk = new DiskSpace('/unused', () => ({ bytes: each.used * MiB, peakBytes: 100 * MiB }));
   expect(await disk.hasRoom(1)).toBe(each.hasRoom);
 });
+
+test('a store that has returned its space does not fill a disk that others have taken since', async () => {
+  let bytes = 0;
+  const spy = vi.spyOn(nodeFileSystem, 'freeBytes').mockImplementation(async () => 60 * MiB - bytes);
+  onTestFinished(() => spy.mockRestore());
+  const disk = new DiskSpace('/unused', () => ({ bytes, peakBytes: 180 * MiB }));
+  while (await disk.hasRoom(MiB)) bytes += MiB;
+  expect(bytes).toBe(45 * MiB);
+});

@@ -40,11 +40,19 @@ test.each([
     ['db', db],
   ]);
   const open = async () =>
-    (await openNode({ meta, engines, defaults: { engine: 'db' }, tuning: { maintenanceIntervalMs: 20 } })).storage;
+    (
+      await openNode({
+        meta,
+        engines,
+        defaults: { engine: 'db' },
+        tuning: { maintenanceIntervalMs: 20, deleteGraceMs: 0 },
+      })
+    ).storage;
   let storage = await open();
   onTestFinished(() => storage.close().then(() => db.close()));
-  const topic = await storage.createTopic('t', { segment: { bytes: 1e8 } });
+  const topic = await storage.createTopic('t');
   const shard = () => storage.shard(topic, 0);
+  const sealed = async () => (await shard().segments()).filter(({ state }) => state === 'SEALED');
   for (let at = 0; at < 20; at++) await shard().append([batchOf(at)]);
   store.isFull = true;
   await expect(shard().append([batchOf(20)])).rejects.toMatchObject({ code: 'DISK_FULL' });
@@ -63,7 +71,13 @@ test.each([
     await storage.close();
     spy.mockRestore();
     storage = await open();
-    await expect.poll(async () => (await shard().segments())[0].bytes, POLL).toBe(kept * batchOf(0).length);
+    await expect
+      .poll(
+        async () =>
+          (await shard().segments()).reduce((sum, { state, bytes }) => sum + (state === 'DELETING' ? 0 : bytes), 0),
+        POLL,
+      )
+      .toBe(kept * batchOf(0).length);
     expect(await valuesOf(shard())).toEqual([...Array(20).keys()].slice(-kept));
   }
 
@@ -71,8 +85,6 @@ test.each([
   await expect.poll(() => db.health.status, POLL).toBe('ok');
   expect(await shard().append([batchOf(0)])).toMatchObject({ base: 0, duplicate: true });
   await storage.alterTopic('t', { engine: 'memory' });
-  await expect
-    .poll(async () => (await shard().segments()).find(({ state }) => state === 'SEALED').instance, POLL)
-    .toBe('memory');
+  await expect.poll(async () => (await sealed())[0].instance, POLL).toBe('memory');
   expect(await valuesOf(shard())).toEqual([17, 18, 19]);
 });
