@@ -10,13 +10,15 @@ const STEP_BYTES = 1024 * 1024;
 export class DiskSpace {
   readonly #dir: string;
   readonly #usage: () => Usage;
+  readonly #extraBytes: (() => Promise<number>) | undefined;
   #allowedBytes = 0;
   #usedBytes = Number.POSITIVE_INFINITY;
   /** A store that takes the disk below this is not reusing its space. Each deletion gives it another try. */
   #minFreeBytes = 0;
 
-  /** @param usage omitted for a store that returns the space of deleted rows */
-  constructor(dir: string, usage: () => Usage = () => ({ bytes: 0, peakBytes: 0 })) {
+  /** @param extraBytes enlarges the reserve */
+  constructor(dir: string, usage: () => Usage, extraBytes?: () => Promise<number>) {
+    this.#extraBytes = extraBytes;
     this.#dir = dir;
     this.#usage = usage;
   }
@@ -24,7 +26,7 @@ export class DiskSpace {
   async hasRoom(bytes: number): Promise<boolean> {
     if (bytes > this.#allowedBytes) {
       const step = Math.max(bytes, STEP_BYTES);
-      this.#allowedBytes = (await this.#fits(step)) ? step : 0;
+      this.#allowedBytes = (await this.#fits(step + ((await this.#extraBytes?.()) ?? 0))) ? step : 0;
     }
     if (bytes > this.#allowedBytes) return false;
     this.#allowedBytes -= bytes;

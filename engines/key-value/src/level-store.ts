@@ -27,6 +27,9 @@ interface NativeDatabase {
 /** LevelDB reclaims deleted space on its own schedule. Clearing this much, or on a nearly full disk, compacts. */
 const COMPACT_FROM_BYTES = 4 * 1024 * 1024;
 const LOW_DISK_BYTES = 256 * 1024 * 1024;
+/** Twelve files of level 0, and the files of level 1 that they overlap. */
+const MAX_COMPACTION_BYTES = 128 * 1024 * 1024;
+const NO_REUSE = { bytes: 0, peakBytes: 0 };
 const BINARY = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
 
 /**
@@ -46,7 +49,14 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
       await db.close();
       throw error;
     });
-  const disk = dir === undefined ? undefined : new DiskSpace(dir);
+  const disk =
+    dir === undefined
+      ? undefined
+      : new DiskSpace(
+          dir,
+          () => NO_REUSE,
+          () => compactionBytes(native),
+        );
   let hasFailed = false;
   let reopening: Promise<void> | undefined;
   let writes: Promise<unknown> = Promise.resolve();
@@ -108,6 +118,13 @@ export async function levelStore(db: LevelDatabase): Promise<KeyValueStore> {
 
 function directoryOf({ db, location = db?.location }: NativeDatabase): string | undefined {
   return typeof location === 'string' && existsSync(join(location, 'CURRENT')) ? location : undefined;
+}
+
+/** A compaction writes its output before it deletes its input, and without that space nothing can be freed. */
+async function compactionBytes(db: NativeDatabase): Promise<number> {
+  // it fails while the database is being reopened
+  const bytes = await db.approximateSize?.(Buffer.of(0), Buffer.of(255), BINARY).catch(() => 0);
+  return Math.min(MAX_COMPACTION_BYTES, (bytes ?? 0) / 2);
 }
 
 async function compact(db: NativeDatabase, dir: string, { gte, lt }: Omit<KeyRange, 'limit'>): Promise<void> {
