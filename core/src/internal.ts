@@ -165,6 +165,7 @@ export {
   sealedEnd,
 } from './shard/peek.ts';
 export { type AppendLink, SlowAppendTimer, STALLED_APPEND_MS } from './shard/pipelining.ts';
+export { topicsTrimmedInPlace } from './shard/reclaim.ts';
 export { erasureDelayMs } from './shard/segment-age.ts';
 export { mergeWindowMs } from './shard/tiering.ts';
 export { SharedServices, servicesOf } from './shared-services.ts';

@@ -5,6 +5,7 @@ import { build } from 'rolldown';
 export const COMMONJS_TESTING = 'dist/testing/index';
 const TYPES = `import type * as esm from '../testing.js' with { 'resolution-mode': 'import' };
 export type BrokerOptions = esm.BrokerOptions;
+export type StartedBroker = esm.StartedBroker;
 export type TestBroker = esm.TestBroker;
 export declare const startBroker: typeof esm.startBroker;
 `;

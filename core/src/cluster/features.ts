@@ -40,7 +40,8 @@ export type Feature =
   | 'rule-exclusions'
   | 'standard-manifests'
   | 'table-schemas'
-  | 'tables';
+  | 'tables'
+  | 'trims-in-place';
 
 export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
   'added-engines': {
@@ -166,6 +167,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     risk: 'The tables stop, and retention deletes records that they still need',
     toClear:
       'Run `topic alter NAME --table-to none` for each topic, and remove `table` from topic rules and defaults. In a cluster, apply the rules with `cluster rules --apply`',
+  },
+  'trims-in-place': {
+    since: '0.1.2',
+    what: 'segments that a full key-value store has trimmed in place',
+    risk: 'It cannot move or merge them, or search them by time',
+    toClear: 'Free space in the store and wait for `storage.eraseWithinMs`, or move those topics to another engine',
   },
 };
 

@@ -3,8 +3,11 @@
  * segments, and on a full disk no append will ever complete the open one or push the oldest one out.
  */
 
+import { requireFeature } from '../cluster/used-features.ts';
+import type { Meta } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import { appliedRetention } from '../mirror/settings.ts';
-import { type SegmentRow, SegmentStats } from './chain.ts';
+import { CHAINS, type SegmentRow, SegmentStats, segmentCodec } from './chain.ts';
 import { replace, stateAt } from './erasure.ts';
 import type { LogView } from './log-view.ts';
 import { useSegment } from './reading.ts';
@@ -42,6 +45,16 @@ export async function reclaimOldest(log: LogView): Promise<void> {
   else await replace(log, row, { mayUseReserve: true });
 }
 
+/** The ids of the topics with a segment that its engine has trimmed without a copy. */
+export async function topicsTrimmedInPlace(meta: Meta): Promise<string[]> {
+  const ids = new Set<string>();
+  for await (const { key, value } of rowsOf(meta, CHAINS)) {
+    const { trimmedInPlace, state } = segmentCodec.decode(value, key);
+    if (trimmedInPlace && state === 'SEALED') ids.add(key.split('/')[1] ?? '');
+  }
+  return [...ids];
+}
+
 function canDiscard(log: LogView, { instance }: Extent): boolean {
   return log.environment.engines.get(instance)?.engine.discardTrimmed !== undefined;
 }
@@ -52,13 +65,16 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   // the engine may keep some trimmed bytes, so erasure.ts must still rewrite the segment in its time
   const erasedTo = offset - 1;
   if (row.erasedTo === erasedTo || !log.isDecided(row)) return;
+  await requireFeature(log.environment, 'trims-in-place');
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
   await log.own();
   await log.environment.engines
     .get(row.instance)
     ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
-  await log.change(() => (log.rows.includes(row) ? { puts: [{ ...row, ...stats, erasedTo }] } : undefined));
+  await log.change(() =>
+    log.rows.includes(row) ? { puts: [{ ...row, ...stats, erasedTo, trimmedInPlace: true }] } : undefined,
+  );
 }
 
 function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<SegmentStats> {

@@ -174,8 +174,7 @@ export class TopicTable {
     return this.#policy;
   }
 
-  /** Replaces the policy, and emits `altered` for each topic whose settings change. */
-  /** @returns the topics that it has changed */
+  /** Replaces the policy, and emits `altered` for each topic whose settings change. @returns those topics */
   setPolicy(policy: TopicPolicy): { readonly before: Topic; readonly after: Topic }[] {
     const changes: { before: Topic; after: Topic }[] = [];
     this.#policy = policy;

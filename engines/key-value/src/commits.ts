@@ -9,6 +9,13 @@ const OPERATION_ROWS = 3;
 /** Probes ask for as much room as was refused, but not forever, because that much may never fit. */
 const REFUSAL_MS = 60_000;
 
+/** What a segment of transaction markers or consumer state may write while the store is full. */
+const ALLOWANCE_BYTES = 32 * 1024;
+
+export interface Allowance {
+  usedBytes: number;
+}
+
 interface Capacity {
   readonly limits: Limits;
   hasRoom(bytes: number): Promise<boolean>;
@@ -19,6 +26,7 @@ interface Needs extends Reads {
   readonly isAppend?: boolean;
   /** The size of data that is written even to a full store. */
   readonly reserveBytes?: number;
+  readonly allowance?: Allowance | undefined;
   readonly isProbe?: boolean;
 }
 
@@ -91,11 +99,13 @@ export class Commits {
         const hasRoom = bytes === 0 || (await this.#hasRoom(group, bytes));
         const answers = await lane.commit(group, (draft) => group.map((each) => apply(each, draft, hasRoom)));
         if (bytes > 0) this.#health.committed(hasRoom);
+        for (const each of group)
+          if (each.allowance) each.allowance.usedBytes = hasRoom ? 0 : each.allowance.usedBytes + (each.bytes ?? 0);
         for (const answer of answers) answer();
         // appends behind a refused one must be refused before their writer reuses the offsets
         if (!hasRoom)
           for (const each of queue.splice(0)) {
-            if (each.bytes === undefined) queue.push(each);
+            if (!needsRoom(each)) queue.push(each);
             else each.reject(fullError());
           }
       } catch (error) {
@@ -123,8 +133,13 @@ function takeGroup(queue: Operation[], maxRows: number): { readonly group: Opera
   return { group: queue.splice(0, count), bytes };
 }
 
-function apply({ bytes, run, reject }: Operation, draft: Draft, hasRoom: boolean): () => void {
-  if (bytes !== undefined && !hasRoom) return () => reject(fullError());
+function needsRoom({ bytes, allowance }: Needs): boolean {
+  return bytes !== undefined && (allowance === undefined || allowance.usedBytes >= ALLOWANCE_BYTES);
+}
+
+function apply(operation: Operation, draft: Draft, hasRoom: boolean): () => void {
+  const { run, reject } = operation;
+  if (!hasRoom && needsRoom(operation)) return () => reject(fullError());
   try {
     return run(draft);
   } catch (error) {

@@ -68,11 +68,12 @@ export class KeyValueEngine implements StorageEngine {
   }
 
   async create(id: string, options: CreateOptions): Promise<SegmentWriter> {
-    const needs = { id, bytes: options.state.length + 1 };
+    const bytes = options.state.length + 1;
+    const needs = options.mayUseReserve ? { id, reserveBytes: bytes } : { id, bytes };
     const row = await this.#commits.submit(this.#table.catalog, needs, (draft) =>
       draft.create(id, this.#ctx.node, options),
     );
-    return new Writer(this.#client, this.#table, row, this.#path);
+    return new Writer(this.#client, this.#table, row, this.#path, options.mayUseReserve ? { usedBytes: 0 } : undefined);
   }
 
   async recover(id: string, { epoch }: { readonly epoch: number }): Promise<{ readonly end: number }> {

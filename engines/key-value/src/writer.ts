@@ -1,5 +1,5 @@
 import { type Credit, nextOffset, readHeader, type SegmentOffsets, type SegmentWriter } from '@robustmq/core';
-import type { Commits } from './commits.ts';
+import type { Allowance, Commits } from './commits.ts';
 import { Reader } from './reader.ts';
 import type { SegmentRow } from './rows.ts';
 import type { StoreClient } from './store-client.ts';
@@ -15,13 +15,15 @@ export interface WritePath {
 /** Learns that it is fenced from its next commit. Core's guard checks offsets, and stops using a failed writer. */
 export class Writer extends Reader implements SegmentWriter {
   readonly #path: WritePath;
+  readonly #allowance: Allowance | undefined;
   /** The end offset, including appends that are still in flight. */
   #dispatched: number;
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(client: StoreClient, table: Table, row: SegmentRow, path: WritePath) {
+  constructor(client: StoreClient, table: Table, row: SegmentRow, path: WritePath, allowance: Allowance | undefined) {
     super(client, table, row);
     this.#path = path;
+    this.#allowance = allowance;
     this.#dispatched = row.end;
   }
 
@@ -38,7 +40,7 @@ export class Writer extends Reader implements SegmentWriter {
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.#dispatched = next;
     credit.take(bytes);
-    const needs = { id: this.row.id, bytes, isAppend: true };
+    const needs = { id: this.row.id, bytes, isAppend: true, allowance: this.#allowance };
     const written = commits.submit(lane, needs, (draft) => draft.append(this.row, batches, base));
     this.#last = written;
     try {

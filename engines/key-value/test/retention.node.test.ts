@@ -1,4 +1,5 @@
 import { decodeRecords, encodeBatch, forEachBatch, systemClock, systemRandom } from '@robustmq/core';
+import { topicsTrimmedInPlace } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openMemoryInstance, openNode } from '../../../core/test/storage/harness.ts';
@@ -87,4 +88,35 @@ test.each([
   await storage.alterTopic('t', { engine: 'memory' });
   await expect.poll(async () => (await sealed())[0].instance, POLL).toBe('memory');
   expect(await valuesOf(shard())).toEqual([17, 18, 19]);
+});
+
+test('a transaction that is open when the store fills can commit, and is then trimmed', async () => {
+  const store = new MemoryStore();
+  const meta = new MemoryMeta();
+  const db = await openOn(store, (call) => call(), {
+    clock: systemClock,
+    random: systemRandom,
+    instance: 'db',
+    config: {},
+  });
+  const engines = new Map([['db', db]]);
+  const { storage } = await openNode({
+    meta,
+    engines,
+    defaults: { engine: 'db' },
+    tuning: { maintenanceIntervalMs: 20 },
+  });
+  onTestFinished(() => storage.close().then(() => db.close()));
+  const shard = storage.shard(await storage.createTopic('t'), 0);
+  const record = { timestamp: NOW, key: null, value: Buffer.alloc(RECORD_BYTES) };
+  const send = (sequence) =>
+    shard.append([encodeBatch([record], { producer: { id: 1, epoch: 0, sequence }, transactional: true })]);
+  for (const sequence of [0, 1, 2]) await send(sequence);
+  store.isFull = true;
+  await expect(send(3)).rejects.toMatchObject({ code: 'DISK_FULL' });
+  await shard.endTransaction({ producerId: 1, producerEpoch: 0, outcome: 'commit' });
+  expect((await shard.offsets()).lastStable).toBe(4);
+  await storage.alterTopic('t', { retention: { bytes: RECORD_BYTES } });
+  await expect.poll(() => topicsTrimmedInPlace(meta), POLL).toEqual([shard.topic.id]);
+  expect(store.entries.filter(([, value]) => value.length > RECORD_BYTES)).toHaveLength(1);
 });

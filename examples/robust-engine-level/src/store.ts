@@ -26,12 +26,13 @@ export async function openStore(ctx: EngineContext<Settings>): Promise<KeyValueS
   };
   try {
     const store = await levelStore(db);
+    const hasReserve = freeSpaceCheck(ctx);
     return {
       ...store,
       get: (key) => store.get(key).catch(fail),
       range: (range) => store.range(range).catch(fail),
       close: () => store.close().finally(() => witness.close()),
-      hasRoom: freeSpaceCheck(ctx),
+      hasRoom: async (bytes) => (await hasReserve(bytes)) && (await store.hasRoom?.(bytes)) !== false,
       witness,
     };
   } catch (error) {

@@ -10,7 +10,7 @@ export interface BrokerOptions {
   readonly settings?: Readonly<Record<string, unknown>>;
 }
 
-export interface TestBroker extends Addresses, AsyncDisposable {
+export interface TestBroker extends Omit<Addresses, 'listeners'>, AsyncDisposable {
   /**
    * The records that a `read_committed` consumer would get now, ordered by shard and offset. The name is that of a
    * topic, or else of an AMQP queue. An in-memory queue has only its ready messages, and an unused name has none.
@@ -19,18 +19,26 @@ export interface TestBroker extends Addresses, AsyncDisposable {
   records(topic: string, options?: { readonly vhost?: string }): Promise<RecordJson[]>;
   /** Stops the node, which closes all connections, and starts it with the same ports and data. */
   restart(): Promise<void>;
+  /** Ends the process and deletes its data. Idempotent. */
+  stop(): Promise<void>;
+}
+
+/** What `startBroker` returns. Programs may implement `TestBroker`, so later members are added here. */
+export interface StartedBroker extends TestBroker, Addresses {
   /** Stops the node until `up`, `restart` or `reset`. Its ports refuse connections, but stay reserved. Idempotent. */
   down(): Promise<void>;
   /** Starts the node with the same ports and data. Idempotent. */
   up(): Promise<void>;
   /** Closes all connections, and returns to the state after `startBroker`, with the same ports. */
   reset(): Promise<void>;
-  /** Ends the process and deletes its data. Idempotent. */
-  stop(): Promise<void>;
 }
 
 /** Starts a node in a child process, with free ports and a temporary directory. It never outlives this process. */
-export async function startBroker({ topics = {}, settings = {}, ...others }: BrokerOptions = {}): Promise<TestBroker> {
+export async function startBroker({
+  topics = {},
+  settings = {},
+  ...others
+}: BrokerOptions = {}): Promise<StartedBroker> {
   if (process.platform === 'win32')
     throw new Error('The broker does not run on Windows. Run the tests in WSL (Windows Subsystem for Linux).');
   const [unknown] = Object.keys(others);

@@ -1,6 +1,6 @@
-import { startBroker, type TestBroker } from '@robustmq/server/testing';
+import { startBroker, type StartedBroker } from '@robustmq/server/testing';
 
-void startBroker({ topics: { orders: { shards: 3 } } }).then(async (broker: TestBroker) => {
+void startBroker({ topics: { orders: { shards: 3 } } }).then(async (broker: StartedBroker) => {
   await broker.reset();
   await broker.records('orders');
   await broker.stop();

@@ -10,6 +10,7 @@ import {
   rowsOf,
   settingsOfPolicy,
   TABLE_ROWS,
+  topicsTrimmedInPlace,
 } from '@robustmq/core/internal';
 import type { AddedEngineRows } from '../engines/rows.ts';
 import { ClusterGroups } from '../groups/cluster-groups.ts';
@@ -71,6 +72,8 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   'standard-manifests': ({ meta }) => standardTables(meta),
   'table-schemas': ({ storage }) => settingsWith('table-schemas', storage),
   tables: ({ storage }) => settingsWith('tables', storage),
+  'trims-in-place': async ({ meta, storage }) =>
+    (await topicsTrimmedInPlace(meta)).flatMap((id) => storage.topicById(id) ?? []).map(({ name }) => `topic ${name}`),
 };
 
 async function consumerProtocolGroups(groups: ReturnType<UseSources['groups']>): Promise<string[]> {
