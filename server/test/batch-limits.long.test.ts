@@ -1,7 +1,9 @@
 import { join } from 'node:path';
 import { encodeBatch } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { MemoryStore } from '../../engines/key-value/test/memory-store.ts';
 import { command, configIn, recordingLogger, withNode } from './node-fixture.ts';
+import { stores } from './shared-key-value-engine.ts';
 
 const ENGINE = join(import.meta.dirname, 'shared-key-value-engine.ts');
 const SETS = [`engines.db={ use: ${ENGINE}, path: limits }`, 'storage.maintenanceIntervalMs=100'];
@@ -31,5 +33,23 @@ test('a move, a tier or a rule warns of an engine that may not hold the batches 
     storage.setPolicy((await configIn(folder, [...SETS, rules])).policy);
     expect(logger.lines.filter((line) => line.includes(LIMIT))).toHaveLength(2);
     expect(warned().sort()).toEqual(['large', 'small']);
+    expect((await command(['rollback', 'check', '0.1.1'], { node })).out).toContain('Nothing blocks');
+  });
+});
+
+test('split values and trims in place block a rollback to 0.1.1', () => {
+  const store = new MemoryStore({ maxValueBytes: 8000 });
+  stores.set('split', store);
+  return withNode({ sets: [SETS[1], `engines.split={ use: ${ENGINE}, path: split }`] }, async (node) => {
+    const check = async () => (await command(['rollback', 'check', '0.1.1'], { node })).out;
+    const write = (shard) =>
+      shard.append([encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(20_000) }])]);
+    const [shard] = node.storage.shards(await node.storage.createTopic('t', { engine: 'split' }));
+    for (let i = 0; i < 4; i++) await write(shard);
+    await expect.poll(check).toMatch(/split-values\s+used by\s+instance split/);
+    store.hasRoom = async () => false;
+    await expect(write(shard)).rejects.toMatchObject({ code: 'DISK_FULL' });
+    await node.storage.alterTopic('t', { retention: { bytes: 50_000 } });
+    await expect.poll(check, { timeout: 30_000 }).toMatch(/trims-in-place\s+used by\s+topic t/);
   });
 });

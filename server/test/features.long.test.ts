@@ -44,13 +44,16 @@ async function blockersOf(node, release, ...flags) {
   return Object.fromEntries(blockers.map(({ feature, uses }) => [feature, uses]));
 }
 
-test('every feature is tried here', () => {
+test('every feature is tried', () => {
   const tried = [
     ...Object.keys(ALL_USES),
     'disposable',
     'machines',
     'mqtt-presence',
     ...Object.keys(USES.tables.implies),
+    // in batch-limits.long.test.ts
+    'split-values',
+    'trims-in-place',
   ];
   expect(tried.sort()).toEqual(Object.keys(FEATURES).sort());
 });

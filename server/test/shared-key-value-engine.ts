@@ -1,7 +1,7 @@
 import { defineKeyValueEngine } from '../../engines/key-value/src/index.ts';
 import { MemoryStore } from '../../engines/key-value/test/memory-store.ts';
 
-const stores = new Map<string, MemoryStore>();
+export const stores = new Map<string, MemoryStore>();
 
 /** All instances of this process with the same `path` share one store. */
 export default defineKeyValueEngine<{ path: string }>({

@@ -38,6 +38,7 @@ export type Feature =
   | 'mqtt-presence'
   | 'password-hashes'
   | 'rule-exclusions'
+  | 'split-values'
   | 'standard-manifests'
   | 'table-schemas'
   | 'tables'
@@ -146,6 +147,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'rules that exclude names',
     risk: 'Such a rule matches nothing, so its user loses access',
     toClear: 'Replace each rule whose name contains `*!` with rules for plain prefixes',
+  },
+  'split-values': {
+    since: '0.1.2',
+    what: 'key-value stores with split values',
+    risk: 'It refuses the store, or cannot read those records',
+    toClear: 'Move the topics to another engine, and remove the instance',
   },
   'standard-manifests': {
     since: '0.1.2',

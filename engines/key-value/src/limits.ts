@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { FORMAT, FORMAT_WITHOUT_PARTS, MAX_PAGE_BYTES, MAX_PAGE_ROWS } from './rows.ts';
+import { MAX_PAGE_BYTES, MAX_PAGE_ROWS } from './rows.ts';
 import type { Change, StoreLimits } from './store.ts';
 
 /** `Infinity` where the store has no limit. */
@@ -58,11 +58,6 @@ export function demandsOn(limits: Limits, recordBatchBytes: number): StoreDemand
     maxRangeEntries: MAX_PAGE_ROWS,
     maxRangeBytes: Math.min(MAX_PAGE_ROWS * maxValueBytes, MAX_PAGE_BYTES + maxValueBytes),
   };
-}
-
-/** The format of a store after a commit under these limits. The default limits split only rare values. */
-export function formatAfter(format: number, { maxValueBytes }: Limits, hasParts: boolean): number {
-  return Math.max(format, hasParts || maxValueBytes < DEFAULT_LIMITS.maxValueBytes ? FORMAT : FORMAT_WITHOUT_PARTS);
 }
 
 /** How many rows one commit can change atomically. */

@@ -1,6 +1,5 @@
 import type { EngineContext } from '@robustmq/core';
 import { Draft } from './draft.ts';
-import { formatAfter } from './limits.ts';
 import { initialize, loadMarkers, loadMedium } from './load.ts';
 import {
   damagedError,
@@ -90,7 +89,7 @@ export class LocalTable implements Table, Lane {
     const { bytes, peakBytes } = this.usage();
     const medium = {
       ...before,
-      format: formatAfter(before.format, this.#client.limits, draft.hasParts),
+      format: this.#client.formatAfter(before.format, draft.hasParts),
       peakBytes: hasNewData ? Math.max(peakBytes, bytes + growth) : peakBytes,
       commits: before.commits + 1,
       nextKey: draft.nextKey,

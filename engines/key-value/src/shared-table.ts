@@ -1,6 +1,5 @@
 import { type EngineContext, StorageError, sleep } from '@robustmq/core';
 import { Draft, writerOf } from './draft.ts';
-import { formatAfter } from './limits.ts';
 import { initialize, loadEach, loadMarkers, loadMedium } from './load.ts';
 import {
   decodeRow,
@@ -162,7 +161,7 @@ class SharedLane implements Lane {
     changes.unshift({ type: 'put', key: this.#head, value: token });
     const medium = {
       ...view.medium,
-      format: formatAfter(view.medium.format, this.#client.limits, draft.hasParts),
+      format: this.#client.formatAfter(view.medium.format, draft.hasParts),
       nextKey: draft.nextKey,
     };
     // only the catalog allocates keys

@@ -69,6 +69,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
     [...access.users()].flatMap(({ name, passwordHash }) => (passwordHash === undefined ? [] : `user ${name}`)),
   'rule-exclusions': ({ access }) =>
     [...access.rules()].flatMap((rule) => (hasExclusion(rule) ? `rule ${rule.name} of ${rule.user}` : [])),
+  'split-values': instancesWithSplitValues,
   'standard-manifests': ({ meta }) => standardTables(meta),
   'table-schemas': ({ storage }) => settingsWith('table-schemas', storage),
   tables: ({ storage }) => settingsWith('tables', storage),
@@ -87,6 +88,13 @@ async function consumerProtocolGroups(groups: ReturnType<UseSources['groups']>):
     ...active.map(({ group }) => `group ${group}`),
     ...silent.map((node) => `possibly groups on node ${node}, which did not respond`),
   ];
+}
+
+/** engines/key-value/src/store-client.ts writes this row. */
+async function instancesWithSplitValues({ meta, storage }: UseSources): Promise<string[]> {
+  const names = storage.status().engines.map(({ instance }) => instance);
+  const rows = await Promise.all(names.map((name) => meta.get(`engines/${name}/key-value/split-values`)));
+  return names.flatMap((name, at) => (rows[at] === undefined ? [] : `instance ${name}`));
 }
 
 /** Reads the rows of tables/src/table-row.ts from Meta, because this node may not have loaded that package. */

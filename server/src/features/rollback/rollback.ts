@@ -16,6 +16,8 @@ import { findUses, type UseSources } from './find-uses.ts';
 const SCAN_INTERVAL_MS = 600_000;
 const MAX_LISTED_USES = 20;
 const ALL_FEATURES = Object.keys(FEATURES).filter(isFeature);
+/** Listing all groups or segments is expensive, and each use of these records itself. */
+const NOT_SCANNED: readonly string[] = ['consumer-protocol', 'trims-in-place'];
 
 export interface RollbackBlocker {
   readonly feature: string;
@@ -109,8 +111,7 @@ export class Rollback {
 
   async #scan(): Promise<void> {
     const used = await readUsedFeatures(this.#options.meta);
-    // listing all groups is expensive, and their heartbeats record that feature
-    for (const feature of ALL_FEATURES.filter((one) => !(one in used) && one !== 'consumer-protocol')) {
+    for (const feature of ALL_FEATURES.filter((one) => !(one in used) && !NOT_SCANNED.includes(one))) {
       if ((await findUses(feature, this.#options)).length === 0) continue;
       await requireFeature(this.#options, feature).catch((error: unknown) => {
         // an older node was there first; the feature is recorded once it has been upgraded or removed
