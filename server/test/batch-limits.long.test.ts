@@ -44,7 +44,7 @@ test('split values and trims in place block a rollback to 0.1.1', () => {
     const check = async () => (await command(['rollback', 'check', '0.1.1'], { node })).out;
     const write = (shard) =>
       shard.append([encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(20_000) }])]);
-    const [shard] = node.storage.shards(await node.storage.createTopic('t', { engine: 'split' }));
+    const [shard] = node.storage.shards(await node.storage.createTopic('t', { settings: { engine: 'split' } }));
     for (let i = 0; i < 4; i++) await write(shard);
     await expect.poll(check).toMatch(/split-values\s+used by\s+instance split/);
     store.hasRoom = async () => false;

@@ -21,7 +21,7 @@ export class Health {
   committed(hadRoom: boolean): void {
     if (hadRoom) this.#report('ok', '');
     else {
-      this.#report('full', 'free space in the store, or shorten retention');
+      this.#report('full', 'free space in the store, delete a topic, or lower retention.bytes');
       this.suspect();
     }
   }
