@@ -44,3 +44,18 @@ it.each([
   const disk = new TracedDisk({ real: (path) => path, existedBefore: () => false });
   expect(acknowledgementsIn([mark('begin'), ...lines, mark('100')].join('\n'), disk)[0].pending).toBe(pending);
 });
+
+it.each([
+  [[], '/d/main'],
+  [['1 fsync(8</d/main>) = 0'], undefined],
+])('a checkpoint followed by %j leaves %s exposed when the log is emptied', (after, exposed) => {
+  const disk = new TracedDisk({ real: (path) => path, existedBefore: () => false });
+  const checkpoint = [
+    '1 write(8</d/main>, ""..., 9) = 9',
+    '1 fsync(8</d/main>) = 0',
+    '1 write(8</d/main>, ""..., 90000) = 90000',
+    ...after,
+  ];
+  const lines = [mark('begin'), WRITE, SYNC, ...checkpoint, '1 ftruncate(5</d/log>, 0) = 0', mark('100')];
+  expect(acknowledgementsIn(lines.join('\n'), disk)[0].exposed).toBe(exposed);
+});

@@ -57,7 +57,8 @@ export function summarize({ subject, cards }: Proof, passed: readonly string[], 
   for (const guarantee of guarantees) {
     const { what } = guarantee;
     const ids = guarantee.ids.filter((id) => checksOf(definition).some((check) => check.id === id));
-    if ([...ids, ...(guarantee === WRITES ? READS.ids : [])].some((id) => failed.includes(id))) continue;
+    if ([...ids, ...(guarantee === WRITES || guarantee === KILLS ? READS.ids : [])].some((id) => failed.includes(id)))
+      continue;
     // faults in ctx.fs prove nothing about an engine's other files, so the first check that applies decides
     const id = ids.find((each) => passed.includes(each) || reasons.has(each));
     if (id !== undefined && passed.includes(id))

@@ -9,7 +9,12 @@ export interface Acknowledgement {
   readonly path?: string | undefined;
   /** A file that is synced at other times, but whose last change or deletion was not. That may be the commit itself. */
   readonly pending?: string | undefined;
+  /** A file whose data is still unsynced, although a log that may have held it is gone. */
+  readonly exposed?: string | undefined;
 }
+
+/** Less than this is taken for bookkeeping. */
+const MIN_CHECKPOINT_BYTES = 16 * 1024;
 
 /** Writes that overlap in time. */
 interface Group {
@@ -38,12 +43,21 @@ export function acknowledgementsIn(trace: string, disk: TracedDisk): Acknowledge
     } else if (group !== undefined) {
       if (mark !== 'failed') {
         group.acknowledgedBytes += Number(mark);
-        found.push({ bytes: Number(mark), ...stateOf(disk, group, opened ?? 0) });
+        found.push({
+          bytes: Number(mark),
+          ...stateOf(disk, group, opened ?? 0),
+          exposed: group.running === 1 ? exposedFile(disk) : undefined,
+        });
       }
       if (--group.running === 0) group = undefined;
     }
   }
   return found;
+}
+
+function exposedFile({ exposed }: TracedDisk): string | undefined {
+  const writes = [...exposed].filter(({ state, file }) => state === 'written' && file.path !== undefined);
+  return writes.reduce((sum, { bytes }) => sum + bytes, 0) >= MIN_CHECKPOINT_BYTES ? writes[0]?.path : undefined;
 }
 
 function stateOf(disk: TracedDisk, group: Group, opened: number): Omit<Acknowledgement, 'bytes'> {

@@ -40,7 +40,7 @@ export function diskChecks(ids: Readonly<Record<'writes' | 'syncs' | 'calls', st
       ...COMMON,
       id: ids.calls,
       promise:
-        'never take a failed read of its own files for missing data, or a full disk or a failed sync, rename or deletion for success',
+        'never take a failed read of its own files for missing data, or a full disk or a failed sync, rename or deletion for success, and stay atomic if killed at a sync',
       why: 'A store that starts empty after a read error overwrites its data. After a failed sync, the kernel may drop the pages.',
       claimed: durable,
       async run(site, trial) {

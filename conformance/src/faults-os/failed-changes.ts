@@ -3,7 +3,7 @@ import { METHODS, MISSING } from '../items/item.ts';
 import { succeeds } from '../items/item-ledger.ts';
 import { type Injection, inject, watchWrite } from './injection.ts';
 import type { ItemProcess, Site } from './item-process.ts';
-import { SYNC_CALLS } from './strace.ts';
+import { attached, SYNC_CALLS } from './strace.ts';
 
 /** Fails the calls that a file size limit does not reach. The caller then compares the site with its ledger. */
 export async function failChanges(site: Site, child: ItemProcess, claimsSync: boolean): Promise<void> {
@@ -31,7 +31,20 @@ export async function failChanges(site: Site, child: ItemProcess, claimsSync: bo
     if (child.hasEnded) return;
     await child.open();
   }
-  if (!claimsSync || !hasRenamed) return;
+  if (claimsSync && hasRenamed) await failDirectorySync(site, child, dirs);
+  else if (series === 'KV') await killAtSync(site, child);
+}
+
+/** A store that commits puts and deletions apart dies between them. */
+async function killAtSync({ ledger }: Site, child: ItemProcess): Promise<void> {
+  const item = { ...(await child.newItem(2, 500)), isMixed: true };
+  await ledger.write(child, item);
+  await attached(child, ['-e', `trace=${SYNC_CALLS}`, '-e', `inject=${SYNC_CALLS}:signal=KILL`], () =>
+    succeeds(ledger.write(child, item, 'with puts and a deletion, before kill -9')),
+  );
+}
+
+async function failDirectorySync({ ledger, series }: Site, child: ItemProcess, dirs: readonly string[]): Promise<void> {
   const item = await child.newItem(2, 5000);
   const { result, failed } = await inject(child, { calls: SYNC_CALLS, code: 'EIO', dirs }, () =>
     succeeds(ledger.write(child, item, 'while syncs were failing')),

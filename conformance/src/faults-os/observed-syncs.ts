@@ -69,6 +69,11 @@ export async function observeSyncs(site: Site): Promise<number> {
     throw new NotTested(
       `its data is synced, but the last change or deletion of "${basename(pending[0] ?? '')}" is not, which may be the commit: use the store's strictest sync mode`,
     );
+  const exposed = found.find((each) => each.exposed !== undefined)?.exposed;
+  if (exposed !== undefined)
+    throw new NotTested(
+      `it deleted or emptied a log while "${basename(exposed)}" had unsynced data: sync that file first`,
+    );
   const early = found.find(({ state }) => state === 'unsynced name from open')?.path;
   if (early !== undefined)
     throw new NotTested(
@@ -90,6 +95,7 @@ async function writeEachKind({ ledger, series }: Site, child: ItemProcess): Prom
   }
   for (let i = 0; i < LARGE_WRITES; i++) await ledger.write(child, await child.newItem(4, 256 * 1024));
   await ledger.write(child, await child.newItem(4, Number.POSITIVE_INFINITY));
+  await ledger.write(child, await child.newItem(3, 20_000));
   // an existing store is opened by other code than a new one
   await child.call('close');
   await child.open();

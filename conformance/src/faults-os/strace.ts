@@ -12,7 +12,7 @@ export const WRITE_CALLS: string = [
   SYNC_CALLS,
   'sync,syncfs,write,writev,pwrite64,pwritev,?pwritev2,?copy_file_range,?sendfile,sendto,sendmsg,?mmap',
   '?open,?creat,openat,?mkdir,mkdirat,?rename,?renameat,?renameat2,?link,linkat,?unlink,unlinkat',
-  '?io_uring_setup,io_submit',
+  'ftruncate,?io_uring_setup,io_submit',
 ].join();
 
 const FORMAT = ['-f', '-y', '-xx', '-s', '0', '-e', 'signal=none'];

@@ -34,6 +34,8 @@ export class TracedDisk {
   readonly unsyncedNames: Map<string, number> = new Map();
   /** The line on which each synced file was deleted. */
   readonly unsyncedDeletions: Map<string, number> = new Map();
+  /** Writes to files that are synced at other times, which were unsynced when a synced file was deleted or emptied. */
+  readonly exposed: Set<TracedWrite> = new Set();
   /** Synced files that were replaced with unsynced ones. */
   readonly replacedEarly: string[] = [];
   /** The line on which the last successful sync began. */
@@ -58,6 +60,7 @@ export class TracedDisk {
     else if (name.startsWith('mkdir')) this.unsyncedNames.set(path(0), ended);
     else if (/^rename|^link/.test(name)) this.#rename(path(0), path(1), ended);
     else if (name.startsWith('unlink')) this.#unlink(path(0), ended);
+    else if (name === 'ftruncate' && args.endsWith(', 0')) this.#discard(call.files[0]?.path ?? '');
     else if (name === 'mmap') this.#map(call);
     // each of Node's event loops has a ring of 256 entries, which it does not use for files
     else if (name.startsWith('io_') && !args.startsWith('256,')) this.hasAsyncIo = true;
@@ -127,7 +130,14 @@ export class TracedDisk {
 
   #unlink(path: string, line: number): void {
     if (this.files.get(path)?.wasSynced) this.unsyncedDeletions.set(path, line);
+    this.#discard(path);
     this.#remove(path);
+  }
+
+  #discard(path: string): void {
+    if (!this.files.get(path)?.wasSynced) return;
+    for (const file of this.files.values())
+      if (file.wasSynced && file.path !== path) for (const write of file.unsynced) this.exposed.add(write);
   }
 
   #remove(path: string): void {

@@ -8,6 +8,8 @@ export interface Item {
   /** At least 8. */
   readonly partBytes: number;
   readonly hasLongKeys?: boolean;
+  /** The last key depends on whether the version is odd, so the next version both puts and deletes. */
+  readonly isMixed?: boolean;
 }
 
 export const MISSING = 0;

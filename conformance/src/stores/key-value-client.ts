@@ -90,7 +90,9 @@ export class KeyValueClient implements Client {
 
   async write(item: Item, version: number): Promise<void> {
     const values = version === MISSING ? [] : partsOf(item, version);
-    await this.batch(this.#keysOf(item).map((key, i) => [key, values[i]]));
+    const keys = this.#keysOf(item);
+    if (item.isMixed) keys.splice(keys.length - (version % 2), 0, this.#keyOf(item, item.parts));
+    await this.batch(keys.map((key, i) => [key, values[i]]));
   }
 
   async read(item: Item): Promise<number> {

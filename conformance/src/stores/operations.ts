@@ -43,7 +43,7 @@ export function operationsOf(store: Client, series: Series, trial: EngineTrial, 
     );
   const deleted = itemOf('deleted');
   const operations: Operation[] = [
-    writing(itemOf('written')),
+    writing({ ...itemOf('written'), isMixed: true }),
     readingOf(itemOf('read')),
     { ...writing(deleted, MISSING), prepare: () => ledger.write(store, deleted) },
   ];

@@ -118,6 +118,8 @@ describe('the faults of a disk', { timeout: 180_000 }, () => {
     ['KV-018', 'never syncs', /resolved before its data in .*log was synced/],
     ['KV-019', 'repeats a failed sync', /resolved although its sync failed/],
     ['KV-019', 'starts empty after a read error', /after open\(\) had ignored a read/],
+    ['KV-019', 'deletes apart', /not atomic.*with puts and a deletion/],
+    ['KV-019', 'is correct', /^passed/],
     ['KV-020', 'skips long entries at its start', /after kill -9 range\(\) found no data/],
     ['KV-021', 'truncates keys', /confused long keys/],
     ['KV-021', 'declares limits', /^passed/],

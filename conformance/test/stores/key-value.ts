@@ -72,6 +72,8 @@ export default storeEngine('key-value', ({ path, bug }) => {
     if (bug === 'locks only its connection' || (bug === 'cannot lock a missing row' && !condition?.value))
       await setImmediate();
     if (bug === 'splits large batches') while (changes.length > 100) commit(changes.splice(0, 100));
+    if (bug === 'deletes apart')
+      return ['put', 'del'].map((type) => commit(changes.filter((each) => each.type === type)));
     if (bug !== 'has no transaction') return commit(changes);
     for (const change of changes) await setImmediate(commit([change]));
   }

@@ -69,6 +69,8 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
   await log.own();
+  // the cached reader may be the segment's writer, whose guard takes a gap for damage
+  log.environment.readers.drop(row.id);
   await log.environment.engines
     .get(row.instance)
     ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
