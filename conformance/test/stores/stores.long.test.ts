@@ -29,7 +29,7 @@ async function check(kind: string, bug: string, ...flags: string[]) {
 
 describe('the checks of a store', { timeout: 180_000 }, () => {
   it.each([
-    ['key-value', 14],
+    ['key-value', 15],
     ['object-store', 12],
   ])('pass a correct %s, and run alone with --store', async (kind, count) => {
     const { code, stdout } = await check(kind, '', '--store');
