@@ -24,6 +24,7 @@ export interface LiveCluster {
 
 export interface TopicAtCut extends Topic {
   readonly overrides: TopicOverrides;
+  /** @internal */
   readonly stored: Pick<SavedTopic, 'mirror' | 'promoted'>;
 }
 

@@ -1,4 +1,4 @@
-import { startBroker, type StartedBroker } from '@robustmq/server/testing';
+import { type StartedBroker, startBroker } from '@robustmq/server/testing';
 
 void startBroker({ topics: { orders: { shards: 3 } } }).then(async (broker: StartedBroker) => {
   await broker.reset();
