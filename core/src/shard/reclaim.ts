@@ -3,7 +3,7 @@
  * segments, and on a full disk no append will ever complete the open one or push the oldest one out.
  */
 
-import { requireFeature } from '../cluster/used-features.ts';
+import { findNodeWithout, requireFeature } from '../cluster/used-features.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { appliedRetention } from '../mirror/settings.ts';
@@ -41,8 +41,9 @@ export async function reclaimOldest(log: LogView): Promise<void> {
     await trimTo(log, start);
   }
   if (log.logStart <= (row.erasedTo ?? row.base)) return;
-  if (canDiscard(log, row)) await discardTrimmed(log, row);
-  else await replace(log, row, { mayUseReserve: true });
+  if (canDiscard(log, row) && (await findNodeWithout(log.environment.meta, 'trims-in-place')) === undefined)
+    await discardTrimmed(log, row);
+  else if (fitsReserve(log, row)) await replace(log, row, { mayUseReserve: true });
 }
 
 /** The ids of the topics with a segment that its engine has trimmed without a copy. */
@@ -69,14 +70,19 @@ async function discardTrimmed(log: LogView, row: SegmentRow): Promise<void> {
   const state = await stateAt(log, row, offset);
   const { appendMaxTs: _, ...stats } = (await statsFrom(log, row, offset)).fields();
   await log.own();
+  const update = (fields: Partial<SegmentRow>): Promise<unknown> =>
+    log.change(() => {
+      const current = log.rows.find(({ id }) => id === row.id);
+      return current && { puts: [{ ...current, ...fields }] };
+    });
+  // recorded first, so that `rollback check` finds it after a crash
+  if (!row.trimmedInPlace) await update({ trimmedInPlace: true });
   // the cached reader may be the segment's writer, whose guard takes a gap for damage
   log.environment.readers.drop(row.id);
   await log.environment.engines
     .get(row.instance)
     ?.engine.discardTrimmed?.(row.id, { offset, state, bytes: stats.bytes });
-  await log.change(() =>
-    log.rows.includes(row) ? { puts: [{ ...row, ...stats, erasedTo, trimmedInPlace: true }] } : undefined,
-  );
+  await update({ ...stats, erasedTo });
 }
 
 function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<SegmentStats> {
@@ -90,9 +96,15 @@ function statsFrom(log: LogView, row: SegmentRow, from: number): Promise<Segment
 
 function isReclaimable(log: LogView, extent: Extent): boolean {
   if (extent.bytes === 0 || extent.end > log.lastStable) return false;
-  const keptBytes = Math.min(untrimmedBytes(log, extent), retainedBytes(log, extent));
-  if (canDiscard(log, extent)) return keptBytes <= extent.bytes * MAX_KEPT_SHARE;
-  return keptBytes <= Math.min(MAX_KEPT_BYTES, extent.bytes / 2);
+  return canDiscard(log, extent) ? keptBytesOf(log, extent) <= extent.bytes * MAX_KEPT_SHARE : fitsReserve(log, extent);
+}
+
+function fitsReserve(log: LogView, extent: Extent): boolean {
+  return keptBytesOf(log, extent) <= Math.min(MAX_KEPT_BYTES, extent.bytes / 2);
+}
+
+function keptBytesOf(log: LogView, extent: Extent): number {
+  return Math.min(untrimmedBytes(log, extent), retainedBytes(log, extent));
 }
 
 /** An estimate that assumes records of equal size. The engine refuses a copy that does not fit. */

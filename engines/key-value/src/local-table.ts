@@ -77,6 +77,7 @@ export class LocalTable implements Table, Lane {
     const { staged, changes } = draft.finish();
     if (changes.length === 0 && !this.#isInDoubt) return result;
 
+    const format = await this.#client.formatAfter(before.format, draft.hasParts);
     let { digest } = before;
     for (const [id, row] of draft.touched) digest ^= checksumOf(segments.get(id)) ^ checksumOf(row);
     let growth = 0;
@@ -89,7 +90,7 @@ export class LocalTable implements Table, Lane {
     const { bytes, peakBytes } = this.usage();
     const medium = {
       ...before,
-      format: this.#client.formatAfter(before.format, draft.hasParts),
+      format,
       peakBytes: hasNewData ? Math.max(peakBytes, bytes + growth) : peakBytes,
       commits: before.commits + 1,
       nextKey: draft.nextKey,

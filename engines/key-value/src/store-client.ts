@@ -34,7 +34,6 @@ export class StoreClient {
   #lease: { readonly incarnation: string; readonly held: StoreLease | undefined } | undefined;
   #isClosed = false;
   #hasSplit = false;
-  #recordedSplit: Promise<unknown> | undefined;
 
   constructor(ctx: EngineContext, timeoutMs: number, isShared: boolean) {
     this.#ctx = ctx;
@@ -165,15 +164,12 @@ export class StoreClient {
   }
 
   /** The store's format after a commit. The default limits split only rare values. */
-  formatAfter(format: number, hasParts: boolean): number {
+  async formatAfter(format: number, hasParts: boolean): Promise<number> {
     if (format < FORMAT && !hasParts && this.limits.maxValueBytes >= DEFAULT_LIMITS.maxValueBytes && !this.#hasSplit)
       return FORMAT_WITHOUT_PARTS;
-    const { meta, random } = this.#ctx;
+    if (format < FORMAT && !this.#hasSplit)
+      await this.#ctx.meta.commit({ id: this.#ctx.random.uuid(), puts: [SPLIT_VALUES] });
     this.#hasSplit = true;
-    // appends do not wait for Meta, and the next one tries again
-    this.#recordedSplit ??= meta.commit({ id: random.uuid(), puts: [SPLIT_VALUES] }).catch(() => {
-      this.#recordedSplit = undefined;
-    });
     return FORMAT;
   }
 

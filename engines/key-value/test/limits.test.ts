@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import { MAX_STATE_BYTES, type StorageEngine } from '@robustmq/core';
-import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { describe, expect, test } from 'vitest';
+import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import { describe, expect, test, vi } from 'vitest';
 import type { StoreLimits } from '../src/index.ts';
 import { batchAt, CREATE, dataKeys, drive, type Link, openOn, SMALLEST_LIMITS } from './instance.ts';
 import { MemoryStore } from './memory-store.ts';
@@ -58,6 +59,26 @@ describe.each([false, true])('shared: %s', (shared) => {
     const store = new MemoryStore(limits);
     await (await (await open(store)).create('a', CREATE)).append([batchAt(0, text(bytes))], { base: 0 });
     expect(String(await store.get(Buffer.from('m')))).toContain(`"format":${format}`);
+  });
+
+  test('the format changes only after Meta has recorded it for `rollback check`', async () => {
+    const store = new MemoryStore();
+    await open(store);
+    store.limits = SMALLEST_LIMITS;
+    const meta = new MemoryMeta();
+    const format = async () => /"format":(\d)/.exec(String(await store.get(Buffer.from('m'))))[1];
+    const recordedAt = [];
+    vi.spyOn(meta, 'commit').mockImplementation(async (change) => {
+      if (change.puts?.some(({ key }) => key.endsWith('split-values')))
+        recordedAt.push(await setImmediate().then(format));
+      return await MemoryMeta.prototype.commit.call(meta, change);
+    });
+    const { engine } = await drive(
+      world.clock,
+      openOn(store, (call) => call(), { ...world, meta }),
+    );
+    await drive(world.clock, engine.create('a', CREATE));
+    expect([...recordedAt, await format()]).toEqual(['2', '3']);
   });
 
   test('many segments with the longest ids stay within the smallest limits', async () => {
