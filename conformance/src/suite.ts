@@ -5,6 +5,7 @@ import { commandFor } from './run-again.ts';
 import { belongsOn, isClaimed, type RunOptions, runCheck, type Stage, timeoutOf } from './run-check.ts';
 import { type Settings, settingsOf } from './settings.ts';
 import { openShardWorld } from './shard-world.ts';
+import { lastJestTest, skipTest } from './skip-test.ts';
 import { openWorld, type WorldOptions } from './world.ts';
 
 /** The functions that every test runner provides. */
@@ -99,18 +100,16 @@ function define(
       // with a named parameter, mocha and jest would wait for a `done` callback
       const run = async function (this: unknown, ...args: unknown[]): Promise<void> {
         const reasons: string[] = [];
-        await runCheck(check, engine, stage, { onNotTested: (reason) => reasons.push(reason), ...options });
-        for (const reason of reasons) skip(args[0] ?? this, `${check.id} not tested: ${reason}`);
+        const onNotTested = (reason: string): void => {
+          reasons.push(reason);
+          options.onNotTested?.(reason);
+        };
+        await runCheck(check, engine, stage, { ...options, onNotTested });
+        for (const reason of reasons) skipTest(args[0] ?? this, jestTest, `${check.id} not tested: ${reason}`);
       };
       // let the check's own timeout fire first, since its message says which promise hangs
       it(`${check.id} ${check.level} ${check.promise}`, run, 2 * timeoutOf(check, options) + 5000);
+      const jestTest = lastJestTest(check.id);
     }
   });
-}
-
-/** vitest and node:test pass the test's context as an argument, and mocha as `this`. Jest cannot skip at this point. */
-function skip(context: unknown, message: string): void {
-  const test: { skip?(message: string): void } = Object(context);
-  if (typeof test.skip === 'function') test.skip(message);
-  else process.stderr.write(`${message}\n`);
 }
