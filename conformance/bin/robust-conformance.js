@@ -8,7 +8,7 @@ if (major < 22 || (major === 22 && minor < 18)) {
 }
 // inside the repository, run from source; when installed, use the build, because Node does not strip types under
 // node_modules
-const source = new URL('../src/cli/main.ts', import.meta.url);
+const source = new URL('../src/cli/supervisor.ts', import.meta.url);
 const fromSource = !import.meta.url.includes('/node_modules/') && existsSync(source);
-const { main } = await import(fromSource ? source.href : new URL('../dist/cli/main.js', import.meta.url).href);
+const { main } = await import(fromSource ? source.href : new URL('../dist/cli/supervisor.js', import.meta.url).href);
 await main(process.argv.slice(2));

@@ -18,6 +18,8 @@ export interface Scorecard {
 export interface ScorecardOptions extends RunOptions {
   /** Ids to run; all by default. */
   readonly only?: readonly string[];
+  /** @internal */
+  onStart?(id: string): void;
   onResult?(id: string, result: 'passed' | 'failed' | 'not claimed', error?: Error): void;
 }
 
@@ -43,6 +45,7 @@ export async function runScorecard(
       notTested.push({ id: check.id, reason });
       options.onNotTested?.(reason);
     };
+    options.onStart?.(check.id);
     try {
       const ran = await runCheck(check, definition, stage, { ...options, onFacts, onNotTested });
       (ran ? passed : notClaimed).push(check.id);

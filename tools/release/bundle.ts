@@ -7,7 +7,7 @@ import { isBundled, type RootLayout } from './root-layout.ts';
 export const BUNDLE = 'built/bundle';
 const LOADED_BY_COMMANDS = [
   'server/dist/cli.js',
-  'conformance/dist/cli/main.js',
+  'conformance/dist/cli/supervisor.js',
   'create-robust-engine/dist/prompt.js',
 ];
 

@@ -29,7 +29,7 @@ export function relevantFrames(error: Error, engine: string | undefined): string
 const RUNTIME_FRAMES = /node:|\(native\)|<anonymous>|^async Promise\./;
 /** Test tooling. */
 const TOOL_FRAMES = /\/node_modules\/(@?vitest|fast-check|mocha|jest[^/]*)\//;
-const RUNNER_FRAMES = /\/(run-check|scorecard|suite|cli\/\w+)\.[jt]s:/;
+const RUNNER_FRAMES = /\/(run-check|scorecard|suite|cli\/\w+|cli\/command-child)\.[jt]s:/;
 const ASSERTION_FRAMES = /\/expect\.[jt]s:/;
 
 /**

@@ -6,6 +6,7 @@ import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { mergeFacts, type Scorecard } from '../scorecard.ts';
 import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
+import { describeEarlyExit } from './exits.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
 export interface ParallelRunOptions extends Begin {
@@ -95,12 +96,7 @@ class Child {
     this.#ended = new Promise((_, reject) => {
       this.#process.once('error', reject);
       this.#process.once('exit', (code, signal) =>
-        reject(
-          new EngineExitedProcessError(
-            `a process exited before the scorecard was ready (${signal ?? `exit code ${code}`}), while ${this.#activity}: the engine called ` +
-              'process.exit, or caused an uncaught exception (in a timer, for example) or an unhandled rejection. Nothing is proven.',
-          ),
-        ),
+        reject(new EngineExitedProcessError(describeEarlyExit(code, signal, this.#activity))),
       );
     });
     runningChildren.add(this);

@@ -6,6 +6,7 @@ import type { Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
 import { type ParallelRunOptions, runInProcesses } from './in-processes.ts';
 import { measureRates, type Rates } from './rates.ts';
+import type { RunRecord } from './run-record.ts';
 import { engineHarnessOpener, STAGES, stageOf, tasksOf } from './stages.ts';
 import type { Subject } from './subject.ts';
 import { describeTestedPackage, type Tested } from './tested.ts';
@@ -21,6 +22,8 @@ export interface ProveOptions {
    */
   readonly processes?: number;
   onStep?(step: Step): void;
+  /** @internal */
+  readonly record?: RunRecord | undefined;
 }
 
 /** A progress event. */
@@ -55,7 +58,7 @@ export interface Proof {
 
 /** Tests the author's store, the engine alone and the engine under a shard, and then measures its throughput. */
 export async function prove(subject: Subject, options: ProveOptions = {}): Promise<Proof> {
-  const { seed = 1, processes = 1, onStep = () => {} } = options;
+  const { seed = 1, processes = 1, onStep = () => {}, record } = options;
   const { definition, config, url } = subject;
   const from = systemClock.monotonic();
   const checks = checksOf(definition);
@@ -64,13 +67,17 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   const ofStore = storeChecksOf(definition)
     .map(({ id }) => id)
     .filter((id) => selected.includes(id));
-  const of = ofStore.length + tasksOf(selected).length;
+  const tasks = [...ofStore.map((id) => ({ kind: 'engine', id })), ...tasksOf(selected)];
+  record?.planned(tasks);
   let done = 0;
-  const onResult = (stage: Stage['kind'], id: string, result: Result): void =>
-    onStep({ kind: 'result', stage, id, result, done: ++done, of });
+  const onResult = (stage: Stage['kind'], id: string, result: Result): void => {
+    record?.finished(stage, id, result);
+    onStep({ kind: 'result', stage, id, result, done: ++done, of: tasks.length });
+  };
   const store = await runScorecard(definition, stageOf('engine', subject), {
     seed,
     only: ofStore,
+    onStart: (id) => record?.started(`engine ${id}`),
     onResult: (id, result) => onResult('engine', id, result),
   });
   // on a faulty store, most other checks would fail too, with messages that do not name the cause
@@ -84,10 +91,13 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
     subject.service === undefined &&
     subject.restartService === undefined
       ? await runInProcesses({ url, config, seed, only, processes, onResult })
-      : await runSequentially(subject, { seed, only, onResult });
+      : await runSequentially(subject, { seed, only, onResult }, record);
   const cards = others.map((card) => (card.stage === store.stage ? joined(store, card) : card));
   const hasRates = options.rates === true && isStoreSound;
-  if (hasRates) onStep({ kind: 'rates' });
+  if (hasRates) {
+    record?.started('the measurement of rates');
+    onStep({ kind: 'rates' });
+  }
   const rates = hasRates ? await measureRates(definition, engineHarnessOpener(subject)) : undefined;
   return {
     subject,
@@ -109,6 +119,7 @@ const MAX_CHECKS_WITHOUT_CHILDREN = 8;
 async function runSequentially(
   subject: Subject,
   { seed, only, onResult }: Pick<ParallelRunOptions, 'seed' | 'only' | 'onResult'>,
+  record: RunRecord | undefined,
 ): Promise<Scorecard[]> {
   const cards: Scorecard[] = [];
   for (const kind of STAGES)
@@ -116,6 +127,7 @@ async function runSequentially(
       await runScorecard(subject.definition, stageOf(kind, subject), {
         seed,
         only,
+        onStart: (id) => record?.started(`${kind} ${id}`),
         onResult: (id, result) => onResult(kind, id, result),
       }),
     );

@@ -216,6 +216,23 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(readdirSync(scratch).filter((name) => name.startsWith('robust'))).toEqual([]);
   });
 
+  it.each([
+    ['1', /SIGKILL.*while engine SHARD-002 ran.*Passed: 1\nFailed: 0\nNot tested: \d+ \(engine SHARD-002, /s],
+    ['2', /SIGKILL.*while SHARD-\d+ ran.*Not tested: \d+ \(.*shard SHARD-003/s],
+  ])('names the running check and the untested ones after a native crash, with --jobs %s', async (jobs, report) => {
+    await using folder = await emptyFolder();
+    // like an abort, this runs no handler, but it leaves no core dump
+    const crash = 'if (globalThis.wasOpened) process.kill(process.pid, "SIGKILL"); globalThis.wasOpened = true;';
+    await folder.write('engine.mjs', modifiedEngineSource('', crash));
+    const { code, stdout, stderr } = await runNode([BIN, './engine.mjs', '--only', '1,2,3,4,5,6', '--jobs', jobs], {
+      cwd: folder.dir,
+      env: { TMPDIR: folder.dir },
+    });
+    expect({ code, stdout }, stderr).toEqual({ code: 2, stdout: '' });
+    expect(stderr).toMatch(report);
+    expect(readdirSync(folder.dir).filter((name) => name.startsWith('robust'))).toEqual([]);
+  });
+
   it("keeps an engine's output out of the scorecard", async () => {
     await using folder = await emptyFolder();
     await folder.write('engine.mjs', modifiedEngineSource('', 'console.log("noise");'));
