@@ -44,6 +44,19 @@ test('a session is told once that its connection has closed, whatever the cause,
         await expect.poll(() => sessions.at(-1)).toEqual(['H']);
         socket.end('a');
       },
+      async (socket) => {
+        socket.write('H');
+        await expect.poll(() => sessions.at(-1)).toEqual(['H']);
+        socket.end(Buffer.alloc(900_000));
+      },
+      async (socket) => {
+        socket.write('H');
+        socket.write(Buffer.alloc(64 * 2 ** 20));
+        await expect.poll(() => sessions.at(-2)).toEqual(['H', 'closed']);
+        expect(socket.writableLength, 'the node has stopped reading').toBeGreaterThan(0);
+        expect(sessions.at(-1)).toEqual(['H']);
+        socket.resetAndDestroy();
+      },
       () => {},
     ]) {
       const socket = connect(portOf(node, 'letters'), '127.0.0.1').on('error', () => {});
@@ -51,7 +64,7 @@ test('a session is told once that its connection has closed, whatever the cause,
       await once(socket, 'data');
       await act(socket);
     }
-    await expect.poll(() => sessions.flat()).toHaveLength(13);
+    await expect.poll(() => sessions.flat()).toHaveLength(17);
     await expect.poll(() => node.metrics.text()).toMatch(/^robust_protocol_connections{.*} 1$/m);
   });
   expect(sessions).toEqual([
@@ -60,6 +73,8 @@ test('a session is told once that its connection has closed, whatever the cause,
     ['read ECONNRESET'],
     ['E', 'closed'],
     ['T', 'thrown'],
+    ['H', 'closed'],
+    ['H', 'closed'],
     ['H', 'closed'],
     ['H', 'closed'],
     ['the node is shutting down'],

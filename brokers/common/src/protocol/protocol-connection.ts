@@ -20,6 +20,7 @@ import type { Peer } from '../net/listener-types.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
+import { DisconnectWatch } from './disconnect-watch.ts';
 import { FrameReader } from './frame-reader.ts';
 import { FrameSocket } from './frame-socket.ts';
 import type { Protocol, ProtocolClient, ProtocolSession } from './protocol.ts';
@@ -43,6 +44,7 @@ export interface ProtocolServices {
   readonly publisher: Publisher;
   readonly received: Counter;
   readonly sent: Counter;
+  readonly readingAhead: Set<DisconnectWatch>;
 }
 
 /** Runs a protocol's session, and applies the node's permissions, quotas and limits to what it does. */
@@ -55,6 +57,7 @@ export class ProtocolConnection implements ProtocolClient {
   readonly #log: ClientLog;
   readonly #pace: Pace;
   readonly #frames: FrameReader;
+  readonly #watch: DisconnectWatch;
   readonly #replies: ReplyQueue;
   readonly #subscriptions = new Map<string, TopicSubscription>();
   /** By engine instance, so that a store that hangs delays only its own topics. */
@@ -96,11 +99,7 @@ export class ProtocolConnection implements ProtocolClient {
       stalled: () => this.close('the frame did not arrive in time'),
     });
     this.#timer = clock.timer(config.connectTimeoutMs, () => this.close('the client did not log in in time'));
-    for (const event of ['end', 'close']) stream.once(event, () => this.#windDown());
-    // 'end' waits until all data is read, and no public member tells earlier that the peer has closed
-    stream.on('readable', () => {
-      if (Reflect.get(stream, '_readableState')?.ended) this.#windDown();
-    });
+    this.#watch = new DisconnectWatch(stream, clock, services.readingAhead, () => this.#windDown());
   }
 
   /** Resolves when the client has disconnected and the frames that it sent are handled. Never rejects. */
@@ -215,6 +214,7 @@ export class ProtocolConnection implements ProtocolClient {
   close(reason?: string): void {
     if (this.#replies.hasEnded) return;
     this.#replies.end();
+    this.#watch.close();
     this.#stop();
     const why = reason?.slice(0, MAX_REASON_LENGTH);
     if (why !== undefined) this.#report(why);
@@ -260,6 +260,7 @@ export class ProtocolConnection implements ProtocolClient {
   }
 
   async #receive(chunk: Buffer): Promise<void> {
+    this.#watch.busy();
     try {
       for await (const frame of this.#frames.read(chunk)) {
         if (this.#ending.signal.aborted) return;
@@ -273,6 +274,8 @@ export class ProtocolConnection implements ProtocolClient {
       }
     } catch (error) {
       void this.end(errorMessage(error));
+    } finally {
+      this.#watch.idle();
     }
   }
 

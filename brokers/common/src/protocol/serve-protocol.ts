@@ -39,6 +39,7 @@ export async function serveProtocol(ctx: BrokerContext<ProtocolSettings>, protoc
       retryForMs: RETRY_FOR_MS,
       appendOnce: idempotentAppends(ctx, RETRY_FOR_MS),
     }),
+    readingAhead: new Set(),
     received: metrics.counter(
       'robust_protocol_messages_received_total',
       'Messages received from the clients of a broker plug-in',
