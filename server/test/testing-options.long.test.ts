@@ -120,3 +120,17 @@ async function enqueue(connection, name, options = {}) {
   await channel.waitForConfirms();
   return queue;
 }
+
+test('reset() leaves an empty broker on a shared key-value store', async () => {
+  const engines = { shared: { use: join(ROOT, 'server/test/shared-key-value-engine.ts') } };
+  await using broker = await startBroker({ settings: { engines }, topics: { orders: { engine: 'shared' } } });
+  for (const value of ['first', 'second', 'third']) {
+    if (value === 'third') await broker.down();
+    if (value !== 'first') await broker.reset();
+    const producer = kafkaOf(broker).producer({ idempotent: true });
+    await producer.connect();
+    await producer.send({ topic: 'orders', messages: [{ value }] });
+    await producer.disconnect();
+    expect(await broker.records('orders')).toMatchObject([{ offset: 0, value }]);
+  }
+});

@@ -1,4 +1,4 @@
-import { type Meta, RobustError, silentLogger, systemRandom } from '@robustmq/core';
+import { type Meta, RobustError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { type Config, topicOverrides } from '@robustmq/core/config';
 import { skipProducerIds } from '@robustmq/core/internal';
 import { checkBody } from '../admin/bodies.ts';
@@ -67,7 +67,7 @@ export class TestNode {
       meta = opened;
       return opened;
     };
-    const config = { ...this.#config, brokers: [], admin: { ...admin, port: 0 } };
+    const config = { ...withTakeover(this.#config), brokers: [], admin: { ...admin, port: 0 } };
     const node = await startNode(config, { wrapMeta, logger: silentLogger });
     try {
       // if a new producer got the id of one from before the reset, records would be dropped as duplicates
@@ -81,4 +81,14 @@ export class TestNode {
   async #createTopics({ storage }: RunningNode): Promise<void> {
     for (const [name, overrides] of Object.entries(this.#topics)) await storage.createTopic(name, { overrides });
   }
+}
+
+/** A shared key-value store still belongs to the deleted Meta. An object store gives each Meta its own folder. */
+function withTakeover(config: Config): Config {
+  const isNeeded = config.engines.some(
+    ({ definition }) =>
+      Reflect.get(definition, 'store')?.kind === 'key-value' && definition.capabilities.placement === 'cluster',
+  );
+  const takeOverStoresBefore = new Date(systemClock.wall() + 1).toISOString();
+  return isNeeded ? { ...config, node: { ...config.node, takeOverStoresBefore } } : config;
 }
