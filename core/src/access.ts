@@ -30,6 +30,8 @@ export interface Login {
   readonly clientId?: string;
   readonly user?: string;
   readonly password?: Uint8Array | string;
+  /** `login` rejects with a retryable error, instead of refusing, if the node cannot decide for now. */
+  readonly canRetry?: true;
   /** A self-contained token, such as a JWT. */
   readonly token?: string;
   /** The subject of a client certificate that the listener has verified. */
@@ -200,4 +202,6 @@ export interface Authorizer {
    * `BrokerDefinition.reportsChanges`.
    */
   changed?(principal: Principal, operation: Operation, resource: Resource, about: string): void;
+  /** Await this before confirming a change, so that a crash cannot lose its audit line. Never rejects. */
+  auditSynced?(): Promise<void> | undefined;
 }

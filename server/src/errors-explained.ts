@@ -173,6 +173,11 @@ export const ERRORS: Explanations = {
     means: 'A CONNECT was refused.',
     todo: 'The reason code in the CONNACK says why.',
   },
+  RECORDS_OMITTED: {
+    means:
+      'A warning: within the last hour, a consumer did not get a stored record, or some of its headers, because its protocol or filter cannot handle them.',
+    todo: 'Read those records with a Kafka consumer without a filter, and correct their producer.',
+  },
   NODE_STARTING: {
     means: 'The node responds but is not ready yet; the detail says what it is opening.',
     todo: 'Try again in a moment.',

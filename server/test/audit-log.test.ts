@@ -1,10 +1,10 @@
-import { mkdtemp, readFile, rename, rm } from 'node:fs/promises';
+import { mkdtemp, open, readFile, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemRandom } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { AuditLog } from '../src/features/access/audit-log.ts';
 
 test('the audit log has one line per change or refusal, and continues after its file is moved', async () => {
@@ -42,4 +42,35 @@ test('the audit log has one line per change or refusal, and continues after its 
     { event: 'login', protocol: 'kafka', user: 'meter-1', allowed: true },
     { event: 'alter', user: 'root', about: 'PUT users/bob', allowed: true },
   ]);
+});
+
+test('a change waits until its line is synced, but only once for a disk that hangs', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'robust-audit-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const handle = await open(folder);
+  await handle.close();
+  const [reached, disk] = [Promise.withResolvers(), Promise.withResolvers()];
+  const sync = vi.spyOn(Object.getPrototypeOf(handle), 'datasync');
+  onTestFinished(() => sync.mockRestore());
+  const clock = new VirtualClock();
+  const audit = new AuditLog(join(folder, 'audit.log'), { clock, logger: silentLogger });
+  const change = () => {
+    audit.record({ event: 'login', allowed: true });
+    audit.record({ event: 'delete', allowed: true });
+    return audit.synced();
+  };
+  await change();
+  expect(sync).toHaveResolvedTimes(1);
+  sync.mockImplementation(() => {
+    reached.resolve();
+    return disk.promise;
+  });
+  const waiting = change();
+  await reached.promise;
+  await clock.advance(2000);
+  await Promise.all([waiting, change()]);
+  expect(audit.warnings()).toMatchObject([{ code: 'AUDIT_FILE_FAILING' }]);
+  disk.resolve();
+  await audit.close();
+  expect([audit.warnings(), sync.mock.calls.length]).toEqual([[], 3]);
 });

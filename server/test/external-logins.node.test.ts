@@ -92,7 +92,7 @@ test('a hook gets the password in its URL, and the log says why it cannot be rea
   const login = { protocol: 'mqtt', host: '127.0.0.1', user: 'alice', password: 'x' };
   expect(await hook.authenticate(login)).toEqual({ name: 'alice' });
   await new Promise((resolve) => server.close(resolve));
-  expect(await hook.authenticate(login)).toBe('refused');
+  await expect(hook.authenticate(login)).rejects.toMatchObject({ code: 'LOGIN_HOOK_DOWN' });
   expect(reasons).toEqual([expect.stringMatching(/^fetch failed: connect ECONNREFUSED [\d.:]+$/)]);
 });
 
@@ -122,7 +122,7 @@ test('a hook is called once per login, and logins are refused while it is unavai
   expect(await logIn('alice', Buffer.from('right'))).toEqual({ name: 'alice', role: 'read' });
   expect(await logIn('alice', 'wrong')).toBe('refused');
   expect(await logIn('local', 'x')).toBeUndefined();
-  expect(await logIn('broken', 'x')).toBe('refused');
+  await expect(logIn('broken', 'x')).rejects.toMatchObject({ code: 'LOGIN_HOOK_DOWN' });
   expect(await logIn('slow', 'x')).toBe('refused');
   expect(asked).toEqual(['alice', 'alice', 'local', 'broken', 'slow']);
   expect(await logIn('moved', 'wrong')).toBe('refused');

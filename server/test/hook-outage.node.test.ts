@@ -29,7 +29,7 @@ test('while the hook is down only admins log in, and /readyz warns until it is b
     await fetchAs('admin:secret', '/api/v1/users/bob', { method: 'PUT', body: '{"role":"read","password":"b"}' });
     expect(await statuses('bob:b')).toEqual([200]);
     status = 503;
-    expect(await statuses('admin:secret', 'admin:wrong', 'bob:b')).toEqual([200, 401, 401]);
+    expect(await statuses('admin:secret', 'admin:wrong', 'bob:b')).toEqual([200, 401, 503]);
     expect(await readyz()).toMatch(/^ok\nwarning: LOGIN_HOOK_DOWN access\.hook: .*status 503/);
     status = 200;
     await expect.poll(readyz).toBe('ok\n');
@@ -40,7 +40,10 @@ test('while the hook is down only admins log in, and /readyz warns until it is b
 test('an admin login waits for a hanging hook only once, and the hook decides admin logins again once it responds', async () => {
   const { server, url } = await hookServer();
   const clock = new VirtualClock();
-  const hook = new HttpHook({ url, timeoutMs: 2000, cacheMs: 0 }, { clock, logger: silentLogger, isAdmin: () => true });
+  const hook = new HttpHook(
+    { url, timeoutMs: 2000, cacheMs: 0 },
+    { clock, logger: silentLogger, bypass: () => ({ allows: () => true, noteAnswer() {} }) },
+  );
   const login = (password = 'secret') =>
     hook.authenticate({ protocol: 'admin', host: '127.0.0.1', user: 'admin', password });
   const timedOut = async (answer) => {
@@ -49,7 +52,7 @@ test('an admin login waits for a hanging hook only once, and the hook decides ad
     return answer;
   };
   expect(await timedOut(login())).toBeUndefined();
-  expect(await timedOut(login(''))).toBe('refused');
+  expect(await timedOut(login('').catch(({ code }) => code))).toBe('LOGIN_HOOK_DOWN');
 
   const probe = once(server, 'request');
   expect([await login(), await login()]).toEqual([undefined, undefined]);

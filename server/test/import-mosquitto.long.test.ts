@@ -8,6 +8,7 @@ import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { until } from '../../test/support/wait.ts';
 import { command, configIn, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
 
@@ -26,6 +27,31 @@ function connectMqtt(port, username) {
   const options = { host: '127.0.0.1', port, protocolVersion: 5, reconnectPeriod: 0 };
   return mqtt.connectAsync({ ...options, username, password: 's3cret' });
 }
+
+test('patterns grant only to the imported users, and wider access is reported', async () => {
+  const bridge = `brokers.mqtt.bridges=[{ name: old, address: "127.0.0.1:${await freePort()}", remoteUsername: link, topics: [{ pattern: x }] }]`;
+  return withNode({ sets: [...LOGINS, bridge] }, async (node, cwd) => {
+    const run = (line, stdin) => command(line.split(' '), { node, cwd, env, stdin });
+    const mayPublish = async (user) => {
+      const client = await connectMqtt(portOf(node, 'mqtt'), user);
+      return client
+        .publishAsync('all/x', '', { qos: 1 })
+        .then(
+          () => true,
+          () => false,
+        )
+        .finally(() => client.endAsync());
+    };
+    await run('user add other --role none --password-file -', 's3cret');
+    await run('acl add allow other write mqtt-topic other/#');
+    await writeFiles(cwd, { passwd: [`meter:${HASH}`, `link:${HASH}`], acl: ['pattern all/#'] });
+    expect((await run(IMPORT)).error).toMatch(/"link" is the login of this node's bridge.*--patterns-for-all/s);
+    expect([await mayPublish('meter'), await mayPublish('other')]).toEqual([true, false]);
+    await run(`${IMPORT} --patterns-for-all`);
+    expect(await mayPublish('other')).toBe(true);
+    expect((await run(IMPORT)).error).toContain('grant pattern lines to all users: 2');
+  });
+});
 
 test('the import reports each line, changes nothing in a dry or second run, and is audited without secrets', () =>
   inFolder(async (logs) => {

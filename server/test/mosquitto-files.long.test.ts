@@ -25,7 +25,8 @@ topic   write   living room/lamp
 pattern deny keys/%c
 `;
 const summary = ({ findings }) => findings.map(({ line, kind }) => `${line} ${kind}`);
-const translate = (text, names = []) => rulesOfAcl(parseAclFile(Buffer.from(text)), { names, withheld: new Set() });
+const translate = (text, names = [], limitsPatterns = false) =>
+  rulesOfAcl(parseAclFile(Buffer.from(text)), { names, withheld: new Set(), limitsPatterns });
 
 test.each([
   ['as is', (text) => Buffer.from(text)],
@@ -177,7 +178,7 @@ describe('an ACL file', () => {
   }
 
   test('never allows more than in mosquitto, and less only with a finding', () => {
-    const property = fc.property(fc.array(entry, { maxLength: 5 }), (entries) => {
+    const property = fc.property(fc.array(entry, { maxLength: 5 }), fc.boolean(), (entries, limitsPatterns) => {
       const lines = entries
         .toSorted((a, b) => Number(a.owner !== undefined) - Number(b.owner !== undefined))
         .map(({ owner, access, filter }) =>
@@ -185,7 +186,7 @@ describe('an ACL file', () => {
             ? `pattern ${access} ${filter}`
             : `${owner ? `user ${owner}\n` : ''}topic ${access} ${filter}`,
         );
-      const { rules, findings } = translate(lines.join('\n'), USERS);
+      const { rules, findings } = translate(lines.join('\n'), USERS, limitsPatterns);
       const book = new RuleBook(rules);
       const wrong = [];
       for (const user of [undefined, ...USERS])

@@ -1,7 +1,7 @@
 /** Code that the brokers of this repository share. It is not public API, and may change in any release. */
 
 export { Semaphore } from '@robustmq/core/internal';
-export { userUnknown } from './access/access-store.ts';
+export { AccessStore, rulesOutdated, userUnknown } from './access/access-store.ts';
 export type { AmqpVerdict } from './access/amqp/decide.ts';
 export { AmqpPermissions } from './access/amqp/permission-store.ts';
 export type { AmqpAuthor, AmqpResource, AmqpTarget, TaggedResource } from './access/amqp/resource.ts';
@@ -15,6 +15,7 @@ export { reportAutoCreated } from './access/created-topics.ts';
 export { identify } from './access/identify.ts';
 export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
+export { PasswordChecks } from './access/password-checks.ts';
 export { HASH_ALGORITHMS } from './access/password-hash.ts';
 export { PasswordRevocations } from './access/password-revocations.ts';
 export { hasExclusion } from './access/rules.ts';
@@ -27,6 +28,7 @@ export { delayedCursorOf } from './delayed/listing.ts';
 export { DELAY_HEADERS, type IntakeRequest, parseIntakeRequest, parseIsoTime } from './delayed/when.ts';
 export { FirstKeys } from './first-keys.ts';
 export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
+export { OMISSIONS, type Omission, reportOmission, watchOmissions } from './log/omissions.ts';
 export { readHeaderAt, readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
 export { shardKey } from './log/shard-key.ts';

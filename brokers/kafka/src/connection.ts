@@ -1,6 +1,6 @@
 import type { ClientLog } from '@robustmq/broker-common';
 import { TimeBudget } from '@robustmq/broker-common/internal';
-import { describeError, type Timer } from '@robustmq/core';
+import { describeError, RobustError, type Timer } from '@robustmq/core';
 import { type Receiver, SlowAppendTimer } from '@robustmq/core/internal';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
@@ -433,6 +433,10 @@ export class Connection implements Receiver {
   #fail(error: unknown): void {
     if (error instanceof KafkaProtocolError) {
       this.close('invalid', describeError(error));
+      return;
+    }
+    if (error instanceof RobustError && error.retryable) {
+      this.close('error', describeError(error));
       return;
     }
     this.#log.error({ err: error }, 'unexpected error on a Kafka connection');

@@ -112,7 +112,9 @@ export class RequestDispatcher {
     metrics.requests.value++;
     const answered = (answer: Answer): void | Promise<void> => {
       metrics.seconds.observe((this.#services.clock.monotonic() - since) / 1000);
-      return this.#answer(pending, this.#throttled(pending, answer));
+      const throttled = this.#throttled(pending, answer);
+      const synced = pending.hasAuditLines ? this.#services.authorizer.auditSynced?.() : undefined;
+      return synced ? synced.then(() => this.#answer(pending, throttled)) : this.#answer(pending, throttled);
     };
     const answer = api.handle(request, pending);
     const done = answer instanceof Promise ? answer.then(answered) : answered(answer);

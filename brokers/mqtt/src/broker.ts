@@ -225,7 +225,7 @@ export class MqttBroker implements Broker {
         const { authenticator, authorizer } = ctx;
         // in MQTT 5 a password, such as a token, may come without a name
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
-          return authenticator.login(login);
+          return authenticator.login({ ...login, canRetry: true });
         const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
         // Refuse the anonymous client through `login`, so that the failure is logged and gets the same increasing delay
         // as any other.

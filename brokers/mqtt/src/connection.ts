@@ -14,7 +14,7 @@ import {
   type ConnectedClient,
   isStorageError,
   type Principal,
-  type RobustError,
+  RobustError,
   type Shard,
   type StorageError,
 } from '@robustmq/core';
@@ -130,7 +130,7 @@ export class Connection implements SessionPort, TransportOwner {
     });
     const opening =
       found instanceof Promise
-        ? found.then((principal) => this.#onAuthenticated(request, principal))
+        ? found.then((principal) => this.#onAuthenticated(request, principal), closeForRetry)
         : this.#onAuthenticated(request, found);
     if (opening !== undefined) this.#transport.block(opening);
   }
@@ -500,4 +500,9 @@ export class Connection implements SessionPort, TransportOwner {
       return REASON.success;
     return isDelayedName(topic) ? REASON.success : REASON.noMatchingSubscribers;
   }
+}
+
+/** Closes the connection without a CONNACK, because MQTT.js never retries after a refusal. */
+function closeForRetry(error: unknown): never {
+  throw error instanceof RobustError ? new MqttError('MQTT_REFUSED', REASON.serverUnavailable, error.message) : error;
 }

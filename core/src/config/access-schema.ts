@@ -63,6 +63,13 @@ export const ACCESS_SCHEMA: JsonSchema = {
       description:
         'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left, or when its password was an unexpanded variable',
     },
+    maxRuleAgeMs: {
+      type: 'integer',
+      unit: 'ms',
+      minimum: 0,
+      description:
+        'How long an isolated node serves clients with the users and rules that it last saw. The default is 15 minutes',
+    },
     auditFile: {
       type: 'string',
       format: 'output-file',
@@ -119,6 +126,13 @@ export const ACCESS_SCHEMA: JsonSchema = {
           default: 60_000,
           description: 'How long an answer is cached',
         },
+        recheckMs: {
+          type: 'integer',
+          unit: 'ms',
+          minimum: 0,
+          default: 300_000,
+          description: 'How often the role of each open connection is requested again; 0 for never',
+        },
       },
     },
     rules: {
@@ -143,6 +157,7 @@ export interface HookValues {
   readonly url: string;
   readonly timeoutMs: number;
   readonly cacheMs: number;
+  readonly recheckMs?: number;
 }
 
 /** `access` in the config. */
@@ -151,6 +166,7 @@ export interface AccessValues {
   readonly external: Role;
   readonly adminPassword?: string;
   readonly rules: readonly RuleValues[];
+  readonly maxRuleAgeMs?: number;
   readonly auditFile?: string;
   readonly tokens?: TokenValues;
   readonly hook?: HookValues;

@@ -9,6 +9,8 @@ export interface ClientPort {
   readonly advertised?: string | undefined;
   readonly insecure: boolean;
   readonly webSocket: boolean;
+  /** It is a WebSocket listener without `allowedOrigins`. */
+  readonly allowsAnyPage?: boolean;
   readonly reusePort?: boolean;
   /** True if clients must present a certificate. */
   readonly knowsClients: boolean;
@@ -25,13 +27,17 @@ export function clientPorts({ admin, brokers }: Pick<Config, 'admin' | 'brokers'
   return [...brokers.filter(({ source }) => source === 'first-party').flatMap(ofBroker), clientPort(['admin'], admin)];
 }
 
-function clientPort(path: Path, { host, advertised, insecure, webSocket, reusePort, tls }: ListenerValues): ClientPort {
+function clientPort(
+  path: Path,
+  { host, advertised, insecure, webSocket, allowedOrigins, reusePort, tls }: ListenerValues,
+): ClientPort {
   return {
     section: dotted(path),
     host: String(host),
     advertised: typeof advertised === 'string' ? advertised : undefined,
     insecure: insecure === true,
     webSocket: webSocket === true,
+    allowsAnyPage: webSocket === true && allowedOrigins === undefined,
     reusePort: reusePort === true,
     knowsClients: tls?.clientAuthorities !== undefined,
   };
@@ -59,6 +65,7 @@ export interface ListenerValues {
   readonly advertised?: unknown;
   readonly insecure?: unknown;
   readonly webSocket?: unknown;
+  readonly allowedOrigins?: unknown;
   readonly quic?: unknown;
   readonly reusePort?: unknown;
   readonly tls?: { readonly clientAuthorities?: unknown };

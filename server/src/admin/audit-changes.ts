@@ -17,6 +17,9 @@ export function auditChanges(app: FastifyInstance): void {
     if (statusCode < 300) reportChange(request);
     else if (statusCode >= 500) reportChange(request, `failed with status ${statusCode}, and may have been applied: `);
   });
+  app.addHook('onSend', async (request) => {
+    if (isChanging(request)) await request.server.access.auditSynced();
+  });
 }
 
 /** Writes the audit line for a request. The line names the first permission that the request needed. */

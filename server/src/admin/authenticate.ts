@@ -1,10 +1,16 @@
 import { type Access, certifiedName } from '@robustmq/broker-common';
-import { isUnexpandedPassword, UNEXPANDED_PASSWORD } from '@robustmq/broker-common/internal';
+import {
+  AccessStore,
+  isUnexpandedPassword,
+  rulesOutdated,
+  UNEXPANDED_PASSWORD,
+} from '@robustmq/broker-common/internal';
 import { type Principal, RobustError } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { ICEBERG } from '../features/tables/paths.ts';
 import type { Permission } from './allow.ts';
 import type { BrowserGuard } from './browser-guard.ts';
+import { CLUSTER } from './paths.ts';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -27,6 +33,7 @@ declare module 'fastify' {
 }
 
 const GUEST = 'guest';
+const STATUS_ROUTES: readonly (string | undefined)[] = ['/status.json', '/metrics', CLUSTER];
 
 /** Authenticates each request by HTTP basic or bearer authorization, or by the client certificate. */
 export function authenticateClients(app: FastifyInstance, access: Access, guard: BrowserGuard): void {
@@ -53,7 +60,12 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
       if (client !== undefined && refusalOf(request, client) === undefined) request.client = client;
       return;
     }
-    const client = await access.login(isGuest && isGuestAnonymous === true ? connection : login);
+    if (
+      AccessStore.of(access).isOutdated &&
+      !(request.method === 'GET' && STATUS_ROUTES.includes(request.routeOptions.url))
+    )
+      throw rulesOutdated();
+    const client = await access.login(isGuest && isGuestAnonymous === true ? connection : { ...login, canRetry: true });
     if (client === undefined) throw authenticationError(request, reply);
     const refusal = refusalOf(request, client);
     if (refusal !== undefined) throw refusal;

@@ -25,7 +25,12 @@ const ANONYMOUS_PERMISSIONS: Partial<Record<Config['access']['anonymous'], strin
 
 export function securityWarnings(config: Config, open?: OpenPorts): Problem[] {
   const ports = [...clientPorts(config), ...plugInPorts(config, open)];
-  return [...anonymousAccess(config, ports), ...plaintextNodePorts(config, open), ...unrestrictedTokens(config)];
+  return [
+    ...anonymousAccess(config, ports),
+    ...unrestrictedOrigins(ports),
+    ...plaintextNodePorts(config, open),
+    ...unrestrictedTokens(config),
+  ];
 }
 
 function plugInPorts({ brokers }: Config, open: OpenPorts | undefined): ClientPort[] {
@@ -45,16 +50,27 @@ function anonymousAccess({ access }: Config, ports: readonly ClientPort[]): Prob
   if (may === undefined) return [];
   // a browser lets any page open a WebSocket, also to loopback
   const exposed = ports.filter(
-    ({ host, webSocket, insecure, knowsClients }) => (!isLoopback(host) || webSocket) && !insecure && !knowsClients,
+    ({ host, allowsAnyPage, insecure, knowsClients }) =>
+      (!isLoopback(host) || allowsAnyPage) && !insecure && !knowsClients,
   );
   return [...new Map(exposed.map((port) => [port.section, port])).values()].map(({ section, host }) => {
     const who = isLoopback(host) ? 'any web page in a browser on this machine' : `anyone who reaches ${host}`;
     return {
       code: 'ANONYMOUS_ACCESS',
       where: section,
-      detail: `${who} may ${may} without authentication. Set access.anonymous to refused and add users, or set ${section}.insecure to accept this`,
+      detail: `${who} may ${may} without authentication. Set access.anonymous to refused and add users, ${isLoopback(host) ? `set ${section}.allowedOrigins, ` : ''}or set ${section}.insecure to accept this`,
     };
   });
+}
+
+function unrestrictedOrigins(ports: readonly ClientPort[]): Problem[] {
+  return ports
+    .filter(({ allowsAnyPage, knowsClients, insecure }) => allowsAnyPage && knowsClients && !insecure)
+    .map(({ section }) => ({
+      code: 'ORIGINS_UNRESTRICTED',
+      where: section,
+      detail: `any web page may connect with its visitor's client certificate. Set ${section}.allowedOrigins`,
+    }));
 }
 
 function plaintextNodePorts(config: Config, open: OpenPorts | undefined): Problem[] {

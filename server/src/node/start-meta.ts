@@ -11,6 +11,7 @@ import {
   skipLostCommits,
 } from '@robustmq/core/internal';
 import { makeFirstAdmin, watchAdmins } from '../features/access/first-admin.ts';
+import { limitRuleAge } from '../features/access/rule-age.ts';
 import { watchStoredRules } from '../features/access/stored-rule-watch.ts';
 import { watchWideRules } from '../features/access/wide-rule-watch.ts';
 import { FeatureFence } from '../features/rollback/feature-fence.ts';
@@ -109,6 +110,7 @@ export async function startUsers(parts: NodeParts, { access }: LocalParts, meta:
   await steps.run('users', () => access.open(meta));
   shutdown.add('users', () => access.close());
   readiness.warningSources.push(watchStoredRules(access, logger), watchWideRules(access, logger));
+  limitRuleAge(access, parts.machineClock, parts);
   const firstPassword = await makeFirstAdmin(access, config);
   readiness.warningSources.push(watchAdmins(access, config));
   return firstPassword;

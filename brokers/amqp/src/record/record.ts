@@ -1,4 +1,5 @@
 /** Converts a message to a record and back. docs/records.md is the specification. */
+import { reportOmission } from '@robustmq/broker-common/internal';
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
 import { unpooledCopy } from '@robustmq/core/internal';
 import { MAX_CC_KEYS, MAX_STORED_VALUES } from '../limits.ts';
@@ -101,9 +102,13 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
   let fields: Map<string, FieldValue> | undefined;
   let hasRoutingKey = false;
   let bccKeys: string[] | undefined;
+  let omitsHeaders = false;
   const budget = { valuesLeft: MAX_STORED_VALUES };
   for (const { key, value } of record.headers ?? []) {
-    if (budget.valuesLeft <= 0) break;
+    if (budget.valuesLeft <= 0) {
+      omitsHeaders = true;
+      break;
+    }
     if (value !== null && key.startsWith('robust.')) {
       if (key === SECTIONS) {
         message.sections = value;
@@ -124,10 +129,14 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
       if (value.length <= MAX_NAME_BYTES && applyReservedHeader(message, properties, key, textIn(value))) continue;
     }
     budget.valuesLeft--;
-    if (key.length * 3 > MAX_NAME_BYTES && Buffer.byteLength(key) > MAX_NAME_BYTES) continue;
+    if (key.length * 3 > MAX_NAME_BYTES && Buffer.byteLength(key) > MAX_NAME_BYTES) {
+      omitsHeaders = true;
+      continue;
+    }
     fields ??= new Map();
     fields.set(key, value === null ? { type: 'V', value } : { type: 'S', value });
   }
+  if (omitsHeaders || budget.valuesLeft < 0) reportOmission('headers');
   if (record.key !== null)
     fields = (fields ?? new Map<string, FieldValue>()).set(KEY_HEADER, { type: 'S', value: record.key });
   if (fields !== undefined) properties.headers = fields;

@@ -241,7 +241,10 @@ export class Connection implements ClientConnection, Deadline {
     try {
       this.#principal = login && (await this.#services.identify(login));
     } catch (error) {
-      this.#log.error({ err: error }, 'a login could not be checked');
+      this.#log.warn({ err: error }, 'a login could not be checked');
+      // clients reconnect after a lost connection, but not after a failed SASL outcome
+      this.#hangUp();
+      return false;
     }
     this.#user = login?.user;
     if (this.#principal === undefined) this.#log.info({ mechanism }, 'a login was refused');

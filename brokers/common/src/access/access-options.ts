@@ -20,10 +20,14 @@ export interface AccessOptions {
   readonly logger: Logger;
   /** Receives logins, changes and denied requests. */
   readonly audit?: (event: AuditEvent) => void;
+  /** Resolves when the changes that `audit` has received are durable. */
+  readonly auditSynced?: () => Promise<void> | undefined;
 }
 
 /** Authentication outside this cluster: tokens or a hook. */
 export interface ExternalAuthenticator {
   /** Resolves to `undefined` if this authenticator does not handle the login. */
   authenticate(login: Login): Promise<Pick<Principal, 'name' | 'role' | 'until'> | 'refused' | undefined>;
+  /** If set, the logins of open connections are repeated this often, to learn of a changed role. */
+  readonly recheckMs?: number | undefined;
 }

@@ -10,7 +10,7 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
-import { type Feature, requireFeature } from '@robustmq/core/internal';
+import { type Feature, requireFeature, servicesOf } from '@robustmq/core/internal';
 import type { AccessOptions } from './access-options.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
 import { hashCost, isSameHash, matchesHash, type PasswordHash, passwordHashProblem } from './password-hash.ts';
@@ -94,6 +94,13 @@ export class AccessStore {
   #slowestHash: PasswordHash | undefined;
   readonly #listeners: (() => void)[] = [];
   #isNotifyScheduled = false;
+  #isOutdated = false;
+
+  static of(access: object): AccessStore {
+    const store = servicesOf(access).get(AccessStore);
+    if (store === undefined) throw new Error('this is not an Access');
+    return store;
+  }
 
   constructor(options: AccessOptions) {
     this.#options = options;
@@ -106,26 +113,26 @@ export class AccessStore {
     const common = { meta, clock, random, logger };
     this.#meta = meta;
     // permissions can restrict a user, so they are loaded first
-    await this.amqp.open({ ...common, changed: () => this.#scheduleNotify() });
+    await this.amqp.open({ ...common, changed: () => this.notify() });
     this.#users = await FollowedRows.open({
       ...common,
       prefix: USER_PREFIX,
       codec: userCodec,
       took: (_, known) => this.#noteHash(known?.row.passwordHash),
-      changed: () => this.#scheduleNotify(),
+      changed: () => this.notify(),
     });
     this.#deletedUsers = await FollowedRows.open({
       ...common,
       prefix: DELETED_USER_PREFIX,
       codec: deletedUserCodec,
-      changed: () => this.#scheduleNotify(),
+      changed: () => this.notify(),
     });
     this.#rules = await FollowedRows.open({
       ...common,
       prefix: RULE_PREFIX,
       codec: ruleCodec,
       took: (key, known) => this.#bookRule(key, known?.row),
-      changed: () => this.#scheduleNotify(),
+      changed: () => this.notify(),
     });
     this.#quotas = await FollowedRows.open({
       ...common,
@@ -153,6 +160,16 @@ export class AccessStore {
   /** The most expensive imported hash that this node has seen since it started. */
   get slowestHash(): PasswordHash | undefined {
     return this.#slowestHash;
+  }
+
+  /** This node has been isolated for so long that it must not rely on its copy. */
+  get isOutdated(): boolean {
+    return this.#isOutdated;
+  }
+
+  set isOutdated(isOutdated: boolean) {
+    if (isOutdated !== this.#isOutdated) this.notify();
+    this.#isOutdated = isOutdated;
   }
 
   get hasNoUsers(): boolean {
@@ -186,7 +203,11 @@ export class AccessStore {
   }
 
   isDeletedPrincipal({ name, isReadmitted }: KnownPrincipal): boolean {
-    return isReadmitted !== true && this.isDeleted(name);
+    return this.isDeleted(name) && (isReadmitted !== true || this.isRevoked(name));
+  }
+
+  isRevoked(user: string): boolean {
+    return this.#deletedUsers?.get(deletedUserKey(user))?.isRevoked === true;
   }
 
   *users(): IterableIterator<ListedUser> {
@@ -205,6 +226,13 @@ export class AccessStore {
         ...(before?.attributes && { attributes: before.attributes }),
       };
     });
+  }
+
+  /** Does nothing if the user's password has changed. */
+  async addKeysOfHash(user: string, hash: PasswordHash, keys: UserRow['keys']): Promise<void> {
+    await this.#requireOpen(this.#users).change(user, (row) =>
+      row !== undefined && isSameHash(row.passwordHash, hash) ? { ...row, keys: { ...keys, ...row.keys } } : row,
+    );
   }
 
   /** The user's attributes, as this node knows them. */
@@ -298,15 +326,18 @@ export class AccessStore {
     return results.map((result, at) => (conflicts.has(users[at]?.name ?? '') ? conflict : result));
   }
 
-  async deleteUser(name: string): Promise<boolean> {
+  /** With `revokes`, the name need not be a user, and no token or hook can admit it again. */
+  async deleteUser(name: string, revokes = false): Promise<boolean> {
+    if (revokes) checkUserName(name);
     const users = this.#requireOpen(this.#users);
     const existed = users.get(name) !== undefined;
     const rules = [...this.storedRules()];
     // record the deletion first, so that a crash in between cannot leave the name usable
-    if (existed)
-      await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), (row) =>
-        deletedUserRow(name, rules, row),
-      );
+    if (existed || revokes)
+      await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), (row) => ({
+        ...deletedUserRow(name, rules, row),
+        ...(revokes && { isRevoked: true }),
+      }));
     await users.change(name, () => undefined);
     await this.amqp.delete(name);
     for (const rule of [...this.storedRules()]) if (rule.user === name) await this.deleteRule(rule);
@@ -399,7 +430,7 @@ export class AccessStore {
   }
 
   /** Notifies the listeners once for a burst of changes. */
-  #scheduleNotify(): void {
+  notify(): void {
     if (this.#isNotifyScheduled || this.#listeners.length === 0) return;
     this.#isNotifyScheduled = true;
     this.#options.clock.timer(CHANGE_DEBOUNCE_MS, () => {
@@ -412,6 +443,13 @@ export class AccessStore {
     if (rows !== undefined) return rows;
     throw new RobustError('NODE_STARTING', 'users are not loaded yet', { retryable: true });
   }
+}
+
+export function rulesOutdated(): RobustError {
+  return new RobustError('META_UNAVAILABLE', 'this node has been isolated for longer than access.maxRuleAgeMs', {
+    hint: 'Use another node',
+    retryable: true,
+  });
 }
 
 export function userUnknown(name: string): RobustError {

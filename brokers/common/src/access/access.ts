@@ -21,6 +21,7 @@ import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
+import { PasswordChecks } from './password-checks.ts';
 import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
@@ -38,6 +39,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   constructor(options: AccessOptions, externals: readonly ExternalAuthenticator[] = []) {
     this.#options = options;
     this.#store = new AccessStore(options);
+    this.services.set(AccessStore, this.#store);
     this.services.set(AmqpPermissions, this.#store.amqp);
     this.#logins = new Logins({
       access: options,
@@ -46,6 +48,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
       mayConnect: (principal) => this.wouldAllow(principal, 'connect', { type: 'cluster' }),
     });
     this.services.set(PasswordRevocations, this.#logins.revocations);
+    this.services.set(PasswordChecks, this.#logins.passwords);
   }
 
   /** Loads users, rules and quotas. Before this there are no users, and only the rules from the settings apply. */
@@ -54,6 +57,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   close(): Promise<void> {
+    this.#logins.rechecks.close();
     return this.#store.close();
   }
 
@@ -81,6 +85,10 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   changed(principal: Principal, operation: Operation, resource: Resource, about: string): void {
     this.#options.audit?.(auditEventOf(principal, operation, resource, true, about));
+  }
+
+  auditSynced(): Promise<void> | undefined {
+    return this.#options.auditSynced?.();
   }
 
   wouldAllow(principal: Principal, operation: Operation, resource: Resource): boolean {
@@ -112,7 +120,8 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   isValid(principal: Principal): boolean {
     const { name, role } = principal;
     if (!this.wouldAllow(principal, 'connect', { type: 'cluster' })) return false;
-    if (this.#logins.hasStalePassword(principal)) return false;
+    if (this.#logins.hasStalePassword(principal) || this.#logins.rechecks.hasChanged(principal)) return false;
+    if (this.#store.isOutdated) return false;
     return name === ANONYMOUS_NAME || role !== undefined || this.#store.hasUser(name);
   }
 

@@ -5,6 +5,7 @@ import { ANONYMOUS } from '../topics/tenancy.ts';
  * Logs a client in by its credentials, or by its connection alone if it has none.
  * @param ignoresCredentials for the placeholders that some clients send when no user is configured
  * @returns undefined if the client is refused
+ * @throws a retryable error if the login cannot be checked for now
  */
 export async function identify(
   { authenticator, authorizer }: Pick<BrokerContext, 'authenticator' | 'authorizer'>,
@@ -12,7 +13,7 @@ export async function identify(
   ignoresCredentials = false,
 ): Promise<Principal | undefined> {
   const isAnonymous = (login.user ?? login.password ?? login.token) === undefined || ignoresCredentials;
-  if (authenticator !== undefined && !isAnonymous) return authenticator.login(login);
+  if (authenticator !== undefined && !isAnonymous) return authenticator.login({ ...login, canRetry: true });
   const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
   // Anonymous access is not allowed. Use the normal login path, so that the failure is logged and delayed like any
   // other.

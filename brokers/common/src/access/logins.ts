@@ -1,11 +1,12 @@
-import type { Login, Principal, ScramKeys, ScramMechanism } from '@robustmq/core';
+import { type Login, type Principal, RobustError, type ScramKeys, type ScramMechanism } from '@robustmq/core';
 import { DEFAULT_TENANT } from '../topics/tenancy.ts';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
-import type { AccessStore, KnownPrincipal } from './access-store.ts';
+import { type AccessStore, type KnownPrincipal, rulesOutdated } from './access-store.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { PasswordChecks } from './password-checks.ts';
 import { PasswordRevocations } from './password-revocations.ts';
+import { RoleRechecks } from './role-rechecks.ts';
 import type { UserRow } from './rows.ts';
 import { isPasswordUnchanged } from './user-keys.ts';
 import { ANONYMOUS_NAME } from './user-name.ts';
@@ -20,11 +21,12 @@ export interface LoginsOptions {
 /** Authenticates clients by password, certificate, token or hook, and audits their logins. */
 export class Logins {
   readonly revocations: PasswordRevocations;
+  readonly passwords: PasswordChecks;
+  readonly rechecks: RoleRechecks;
   readonly #options: AccessOptions;
   readonly #store: AccessStore;
   readonly #isAllowedToConnect: LoginsOptions['mayConnect'];
   readonly #failedLogins: FailedLogins;
-  readonly #passwords: PasswordChecks;
   readonly #externals: readonly ExternalAuthenticator[];
   /** A principal's user as it was when it logged in with a password. */
   readonly #userAtLogin = new WeakMap<Principal, UserRow | undefined>();
@@ -36,10 +38,12 @@ export class Logins {
     this.#isAllowedToConnect = mayConnect;
     this.#failedLogins = new FailedLogins(access.clock);
     this.revocations = new PasswordRevocations(store, access);
-    this.#passwords = new PasswordChecks(store, access.clock);
+    this.passwords = new PasswordChecks(store, access.clock);
+    this.rechecks = new RoleRechecks(access.clock, () => store.notify());
   }
 
   unnamed(login: Login): Principal | undefined {
+    if (this.#isSuspended(login)) return undefined;
     const principal = this.#principalWithoutUserName(login);
     // anonymous logins are too many and too uninformative to audit
     if (login.certificate !== undefined) this.#auditLogin(login, principal);
@@ -64,21 +68,37 @@ export class Logins {
     if (this.#store.hasUser(name)) return principal;
     if (!this.#store.isDeletedPrincipal(principal))
       return { ...principal, role: role ?? this.#options.settings.external };
-    return role === undefined ? undefined : { ...principal, role, isReadmitted: true };
+    return role === undefined || this.#store.isRevoked(name) ? undefined : { ...principal, role, isReadmitted: true };
   }
 
   async login(login: Login): Promise<Principal | undefined> {
-    const principal = await this.#login(login);
+    const principal = await this.#login(login).catch((error: unknown) => this.#undecided(login, error));
     this.#auditLogin(login, principal);
     return principal;
   }
 
+  async #undecided(login: Login, error: unknown): Promise<undefined> {
+    if (!(error instanceof RobustError) || !error.retryable) throw error;
+    await this.#refuse(login.host);
+    if (login.canRetry === undefined) return undefined;
+    this.#auditLogin(login, undefined);
+    throw error;
+  }
+
+  /** The Admin API decides by route, so that operators can still see the node's status. */
+  #isSuspended({ protocol }: Login): boolean {
+    return this.#store.isOutdated && protocol !== 'admin';
+  }
+
   async #login(login: Login): Promise<Principal | undefined> {
+    if (this.#isSuspended(login)) throw rulesOutdated();
     const { user, password, host } = login;
     for (const external of this.#externals) {
       const found = await external.authenticate(login);
       if (found === undefined) continue;
       const principal = found === 'refused' ? undefined : this.#externalPrincipal(login, found);
+      if (found !== 'refused' && principal?.role !== undefined)
+        this.rechecks.add(principal, external, login, found.role);
       return principal === undefined ? this.#refuse(host) : this.#admitIfAllowed(principal);
     }
     if (login.token !== undefined) return this.#refuse(host);
@@ -90,14 +110,16 @@ export class Logins {
       return unnamed === undefined ? this.#refuse(host) : this.#admitIfAllowed(unnamed);
     }
     const before = this.#store.user(user);
-    const isRight = await this.#passwords.verify(user, password);
+    const isRight = await this.passwords.verify(user, password);
     if (isRight && before && (await this.revocations.revokeIfUnexpanded(user, before, password)))
       return this.#refuse(host);
+    if (isRight && before && password !== undefined) await this.passwords.rehash(user, before, password);
     // the password may have changed while it was checked
     return this.#completeLogin(login, isRight && isPasswordUnchanged(this.#store.user(user), before));
   }
 
   async proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
+    if (this.#isSuspended(login)) return this.#undecided(login, rulesOutdated());
     const { user = '' } = login;
     const before = this.#store.user(user);
     const isValid = isRight && !(before && (await this.revocations.revokeIfGuessed(user, before)));
@@ -129,7 +151,7 @@ export class Logins {
   }
 
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys {
-    return this.#passwords.scramKeys(user, mechanism);
+    return this.passwords.scramKeys(user, mechanism);
   }
 
   /** Whether the principal logged in with a password that has since been changed or removed. */

@@ -2,13 +2,16 @@ import { type Clock, type ScramKeys, type ScramMechanism, sleep } from '@robustm
 import { Semaphore } from '@robustmq/core/internal';
 import type { AccessStore } from './access-store.ts';
 import { PasswordCache } from './password-cache.ts';
-import { matchesHash, type PasswordHash } from './password-hash.ts';
-import { fits, keysOfNobody } from './scram.ts';
+import { hashCost, matchesHash, type PasswordHash } from './password-hash.ts';
+import type { UserRow } from './rows.ts';
+import { fits, keysOfNobody, SCRAM_ITERATIONS } from './scram.ts';
 import { secretBytes } from './secrets.ts';
-import { hasScramKeys } from './user-keys.ts';
+import { hasScramKeys, keysOfPassword } from './user-keys.ts';
 
 /** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
 const MAX_CONCURRENT_DERIVATIONS = 2;
+/** Further users are rehashed at a later login. */
+const MAX_PENDING_REHASHES = 100;
 
 /** Checks passwords against users' SCRAM keys or imported hashes, without revealing which users exist. */
 export class PasswordChecks {
@@ -20,6 +23,7 @@ export class PasswordChecks {
   readonly #hashing = new Semaphore(1);
   /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
   readonly #secret = secretBytes(32);
+  readonly #rehashing = new Set<string>();
   #slowest: { readonly hash: PasswordHash; readonly durationMs: Promise<number> } | undefined;
 
   constructor(store: AccessStore, clock: Clock) {
@@ -41,6 +45,18 @@ export class PasswordChecks {
     if (await this.#verifyKeys(user, password ?? '')) return true;
     await this.#padFailure(hashingMs);
     return false;
+  }
+
+  /** Adds SCRAM keys to an imported hash that is slower to check. `password` is known to match `row`. */
+  async rehash(user: string, row: UserRow, password: Uint8Array | string): Promise<void> {
+    const hash = row.passwordHash;
+    if (hash === undefined || hasScramKeys(row) || hashCost(hash) <= SCRAM_ITERATIONS) return;
+    if (this.#rehashing.has(user) || this.#rehashing.size >= MAX_PENDING_REHASHES) return;
+    this.#rehashing.add(user);
+    const keys = await this.#deriving.run(() => keysOfPassword(password));
+    // the login does not wait for Meta, and the next one tries again
+    const done = (): unknown => this.#rehashing.delete(user);
+    this.#store.addKeysOfHash(user, hash, keys).then(done, done);
   }
 
   async #verifyHash(user: string, hash: PasswordHash, password: Uint8Array | string): Promise<boolean> {

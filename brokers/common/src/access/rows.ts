@@ -96,6 +96,8 @@ export function deletedUserKey(name: string): string {
 export interface DeletedUserRow {
   /** How many users of this name were deleted. */
   readonly generations?: number;
+  /** The name is refused even with a role from a token or the hook. Earlier releases ignore this. */
+  readonly isRevoked?: true;
   /** Their deny rules for topics and MQTT names. They still limit what outlives a user, such as an AMQP policy. */
   readonly denials?: readonly Denial[];
 }

@@ -8,7 +8,7 @@ type UserKeys = UserRow['keys'];
 const MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512'];
 
 /** Keeps current keys that match the password, so that setting the same password again disconnects nobody. */
-export async function keysOfPassword(password: string, current: UserKeys = {}): Promise<UserKeys> {
+export async function keysOfPassword(password: Uint8Array | string, current: UserKeys = {}): Promise<UserKeys> {
   const keys: Partial<Record<ScramMechanism, ScramKeys>> = {};
   for (const mechanism of MECHANISMS) {
     const known = current[mechanism];

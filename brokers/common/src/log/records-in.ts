@@ -11,6 +11,7 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { DecodeYielder } from '@robustmq/core/internal';
+import { reportOmission } from './omissions.ts';
 
 /** For a batch up to this size, synchronous decompression is tried first. */
 const MAX_SYNC_BATCH_BYTES = 16_384;
@@ -64,7 +65,9 @@ function paced(cursor: RecordCursor): RecordCursor | Promise<RecordCursor> {
 
 export function recordOf(cursor: RecordCursor): StoredRecord {
   const { offset, timestamp, key, value } = cursor;
-  return { offset, timestamp, key, value, headers: cursor.headers() };
+  const headers = cursor.headers();
+  if (headers.length < cursor.headerCount) reportOmission('headers');
+  return { offset, timestamp, key, value, headers };
 }
 
 export interface RecordReaderOptions {
@@ -83,9 +86,16 @@ export class RecordReader {
   #from: number;
   readonly #batches: ReturnType<typeof batchesIn>;
   readonly #options: RecordReaderOptions;
+  readonly #topic: string | undefined;
   #cursor: RecordCursor | undefined;
 
-  constructor(read: Pick<ShardRead, 'chunks' | 'aborted'>, from: number, options: RecordReaderOptions = {}) {
+  constructor(
+    read: Pick<ShardRead, 'chunks' | 'aborted'>,
+    from: number,
+    options: RecordReaderOptions = {},
+    topic?: string,
+  ) {
+    this.#topic = topic;
     this.next = from;
     this.#from = from;
     this.#batches = batchesIn(read, from);
@@ -124,7 +134,8 @@ export class RecordReader {
       } catch (err) {
         if (logger === undefined) throw err;
         const baseOffset = (batch ?? this.#cursor)?.header.baseOffset;
-        logger.warn({ err, baseOffset }, 'skipping a batch whose records cannot be decoded');
+        logger.warn({ topic: this.#topic, err, baseOffset }, 'skipping a batch whose records cannot be decoded');
+        reportOmission('batch', this.#topic);
         records.length = before;
         await pace.turn();
       }

@@ -165,7 +165,7 @@ export class TailReader {
       take: async (read) => {
         this.#failing = false;
         this.#outage.note(undefined);
-        const reader = new RecordReader(read, this.#position, this.#options);
+        const reader = new RecordReader(read, this.#position, this.#options, this.shard.topic.name);
         const [decoding, pace] = [new Pace(clock, DECODE_SLICE_MS), new Pace(clock)];
         while (reader.next !== undefined && !this.stopped)
           await this.#deliver(await reader.take(decoding), reader.next ?? read.next, pace);

@@ -8,6 +8,7 @@ export interface ListenerSettings {
   readonly advertised?: string;
   readonly tls?: TlsValues;
   readonly webSocket?: boolean;
+  readonly allowedOrigins?: readonly string[];
   readonly quic?: boolean;
   readonly proxyProtocol?: boolean;
   readonly reusePort?: boolean;
@@ -81,6 +82,13 @@ const WEB_SOCKET: JsonSchema = {
   description: 'Clients connect over WebSocket, as browsers do; with `tls` it is wss://.',
 };
 
+const ALLOWED_ORIGINS: JsonSchema = {
+  type: 'array',
+  maxItems: 1000,
+  items: { type: 'string', pattern: '^[A-Za-z][A-Za-z0-9+.-]*://[^/*\\s]+/?$' },
+  description: 'With `webSocket`: the web pages that may connect, such as https://app.example.com. By default, any.',
+};
+
 const QUIC: JsonSchema = {
   type: 'boolean',
   description:
@@ -111,7 +119,7 @@ export function listenersSchema(with_: {
         ...COMMON,
         reusePort: with_.advertised ? NO_REUSE_PORT : REUSE_PORT,
         ...(with_.advertised && { advertised: ADVERTISED }),
-        ...(with_.webSocket && { webSocket: WEB_SOCKET }),
+        ...(with_.webSocket && { webSocket: WEB_SOCKET, allowedOrigins: ALLOWED_ORIGINS }),
         quic: with_.quic ? QUIC : NO_QUIC,
       },
     },

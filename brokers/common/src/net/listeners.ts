@@ -101,6 +101,7 @@ async function openTcp(settings: ListenerSettings, options: ListenersOptions, li
         options.subprotocols ?? [],
         options.maxPacketBytes,
         options.acceptsText,
+        settings.allowedOrigins,
       )
     : undefined;
   const limiter = new ConnectionLimiter(settings, options, setting);

@@ -2,11 +2,13 @@ import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
+import { originCheck } from './origin-check.ts';
 import { FrameRegrouper } from './web-socket-frames.ts';
 
 /** Allowance above the maximum packet size, because a WebSocket message may hold several packets. */
 const SPARE_BYTES = 1024 * 1024;
 const NO_BYTES = Buffer.alloc(0);
+const FORBIDDEN = 'HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n';
 
 /** Upgrades an HTTP connection to WebSocket, and exposes it as a byte stream. */
 export class WebSocketHandshake {
@@ -15,10 +17,16 @@ export class WebSocketHandshake {
       .writeHead(426, { connection: 'close', upgrade: 'websocket', 'content-type': 'text/plain' })
       .end('This port speaks WebSocket only.\n');
   });
-  readonly #waiting = new Map<Duplex, (stream: Duplex) => void>();
+  readonly #waiting = new Map<Duplex, (outcome: Duplex | Error) => void>();
 
   /** `subprotocols`: the supported subprotocol names, in order of preference. */
-  constructor(subprotocols: readonly string[], maxPacketBytes: number = 100 * 1024 * 1024, acceptsText = false) {
+  constructor(
+    subprotocols: readonly string[],
+    maxPacketBytes: number = 100 * 1024 * 1024,
+    acceptsText = false,
+    allowedOrigins?: readonly string[],
+  ) {
+    const isAllowed = allowedOrigins && originCheck(allowedOrigins);
     const sockets = new WebSocketServer({
       noServer: true,
       autoPong: false,
@@ -27,6 +35,11 @@ export class WebSocketHandshake {
       handleProtocols: (offered) => subprotocols.find((name) => offered.has(name)) ?? false,
     });
     this.#http.on('upgrade', (request, socket, head) => {
+      if (isAllowed?.(request) === false) {
+        const why = `the origin ${request.headers.origin?.slice(0, 200)} is not in the listener's allowedOrigins`;
+        socket.end(FORBIDDEN, () => this.#waiting.get(socket)?.(new Error(why)));
+        return;
+      }
       if (head.length > 0) socket.unshift(head);
       const regrouped = new RegroupedSocket(socket, new FrameRegrouper(maxPacketBytes + SPARE_BYTES, acceptsText));
       sockets.handleUpgrade(request, regrouped, NO_BYTES, (webSocket) => {
@@ -42,7 +55,7 @@ export class WebSocketHandshake {
   async of(socket: Socket): Promise<Duplex> {
     try {
       return await new Promise((resolve, reject) => {
-        this.#waiting.set(socket, resolve);
+        this.#waiting.set(socket, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
         socket.once('close', () => reject(new Error('it ended without a WebSocket handshake')));
         this.#http.emit('connection', socket);
       });

@@ -108,7 +108,7 @@ export class TopicSubscription {
     const { signal } = this.#stop;
     const { pace, logger, ready, deliver } = this.#subscriber;
     const read = await shard.read(from, { maxBytes: READ_BYTES, isolation: 'stable', signal });
-    const reader = new RecordReader(read, from, { logger });
+    const reader = new RecordReader(read, from, { logger }, shard.topic.name);
     while (reader.next !== undefined)
       for (const record of await reader.take(pace)) {
         for (let wait = pace.turn() ?? ready(); wait !== undefined && !signal.aborted; wait = ready()) await wait;

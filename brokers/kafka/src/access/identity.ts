@@ -108,7 +108,7 @@ export class Identity {
       return { is: 'refused', why: 'Authentication failed: malformed PLAIN message' };
     if (actAs !== '' && actAs !== user)
       return { is: 'refused', why: 'Authentication failed: the authorization identity must match the user name' };
-    return this.#completeLogin(await authenticator.login({ ...this.#login, user, password }), '');
+    return this.#completeLogin(await authenticator.login({ ...this.#login, user, password, canRetry: true }), '');
   }
 
   /** RFC 7628. The error is sent as JSON, and the client must acknowledge it before the exchange fails. */
@@ -117,7 +117,7 @@ export class Identity {
     const fields = message.toString().split('\x01');
     const token = fields.find((field) => /^auth=bearer /i.test(field))?.slice('auth=bearer '.length);
     if (token === undefined) return { is: 'refused', why: 'Authentication failed: malformed OAUTHBEARER message' };
-    const principal = await authenticator.login({ ...this.#login, token });
+    const principal = await authenticator.login({ ...this.#login, token, canRetry: true });
     if (principal !== undefined) return this.#completeLogin(principal, '');
     this.#pendingFailure = 'Authentication failed: the token is not valid here';
     return { is: 'going on', answer: '{"status":"invalid_token"}' };
@@ -135,7 +135,7 @@ export class Identity {
         return { is: 'going on', answer: this.#exchange.first(message) };
       }
       const { user, isRight, answer } = this.#exchange.final(message);
-      return this.#completeLogin(await authenticator.proved({ ...this.#login, user }, isRight), answer);
+      return this.#completeLogin(await authenticator.proved({ ...this.#login, user, canRetry: true }, isRight), answer);
     } catch (error) {
       if (!(error instanceof ScramError)) throw error;
       return { is: 'refused', why: `Authentication failed: ${error.message}` };

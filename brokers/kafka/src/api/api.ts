@@ -10,6 +10,8 @@ import type { ShareSessions } from '../share/share-session.ts';
 
 /** The context that a request handler runs in. */
 export interface RequestContext {
+  /** The response must wait until the audit file is synced. */
+  hasAuditLines?: boolean;
   readonly services: Services;
   readonly principal: Principal;
   /** The connection's identity, which SASL can change. */

@@ -5,14 +5,15 @@ import type { RequestContext } from './api.ts';
 
 /** Writes the audit line of a change that an API has made. */
 export function reportChange(
-  { services, principal }: RequestContext,
+  context: RequestContext,
   operation: Operation,
   resource: Resource,
   api: string,
   details?: unknown,
 ): void {
   const about = details === undefined ? api : `${api} ${JSON.stringify(details)}`;
-  services.authorizer.changed?.(principal, operation, resource, about);
+  context.services.authorizer.changed?.(context.principal, operation, resource, about);
+  context.hasAuditLines = true;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { batchesIn, openBatch } from '@robustmq/broker-common';
+import { reportOmission } from '@robustmq/broker-common/internal';
 import {
   type BatchHeader,
   type Isolation,
@@ -69,6 +70,7 @@ export class FilteredRead {
         if (!isStorageError(err, 'BATCH_INVALID')) throw err;
         const { baseOffset } = header;
         logger.warn({ topic: name, err, baseOffset }, 'a batch that cannot be decoded matches no filter');
+        reportOmission('batch', name);
       }
     }
     const newest = kept.at(-1);

@@ -1,6 +1,6 @@
 import { type HostOptions, StateHost } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
-import { type Counter, Pace, StorageError } from '@robustmq/core';
+import { type Counter, Pace, type Shard, StorageError } from '@robustmq/core';
 import { type LinksOf, linkParticipants, settlesWithin } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
 import type { EndOffsetsCommand, GroupCommand } from '../groups/commands.ts';
@@ -9,6 +9,7 @@ import type { Participants, Producer, Transaction } from './records.ts';
 import type { TransitionResult } from './rules.ts';
 import {
   type Change,
+  type ListCommand,
   type TransactionCommand,
   type TransactionEntry,
   transactionMachine,
@@ -83,6 +84,34 @@ export class TransactionHost {
     );
     signal.throwIfAborted();
     return answer;
+  }
+
+  /**
+   * Fences the producer if a coordinator, on any node, has a transaction of it with this partition. That coordinator
+   * then aborts the whole transaction.
+   * @throws if a coordinator does not answer
+   */
+  async fence({ producerId }: Producer, { topic, index }: Shard): Promise<'aborting' | 'committing' | 'unknown'> {
+    const length = this.#options.storage.topic('__transactions')?.shards ?? 0;
+    const lists = Array.from({ length }, (_, shard) =>
+      this.state.requestOwner<ListCommand, readonly TransactionEntry[]>({ shard }, { type: 'list', producerId }),
+    );
+    const found = (await Promise.all(lists))
+      .flat()
+      .find(([, each]) => each.producerId === producerId && each.partitions[topic.id]?.includes(index));
+    if (found === undefined) return 'unknown';
+    const [id, { state, timeoutMs, producerEpoch }] = found;
+    if (state !== 'Ongoing') return state === 'PrepareAbort' ? 'aborting' : 'committing';
+    // as after a timeout, the producer can abort and continue with the next epoch
+    const init = {
+      type: 'init',
+      id,
+      timeoutMs,
+      known: { producerId, producerEpoch },
+      unusedProducerId: producerId,
+    } as const;
+    const next = await this.state.requestOwner<TransactionCommand & { type: 'init' }, TransitionResult>(id, init);
+    return typeof next === 'object' && next.state === 'PrepareAbort' ? 'aborting' : 'committing';
   }
 
   #startEnding([id, transaction]: TransactionEntry): void {

@@ -56,7 +56,14 @@ export type TransactionEntry = readonly [id: string, transaction: Transaction];
 export type TransactionCommand =
   | (Change & { readonly id: string; readonly to: Reply<TransitionResult> })
   | VerifyCommand
-  | { readonly type: 'list'; readonly to: Reply<readonly TransactionEntry[]> };
+  | ListCommand;
+
+export interface ListCommand {
+  readonly type: 'list';
+  /** Earlier releases ignore this filter. */
+  readonly producerId?: number;
+  readonly to: Reply<readonly TransactionEntry[]>;
+}
 
 export interface Transactions {
   readonly byId: Map<string, Transaction>;
@@ -105,7 +112,11 @@ export function transactionMachine({
       }
     },
     handle({ byId }, command, now) {
-      if (command.type === 'list') return answer(command.to, [...byId]);
+      if (command.type === 'list')
+        return answer(
+          command.to,
+          [...byId].filter(([, { producerId }]) => producerId === (command.producerId ?? producerId)),
+        );
       const current = byId.get(command.id);
       if (command.type === 'verify') return answer(command.to, verify(current, command));
       const next = transition(current, command, now);

@@ -1,4 +1,4 @@
-import type { Shard } from '@robustmq/core';
+import { RobustError, type Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
@@ -13,7 +13,7 @@ type Request = RequestOf<typeof writeTxnMarkersSchema>;
 
 /**
  * For `kafka-transactions.sh abort`, with which an operator aborts a transaction that no coordinator knows about, such
- * as one in a topic restored from an archive.
+ * as one in a topic restored from an archive. The producer of any other transaction is fenced, so that its commit fails.
  */
 export const writeTxnMarkers: Api = defineApi(writeTxnMarkersSchema, async (request, context) => {
   const { services, principal, pace } = context;
@@ -49,11 +49,14 @@ async function abort(
     const [producer] = shard.producers?.(producerId) ?? [];
     if (producer?.openFrom === undefined) return undefined;
     if (producer.producerEpoch !== producerEpoch) return 'INVALID_PRODUCER_EPOCH';
-    await shard.endTransaction({ producerId, producerEpoch, outcome: 'abort' });
+    const state = await context.services.transactions.fence(producer, shard);
+    if (state === 'committing') return 'CONCURRENT_TRANSACTIONS';
+    if (state === 'unknown') await shard.endTransaction({ producerId, producerEpoch, outcome: 'abort' });
     const aborted = { partition: shard.index, producerId };
     reportChange(context, 'alter', { type: 'topic', name: shard.topic.name }, 'WriteTxnMarkers', aborted);
     return undefined;
   } catch (error) {
+    if (error instanceof RobustError && error.code.includes('COORDINATOR')) return 'COORDINATOR_NOT_AVAILABLE';
     return failureOf(error, context.logger).error;
   }
 }

@@ -140,7 +140,8 @@ export class Callers {
   async #principal(login: Login, isSigned: boolean | undefined): Promise<Principal | undefined> {
     const { authenticator, authorizer } = this.#ctx;
     if (isSigned !== undefined) return authenticator?.proved(login, isSigned);
-    if (authenticator !== undefined && login.user !== undefined) return authenticator.login(login);
+    if (authenticator !== undefined && login.user !== undefined)
+      return authenticator.login({ ...login, canRetry: true });
     const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
     // treat it as a failed login, with backoff and an audit entry
     if (principal === undefined) return authenticator?.login(login);

@@ -1,6 +1,8 @@
 import { type Access, checkRule, DEFAULT_TENANT } from '@robustmq/broker-common';
 import { HASH_ALGORITHMS } from '@robustmq/broker-common/internal';
 import { type JsonSchema, ROLES, type Role, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import { clientPorts } from '@robustmq/core/internal';
 import type { FastifyInstance } from 'fastify';
 import { allow } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
@@ -8,7 +10,7 @@ import { documented } from '../../admin/openapi.ts';
 import { ACCESS_IMPORT, type AccessImportJson, type AccessImportResultJson, IMPORT_LIMITS } from './access-json.ts';
 
 /** The route that takes over the users and rules of another broker, in batches. */
-export function accessImportRoute(app: FastifyInstance, { access }: AdminContext): void {
+export function accessImportRoute(app: FastifyInstance, { access }: AdminContext, config: Config): void {
   app.post<{ Body: AccessImportJson }>(
     ACCESS_IMPORT,
     documented({
@@ -26,15 +28,26 @@ export function accessImportRoute(app: FastifyInstance, { access }: AdminContext
         if (body.validateOnly !== true && request.client !== undefined)
           access.changed(request.client, 'alter', { type: 'cluster' }, about);
       };
-      return importAccess(access, body, audit).catch((error: unknown) => {
+      const result = await importAccess(access, body, audit).catch((error: unknown) => {
         const names = (body.users ?? []).map(({ name }) => name);
         audit(
           `failed, and may have been applied: import ${body.rules?.length ?? 0} rules and ${JSON.stringify(names)}`,
         );
         throw error;
       });
+      return { ...result, ...widerAccessIn(config) };
     },
   );
+}
+
+/** The settings through which clients can get more access than they had on the other broker. */
+function widerAccessIn(config: Config): Pick<AccessImportResultJson, 'externalRole' | 'bridgeUsers'> {
+  const bridges = config.brokers.flatMap(({ config: { bridges } }) => (Array.isArray(bridges) ? bridges : []));
+  const bridgeUsers = bridges.flatMap((bridge) => bridge?.remoteUsername ?? []);
+  return {
+    ...(clientPorts(config).some(({ knowsClients }) => knowsClients) && { externalRole: config.access.external }),
+    ...(bridgeUsers.length > 0 && { bridgeUsers }),
+  };
 }
 
 async function importAccess(

@@ -73,6 +73,10 @@ export interface AccessImportResultJson {
   readonly rulesAdded: number;
   /** The role of clients that do not log in. */
   readonly anonymousRole: Role;
+  /** The role of a client certificate that names no user, if a listener accepts certificates. */
+  readonly externalRole?: Role;
+  /** The user names with which this node's MQTT bridges log in to other brokers, if any. */
+  readonly bridgeUsers?: readonly string[];
   /** Whether all nodes support MQTT-only rules. An earlier release omits this. */
   readonly supportsMqttOnly?: boolean;
 }

@@ -1,5 +1,5 @@
 import { type Access, checkRule, type Rule, rulesOf, type UserChange } from '@robustmq/broker-common';
-import { userUnknown } from '@robustmq/broker-common/internal';
+import { AccessStore, userUnknown } from '@robustmq/broker-common/internal';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
@@ -60,10 +60,10 @@ const QUOTA_ORDER: ListOrder<Quota> = {
   textOf: ({ user = '', clientId = '' }) => `${user}\n${clientId}`,
 };
 
-export const feature: NodeFeature = (app, context) => {
+export const feature: NodeFeature = (app, context, { config }) => {
   accessRoutes(app, context);
   permissionRoutes(app, context);
-  accessImportRoute(app, context);
+  accessImportRoute(app, context, config);
 };
 
 /** Routes for users, access rules and quotas. */
@@ -106,16 +106,23 @@ function accessRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.delete<ByName>(
+  app.delete<ByName & { Querystring: { revoke?: string } }>(
     `${USERS}/:name`,
     documented({
       summary: 'Deletes a user and its access rules',
+      query: {
+        revoke: 'true: refuse every certificate, token and hook login with this name, which need not be a user',
+      },
       authorize: (request) => allow(request, 'alter'),
       responses: { 204: 'deleted', 404: 'error' },
     }),
     async (request, reply) => {
-      if (await access.deleteUser(request.params.name)) return reply.code(204).send();
-      throw userUnknown(request.params.name);
+      const { name } = request.params;
+      const { revoke = 'false' } = request.query;
+      if (revoke === 'true') await AccessStore.of(access).deleteUser(name, true);
+      else if (revoke !== 'false') throw invalidRequest('revoke must be true or false');
+      else if (!(await access.deleteUser(name))) throw userUnknown(name);
+      return reply.code(204).send();
     },
   );
 

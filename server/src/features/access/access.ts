@@ -1,7 +1,8 @@
-import { Access, DEFAULT_TENANT, rulesOf } from '@robustmq/broker-common';
+import { Access, rulesOf } from '@robustmq/broker-common';
 import type { Authorizer, Clock, Logger, Random } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { Problem } from '../../node/readiness.ts';
+import { AdminBypass } from './admin-bypass.ts';
 import type { AuditLog } from './audit-log.ts';
 
 /**
@@ -18,19 +19,18 @@ export async function accessOf(
   },
 ): Promise<{ readonly access: Access; readonly warnings: () => readonly Problem[] }> {
   const { audit, ...rest } = world;
-  const isAdmin = (user: string): boolean =>
-    access.hasUser(user) && access.roleOf({ name: user, tenant: DEFAULT_TENANT }) === 'admin';
   // imported lazily, since few nodes need them
   const byToken = tokens && (await (await import('./tokens.ts')).openTokens(tokens, world.logger, world.clock));
-  const byHook = hook && new (await import('./http-hook.ts')).HttpHook(hook, { ...rest, isAdmin });
+  const byHook = hook && new (await import('./http-hook.ts')).HttpHook(hook, { ...rest, bypass: () => bypass });
   const access: Access = new Access(
     {
       ...rest,
-      ...(audit && { audit: (event) => audit.record(event) }),
+      ...(audit && { audit: (event) => audit.record(event), auditSynced: () => audit.synced() }),
       settings: { ...settings, rules: rules.flatMap(rulesOf) },
     },
     [byToken, byHook].filter((external) => external !== undefined),
   );
+  const bypass: AdminBypass = new AdminBypass(access, rest);
   return { access, warnings: () => [...(byHook?.warnings() ?? []), ...(audit?.warnings() ?? [])] };
 }
 
@@ -39,6 +39,7 @@ export function reportingAuthorizer(access: Access): Authorizer {
   return {
     authorize: (principal, operation, resource) => access.check(principal, operation, resource),
     wouldAllow: (principal, operation, resource) => access.wouldAllow(principal, operation, resource),
+    auditSynced: () => access.auditSynced(),
     changed: (principal, operation, resource, about) => access.changed(principal, operation, resource, about),
   };
 }

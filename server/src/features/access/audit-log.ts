@@ -1,10 +1,14 @@
-import { appendFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { type AuditEvent, LogLimit } from '@robustmq/broker-common';
-import { type Clock, type Logger, sleep } from '@robustmq/core';
+import { type Clock, type Logger, nodeFileSystem, sleep } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { Problem } from '../../node/readiness.ts';
 import { whyFailed } from './why-failed.ts';
 
 const RETRY_MS = 1000;
+/** A change waits this long for its line. After that, none waits until a write has succeeded. */
+const SYNC_TIMEOUT_MS = 2000;
 /** Maximum lines buffered while writes fail; further lines are dropped and counted. */
 const MAX_WAITING = 10_000;
 
@@ -21,6 +25,10 @@ export class AuditLog {
   #lost = 0;
   /** Why the last write failed. */
   #failure: string | undefined;
+  /** The lines of changes that were recorded, and how many of them are on disk. */
+  #changes = 0;
+  #syncedChanges = 0;
+  #currentWrite: Promise<boolean> = Promise.resolve(true);
   #writing: Promise<void> | undefined;
 
   constructor(file: string, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
@@ -40,7 +48,17 @@ export class AuditLog {
       this.#lines.push(
         `${JSON.stringify({ time: new Date(this.#clock.wall()).toISOString(), ...event, ...admitted })}\n`,
       );
+    if (event.allowed && kind !== 'login') this.#changes++;
     this.#writing ??= this.#writeAll();
+  }
+
+  /** Resolves when the lines of all changes so far are on disk, or the file is failing. */
+  async synced(): Promise<void> {
+    for (const wanted = this.#changes; this.#syncedChanges < wanted && this.#failure === undefined; ) {
+      if (this.#closed.signal.aborted) return;
+      if (!(await settlesWithin(this.#clock, SYNC_TIMEOUT_MS, this.#currentWrite)))
+        this.#failure ??= `a write takes more than ${SYNC_TIMEOUT_MS} ms`;
+    }
   }
 
   /** For `/readyz`. */
@@ -60,8 +78,10 @@ export class AuditLog {
   /** Lines that arrive during a write share the next one. */
   async #writeAll(): Promise<void> {
     const { signal } = this.#closed;
-    do if (!(await this.#write())) await sleep({ clock: this.#clock, signal }, RETRY_MS);
-    while (this.#lines.length > 0 && !signal.aborted);
+    do {
+      this.#currentWrite = this.#write();
+      if (!(await this.#currentWrite)) await sleep({ clock: this.#clock, signal }, RETRY_MS);
+    } while (this.#lines.length > 0 && !signal.aborted);
     this.#writing = undefined;
   }
 
@@ -70,8 +90,10 @@ export class AuditLog {
     const lines = this.#lines;
     if (lines.length === 0) return true;
     this.#lines = [];
+    const changes = this.#changes;
     try {
-      await appendFile(this.#file, lines.join(''), { mode: 0o600 });
+      await append(this.#file, lines.join(''), changes > this.#syncedChanges);
+      this.#syncedChanges = changes;
       if (this.#lost > 0) this.#logger.error({ file: this.#file, events: this.#lost }, 'audit events were lost');
       this.#lost = 0;
       this.#failure = undefined;
@@ -82,5 +104,20 @@ export class AuditLog {
       this.#lines = [...lines, ...this.#lines].slice(0, MAX_WAITING);
       return false;
     }
+  }
+}
+
+async function append(path: string, text: string, needsSync: boolean): Promise<void> {
+  const file = await open(path, 'a', 0o600);
+  try {
+    const before = await file.stat();
+    await file.appendFile(text);
+    // a pipe or terminal, such as /dev/stdout, cannot be synced
+    if (!before.isFile()) return;
+    if (needsSync) await file.datasync();
+    // the node may lack the permission to read the directory
+    if (before.size === 0) await nodeFileSystem.syncDirectory(dirname(path)).catch(() => {});
+  } finally {
+    await file.close();
   }
 }

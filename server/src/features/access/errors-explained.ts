@@ -13,8 +13,17 @@ export const ERRORS: Explanations = {
   },
   LOGIN_HOOK_DOWN: {
     means:
-      "The last request to access.hook failed. The cluster's admins log in with their stored password; other logins that need the hook are refused.",
+      "The last request to access.hook failed. The cluster's admins log in with their stored password; other logins that need the hook get a retryable error.",
     todo: 'Check the service. The warning clears as soon as the service responds to a login.',
+  },
+  ORIGINS_UNRESTRICTED: {
+    means: "Any web page can use a WebSocket listener with the client certificate of its visitor's browser.",
+    todo: "Set the listener's allowedOrigins.",
+  },
+  RULES_OUTDATED: {
+    means:
+      'The node has been isolated for longer than access.maxRuleAgeMs. It may have missed revocations, so it refuses all clients.',
+    todo: 'Restore its connection to the other nodes.',
   },
   NO_ADMIN: {
     means: 'The node requires logins, and no user has the role admin, or only users whose password was revoked.',

@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto';
 import { unescape as decode } from 'node:querystring';
 import type { ExternalAuthenticator } from '@robustmq/broker-common';
 import { lruSet } from '@robustmq/broker-common/internal';
-import { type Clock, type Logger, type Login, type Principal, ROLES, type Role } from '@robustmq/core';
+import { type Clock, type Logger, type Login, type Principal, ROLES, RobustError, type Role } from '@robustmq/core';
 import type { HookValues } from '@robustmq/core/config';
 import type { Problem } from '../../node/readiness.ts';
+import type { AdminBypass } from './admin-bypass.ts';
 import { whyFailed } from './why-failed.ts';
 
 const MAX_CACHED = 100_000;
@@ -17,13 +18,12 @@ type AuthResult = Awaited<ReturnType<ExternalAuthenticator['authenticate']>>;
 export interface HookDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether this is a user of the cluster with the role admin. */
-  readonly isAdmin?: (user: string) => boolean;
+  readonly bypass?: () => Pick<AdminBypass, 'allows' | 'noteAnswer'>;
 }
 
 /**
  * Calls the operator's HTTP service for each login that has a user name. While the service is down, the cluster's
- * admins are checked against their stored password. Everyone else is refused, because the service might have denied
+ * admins are checked against their stored password. Everyone else must retry, because the service might have denied
  * them.
  */
 export class HttpHook implements ExternalAuthenticator {
@@ -38,6 +38,10 @@ export class HttpHook implements ExternalAuthenticator {
   constructor(settings: HookValues, world: HookDependencies) {
     this.#settings = settings;
     this.#dependencies = world;
+  }
+
+  get recheckMs(): number | undefined {
+    return this.#settings.recheckMs;
   }
 
   /** For `/readyz`. */
@@ -57,10 +61,16 @@ export class HttpHook implements ExternalAuthenticator {
     const known = this.#cache.get(key);
     if (known !== undefined && known.until > now) return known.answer;
     // only logins with a password may bypass the hook: one without could fall back to the client's certificate
-    const mayBypass = Boolean(password) && this.#dependencies.isAdmin?.(user) === true;
+    const mayBypass = Boolean(password) && this.#dependencies.bypass?.().allows(login) === true;
     const callAndCache = async (): Promise<AuthResult> => {
       const answer = await this.#callHook(payload, user);
-      if (answer === 'failed') return mayBypass ? undefined : 'refused';
+      if (answer === 'failed' && mayBypass) return undefined;
+      if (answer === 'failed')
+        throw new RobustError('LOGIN_HOOK_DOWN', 'the login cannot be checked now', {
+          hint: 'Try again',
+          retryable: true,
+        });
+      await this.#dependencies.bypass?.().noteAnswer(login, answer === 'refused');
       lruSet(this.#cache, key, { answer, until: now + this.#settings.cacheMs }, MAX_CACHED);
       return answer;
     };

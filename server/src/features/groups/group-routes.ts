@@ -11,7 +11,7 @@ import {
   type Storage,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from '../../admin/allow.ts';
 import type { AdminContext } from '../../admin/context.ts';
 import { invalidRequest } from '../../admin/errors.ts';
@@ -121,7 +121,8 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
       const wanted = pageRequest(request.query);
       const { answers, ...silent } = await listGroups(context);
       const groups = answers.flatMap(({ answer }) => answer);
-      const allLags = wanted === undefined || sort === 'lag' ? await lagOfAll(context) : undefined;
+      const isVisible = visibleTo(request, context);
+      const allLags = wanted === undefined || sort === 'lag' ? await lagOfAll(context, isVisible) : undefined;
       const recordsOf = ({ group }: ConsumerGroup): number => allLags?.get(group)?.records ?? 0;
       const isListed = ({ group }: ConsumerGroup): boolean => mayDo(request, 'describe', groupOf(group));
       const compare = (a: ConsumerGroup, b: ConsumerGroup): number =>
@@ -130,7 +131,7 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
         wanted === undefined
           ? { page: groups.filter(isListed).sort(compare) }
           : await sortedPage(context.clock, groups, { compare, isListed, textOf: ({ group }) => group }, wanted);
-      const lags = allLags ?? (await lagOfSome(context, page));
+      const lags = allLags ?? (await lagOfSome(context, page, isVisible));
       const rows = page.map(({ group, type, state, members }) => ({
         group,
         ...(type !== undefined && { type }),
@@ -151,16 +152,7 @@ export function groupRoutes(app: FastifyInstance, context: GroupContext): void {
     async (request): Promise<GroupDetailsJson> => {
       const { name } = request.params;
       allow(request, 'describe', groupOf(name));
-      const storage = context.storage();
-      const group = describeGroup(await context.groups().describe(name), storage);
-      // as in Kafka, the permission for a group does not reveal the names of its topics
-      const isVisible = ({ topic }: { readonly topic: string }): boolean =>
-        mayDo(request, 'describe', { type: 'topic', name: topicReadAs(storage, topic)?.name ?? topic });
-      return {
-        ...group,
-        consumers: group.consumers.map((one) => ({ ...one, assigned: one.assigned.filter(isVisible) })),
-        positions: group.positions.filter(isVisible),
-      };
+      return describeGroup(await context.groups().describe(name), context.storage(), visibleTo(request, context));
     },
   );
 
@@ -206,26 +198,39 @@ async function listGroups(context: GroupContext): Promise<NodeResponses<readonly
   return withAbsentCoordinators(await groups.listByNode(), context.storage(), '__groups');
 }
 
+type IsVisible = (position: { readonly topic: string }) => boolean;
+
+/** As in Kafka, the permission for a group reveals nothing about its topics. */
+function visibleTo(request: FastifyRequest, context: GroupContext): IsVisible {
+  return ({ topic }) =>
+    mayDo(request, 'describe', { type: 'topic', name: topicReadAs(context.storage(), topic)?.name ?? topic });
+}
+
 function groupOf(name: string): Resource {
   return { type: 'group', name };
 }
 
 /** Lag by group. Opens shards that have not been used since startup, within a time limit. */
-async function lagOfAll(context: GroupContext): Promise<ReadonlyMap<string, Lag>> {
+async function lagOfAll(context: GroupContext, isVisible: IsVisible): Promise<ReadonlyMap<string, Lag>> {
   const reader = new LagReader(context.groups(), context.storage(), context);
-  const lags = await lagByGroup(reader);
+  const lags = await lagByGroup(reader, isVisible);
   if (reader.closed === 0) return lags;
   await reader.open(Number.POSITIVE_INFINITY, OPEN_TIMEOUT_MS);
-  return lagByGroup(reader);
+  return lagByGroup(reader, isVisible);
 }
 
 /** Reads only these groups. The lag of one that cannot be read within the time limit is unknown. */
-async function lagOfSome(context: GroupContext, groups: readonly ConsumerGroup[]): Promise<ReadonlyMap<string, Lag>> {
+async function lagOfSome(
+  context: GroupContext,
+  groups: readonly ConsumerGroup[],
+  isVisible: IsVisible,
+): Promise<ReadonlyMap<string, Lag>> {
   const lags = new Map<string, Lag>(groups.map(({ group }) => [group, UNKNOWN_LAG]));
   let isLate = false;
   const read = async ({ group }: ConsumerGroup): Promise<void> => {
     try {
-      if (!isLate) lags.set(group, describeGroup(await context.groups().describe(group), context.storage()).lag);
+      if (!isLate)
+        lags.set(group, describeGroup(await context.groups().describe(group), context.storage(), isVisible).lag);
     } catch (error) {
       // the group may have been deleted or moved since it was listed
       if (!(error instanceof RobustError)) throw error;
@@ -237,13 +242,22 @@ async function lagOfSome(context: GroupContext, groups: readonly ConsumerGroup[]
   return lags;
 }
 
-async function lagByGroup(reader: LagReader): Promise<Map<string, Lag>> {
+async function lagByGroup(reader: LagReader, isVisible: IsVisible): Promise<Map<string, Lag>> {
   const lags = new Map<string, Lag>();
-  for await (const { group, topics } of reader.read()) lags.set(group, [...topics.values()].reduce(addLag, NO_LAG));
+  for await (const { group, topics } of reader.read())
+    lags.set(
+      group,
+      [...topics].reduce((sum, [topic, lag]) => (isVisible({ topic }) ? addLag(sum, lag) : sum), NO_LAG),
+    );
   return lags;
 }
 
-function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: Storage): GroupDetailsJson {
+function describeGroup(
+  { positions, ...group }: ConsumerGroupDetails,
+  storage: Storage,
+  isVisible: IsVisible,
+): GroupDetailsJson {
+  const consumers = group.consumers.map((one) => ({ ...one, assigned: one.assigned.filter(isVisible) }));
   const rows = new Map<string, PositionJson>();
   const add = (
     position: Omit<GroupPosition, 'offset'>,
@@ -254,12 +268,12 @@ function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: S
     const { topic, shard } = position;
     rows.set(`${topic}/${shard}`, { topic, shard, offset, end: end ?? null, lag });
   };
-  for (const { topic: name, shard } of group.consumers.flatMap(({ assigned }) => assigned)) {
+  for (const { topic: name, shard } of consumers.flatMap(({ assigned }) => assigned)) {
     const topic = topicReadAs(storage, name);
     add({ topic: name, shard }, null, topic && storage.offsetsInMemory(topic, shard)?.committed);
   }
   let total = NO_LAG;
-  for (const position of positions) {
+  for (const position of positions.filter(isVisible)) {
     const { offset, end, lag: records } = position;
     const lag = records === undefined ? lagBetween(offset, end) : { records, unknownShards: 0 };
     add(position, offset, end, end === undefined ? null : lag.records);
@@ -267,6 +281,7 @@ function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: S
   }
   return {
     ...group,
+    consumers,
     lag: total,
     positions: [...rows.values()].toSorted((a, b) =>
       a.topic === b.topic ? a.shard - b.shard : a.topic < b.topic ? -1 : 1,

@@ -13,6 +13,7 @@ import type { NodeFeature } from '../../node/node-parts.ts';
 import { findTopic } from '../topics/topic-routes.ts';
 import { decodeRoutes } from './decode-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
+import { warnOfOmissions } from './omission-warnings.ts';
 import { checkPublish, fromJson, PUBLISH, type RecordJson } from './record-json.ts';
 import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
@@ -37,7 +38,8 @@ const READ_BYTES = 1024 * 1024;
 /** How often an idle stream checks that its client is still connected. */
 const FOLLOW_WAIT_MS = 10_000;
 
-export const feature: NodeFeature = (app, context) => {
+export const feature: NodeFeature = (app, context, parts) => {
+  warnOfOmissions(parts);
   recordRoutes(app, context);
   newestRoutes(app, context);
   searchRoutes(app, context);

@@ -29,6 +29,7 @@ export const importMosquitto: Command = {
     'plain-text': { help: 'Also import passwords that are not hashed, which mosquitto ignores' },
     overwrite: { help: 'Replace users that have another password or role (never admins), and restore deleted ones' },
     narrow: { help: "Limit the rules that an earlier import made from this ACL file to MQTT's own topics" },
+    'patterns-for-all': { help: 'Let pattern lines grant to every user of the cluster, as without --passwords' },
     'dry-run': DRY_RUN_FLAG,
     json: JSON_FLAG,
   },
@@ -58,6 +59,7 @@ export const importMosquitto: Command = {
       role,
       overwrite: flags.has('overwrite'),
       narrow: flags.has('narrow'),
+      patternsForAll: flags.has('patterns-for-all'),
       validateOnly: flags.has('dry-run'),
     };
     const admin = new AdminClient(call);

@@ -74,9 +74,13 @@ export const userDelete: Command = {
   name: 'user delete',
   summary: 'Delete a user and their access rules, and close their connections',
   operands: 'USER',
-  flags: { ...ADMIN_FLAG, json: JSON_FLAG },
+  flags: {
+    ...ADMIN_FLAG,
+    revoke: { help: 'Refuse every certificate, token and hook login with this name, which need not be a user' },
+    json: JSON_FLAG,
+  },
   async run(call) {
-    await new AdminClient(call).json('DELETE', userPath(call));
+    await new AdminClient(call).json('DELETE', userPath(call) + (call.flags.has('revoke') ? '?revoke=true' : ''));
     return printResult(
       call,
       { deleted: call.operands[0] },

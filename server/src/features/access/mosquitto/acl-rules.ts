@@ -32,10 +32,12 @@ export interface AclUsers {
   readonly names: Iterable<string>;
   /** Skipped users, whose names may belong to someone else here. They get their denials but not their grants. */
   readonly withheld: ReadonlySet<string>;
+  /** Patterns grant only to the users in the files, and to anonymous clients. Their denials always apply to all. */
+  readonly limitsPatterns?: boolean;
 }
 
-export function rulesOfAcl(acl: AclFile, { names, withheld }: AclUsers): AclRules {
-  const translation = new Translation(acl.patterns);
+export function rulesOfAcl(acl: AclFile, { names, withheld, limitsPatterns = false }: AclUsers): AclRules {
+  const translation = new Translation(acl.patterns, limitsPatterns);
   translation.addClient(ANONYMOUS, acl.anonymous);
   for (const name of new Set([...acl.users.keys(), ...names])) {
     const entries = acl.users.get(name)?.entries ?? [];
@@ -60,10 +62,12 @@ class Translation {
   readonly #patterns: readonly AclEntry[];
   readonly #rules = new Map<string, Rule>();
   readonly #findings: Finding[] = [];
+  readonly #limitsPatterns: boolean;
 
-  constructor(patterns: readonly AclEntry[]) {
+  constructor(patterns: readonly AclEntry[], limitsPatterns: boolean) {
+    this.#limitsPatterns = limitsPatterns;
     this.#patterns = patterns;
-    for (const pattern of patterns) this.#add(EVERYONE, pattern);
+    for (const pattern of patterns) if (!limitsPatterns || isDenial(pattern)) this.#add(EVERYONE, pattern);
     this.#noteOverruled(patterns, patterns.filter(isDenial).filter(beginsWithWildcard), isDollarTopic);
   }
 
@@ -85,8 +89,11 @@ class Translation {
         continue;
       }
       // mosquitto has no %u for an anonymous client, and applies no pattern to a name with a wildcard
-      if (user === ANONYMOUS ? hasName : /[+#]/.test(user) && !hasName) this.#cancel(user, pattern, own);
-      else if (hasName && user.includes('/') && !/[+#]/.test(user) && !isWithheld) this.#spellOut(user, pattern);
+      if (user === ANONYMOUS ? hasName : /[+#]/.test(user) && !hasName) {
+        if (!this.#limitsPatterns) this.#cancel(user, pattern, own);
+      } else if (isWithheld || /[+#]/.test(user)) continue;
+      else if (hasName && user.includes('/')) this.#spellOut(user, pattern);
+      else if (this.#limitsPatterns) this.#add(user, pattern);
     }
   }
 

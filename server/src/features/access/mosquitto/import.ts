@@ -17,6 +17,7 @@ export interface MosquittoImport extends ImportOptions {
   /** Must have no errors. */
   readonly acl: AclFile | undefined;
   readonly role: Role;
+  readonly patternsForAll?: boolean;
 }
 
 export interface ImportReport {
@@ -42,10 +43,12 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
   const others = await importUsers(unlisted, { validateOnly: true });
   const withheld = new Set([...listed, ...others.filter(isDeleted).map(({ entry }) => entry.name)]);
   for (const { entry, result } of planned) if (result.outcome !== 'skipped') withheld.delete(entry.name);
-  const { rules = [], findings = [] } = acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld });
+  const limitsPatterns = passwords !== undefined && job.patternsForAll !== true;
+  const { rules = [], findings = [] } =
+    acl === undefined ? {} : rulesOfAcl(acl, { names: listed, withheld, limitsPatterns });
 
-  const { anonymousRole, supportsMqttOnly = false } = await send({ validateOnly: true });
-  const { added, warnings } = await (supportsMqttOnly ? importRules : importWideRules)(rules, job, send);
+  const node = await send({ validateOnly: true });
+  const { added, warnings } = await (node.supportsMqttOnly ? importRules : importWideRules)(rules, job, send);
   const pending = planned.filter(isChange).map(({ entry }) => entry);
   const outcomes = validateOnly
     ? planned
@@ -59,7 +62,7 @@ export async function importMosquittoFiles(job: MosquittoImport, send: SendImpor
       ...byLine([...(passwords?.findings ?? []), ...outcomes.flatMap(userFinding)]),
       ...byLine([...findings, ...others.flatMap(unlistedFinding)]),
     ],
-    warnings: [...warnings, ...warningsOf(job, anonymousRole)],
+    warnings: [...warnings, ...warningsOf(job, node), ...(await patternWarnings(acl, limitsPatterns, send))],
   };
 }
 
@@ -173,12 +176,37 @@ function byLine(findings: readonly Finding[]): Finding[] {
   return findings.toSorted((a, b) => a.line - b.line);
 }
 
-function warningsOf({ acl, role }: MosquittoImport, anonymousRole: Role): string[] {
+function warningsOf(
+  { passwords, role }: MosquittoImport,
+  { anonymousRole, externalRole = 'none', bridgeUsers = [] }: AccessImportResultJson,
+): string[] {
   return [
     role !== 'none' &&
       `the role ${role} also covers all Kafka topics and AMQP queues. To limit users to MQTT, give an ACL file with "topic #" for each`,
     anonymousRole !== 'none' &&
       `clients that do not log in have the role ${anonymousRole}. Set access.anonymous to refused, or to none if mosquitto had allow_anonymous true`,
-    (acl?.patterns.length ?? 0) > 0 && 'pattern lines apply to all users of the cluster, not only to the imported ones',
+    externalRole !== 'none' &&
+      `clients with a certificate that are not in the password file have the role ${externalRole}. Set access.external to none`,
+    ...bridgeUsers.map(
+      (name) =>
+        passwords?.entries.some((entry) => entry.name === name) &&
+        `user ${quoted(name)} is the login of this node's bridge at mosquitto, and gets its permissions here too. Remove it with user delete`,
+    ),
   ].filter((warning) => typeof warning === 'string');
+}
+
+async function patternWarnings(acl: AclFile | undefined, isLimited: boolean, send: SendImport): Promise<string[]> {
+  if (acl === undefined) return [];
+  const { rules } = rulesOfAcl({ ...acl, users: new Map() }, { names: [], withheld: new Set() });
+  const grants = rules.flatMap(({ mqttOnly: _, ...rule }) =>
+    rule.user === '*' && rule.effect === 'allow' ? rule : [],
+  );
+  if (grants.length === 0) return [];
+  if (!isLimited) return ['pattern lines apply to all users of the cluster, not only to the imported ones'];
+  const stored = grants.length - (await sendRules(grants, { validateOnly: true }, send));
+  return [
+    stored > 0
+      ? `rules from an earlier import that grant pattern lines to all users: ${stored}. Remove them with acl delete`
+      : 'pattern lines grant only to the imported users. To include later users and certificates, add --patterns-for-all',
+  ];
 }

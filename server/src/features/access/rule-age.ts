@@ -1,0 +1,25 @@
+import type { Access } from '@robustmq/broker-common';
+import { AccessStore } from '@robustmq/broker-common/internal';
+import type { Clock } from '@robustmq/core';
+import type { NodeParts } from '../../node/node-parts.ts';
+
+const CHECK_INTERVAL_MS = 1000;
+const DEFAULT_MAX_AGE_MS = 15 * 60_000;
+const WARNING = { code: 'RULES_OUTDATED', where: 'access.maxRuleAgeMs', detail: 'this isolated node refuses clients' };
+
+/** An isolated node does not learn of revocations, so after a while it stops serving the topics on its own disk too. */
+export function limitRuleAge(access: Access, clock: Clock, { config, readiness, shutdown }: NodeParts): void {
+  const { maxRuleAgeMs = DEFAULT_MAX_AGE_MS, anonymous } = config.access;
+  const store = AccessStore.of(access);
+  let currentAt = clock.monotonic();
+  const check = (): void => {
+    timer = clock.timer(CHECK_INTERVAL_MS, check);
+    const now = clock.monotonic();
+    const hasRevocableRights = anonymous !== 'admin' || !store.hasNoUsers;
+    if (!hasRevocableRights || readiness.storage?.isIsolated?.() !== true) currentAt = now;
+    store.isOutdated = now - currentAt > maxRuleAgeMs;
+  };
+  let timer = clock.timer(CHECK_INTERVAL_MS, check);
+  shutdown.add('rule age', async () => timer.cancel());
+  readiness.warningSources.push(() => (store.isOutdated ? [WARNING] : []));
+}
