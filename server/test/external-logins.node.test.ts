@@ -123,9 +123,9 @@ test('a hook is called once per login, and logins are refused while it is unavai
   expect(await logIn('alice', 'wrong')).toBe('refused');
   expect(await logIn('local', 'x')).toBeUndefined();
   await expect(logIn('broken', 'x')).rejects.toMatchObject({ code: 'LOGIN_HOOK_DOWN' });
-  expect(await logIn('slow', 'x')).toBe('refused');
+  await expect(logIn('slow', 'x')).rejects.toMatchObject({ code: 'LOGIN_HOOK_DOWN' });
   expect(asked).toEqual(['alice', 'alice', 'local', 'broken', 'slow']);
-  expect(await logIn('moved', 'wrong')).toBe('refused');
+  await expect(logIn('moved', 'wrong')).rejects.toMatchObject({ code: 'LOGIN_HOOK_DOWN' });
 });
 
 test('known keys work while the JWKS server is down, fetches are rate-limited, and a removed key stops working', async () => {

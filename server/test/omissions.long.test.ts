@@ -3,7 +3,7 @@ import { encodeBatch } from '@robustmq/core';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
-import { crc32c } from '../../';
+import { writeCrc } from '../../core/src/batch/check.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { command, portOf, urlOf, withNode } from './node-fixture.ts';
 
@@ -21,7 +21,7 @@ test('what consumers of other protocols do not get is counted, and shown by stat
 
     const notGzip = batchOf('lost');
     notGzip[22] |= 1;
-    notGzip.writeUInt32BE(crc32c(notGzip.subarray(21)), 17);
+    writeCrc(notGzip);
     for (const batch of [notGzip, batchOf('lost', [{ key: 'h', value: Buffer.alloc(70_000, 'x') }]), batchOf('good')])
       expect((await wire.produce('events', 0, batch)).error).toBe(0);
     expect(String((await first)[1])).toBe('good');
