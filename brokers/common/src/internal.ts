@@ -3,6 +3,7 @@
 export { Semaphore } from '@robustmq/core/internal';
 export { userUnknown } from './access/access-store.ts';
 export type { AmqpVerdict } from './access/amqp/decide.ts';
+export type { MqttResource } from './access/amqp/decide-mqtt.ts';
 export { AmqpPermissions } from './access/amqp/permission-store.ts';
 export type { AmqpAuthor, AmqpResource, AmqpTarget, TaggedResource } from './access/amqp/resource.ts';
 export {
@@ -86,7 +87,7 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
-export { mayNameTopic } from './topics/mqtt-names.ts';
+export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -17,10 +17,12 @@ import { CHANGE_OPERATIONS, SharedServices } from '@robustmq/core/internal';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { decideAmqp } from './amqp/decide.ts';
+import { decideMqtt } from './amqp/decide-mqtt.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
+import { hasMqttRights } from './mqtt-rights.ts';
 import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
@@ -93,7 +95,15 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     if (this.#store.isDeletedPrincipal(principal)) return { allowed: false };
     if (isAmqpResource(resource))
       return decideAmqp(this.#store, principal, this.#roleOf(principal), operation, resource);
-    return this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
+    const verdict = this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
+    if (verdict.allowed || verdict.rule !== undefined || resource.type !== 'mqtt-topic') return verdict;
+    return decideMqtt(this.#store, principal, operation, resource) ?? verdict;
+  }
+
+  /** @internal `topics` are MQTT's catch-all topic and those of its mappings. */
+  hasMqttRights(principal: Principal, topics: readonly string[]): boolean {
+    if (this.#store.isDeletedPrincipal(principal)) return false;
+    return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
   }
 
   /** Distinguishes a user from the deleted users of the same name. */

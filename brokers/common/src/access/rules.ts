@@ -100,6 +100,17 @@ export class RuleBook {
     if (rules?.size === 0) this.#byUser.delete(rule.user);
   }
 
+  /** The rules about one operation and type of resource that apply to the principal. */
+  rulesFor({ name, host }: Principal, operation: Operation, type: Rule['resource']): Rule[] {
+    return [name, '*']
+      .flatMap((user) => this.#byUser.get(user)?.candidates({ type: 'cluster' }) ?? [])
+      .filter(
+        ({ rule, matchesHost }) =>
+          rule.resource === type && [operation, 'all'].includes(rule.operation) && matchesHost(host),
+      )
+      .map(({ rule }) => rule);
+  }
+
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
     if (role === 'admin') return ALLOWED;
     // internal topics hold other topics' payloads, so neither a role nor a wildcard grants read access

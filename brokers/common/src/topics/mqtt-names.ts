@@ -102,3 +102,8 @@ function tooLong(text: string): string | undefined {
   if (text.length * 3 <= MAX_NAME_BYTES || Buffer.byteLength(text) <= MAX_NAME_BYTES) return undefined;
   return `is longer than ${MAX_NAME_BYTES} bytes`;
 }
+
+/** Turns an MQTT topic name into an AMQP routing key, and back. */
+export function swapSeparators(name: string): string {
+  return name.replace(/[./]/g, (separator) => (separator === '.' ? '/' : '.'));
+}

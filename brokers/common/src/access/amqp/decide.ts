@@ -16,7 +16,7 @@ export interface AmqpVerdict extends Verdict {
   readonly tag?: string;
 }
 
-const RIGHTS: readonly AmqpRight[] = ['configure', 'write', 'read'];
+export const RIGHTS: readonly AmqpRight[] = ['configure', 'write', 'read'];
 const RIGHT_FOR: Readonly<Partial<Record<Operation, AmqpRight>>> = {
   create: 'configure',
   delete: 'configure',
@@ -66,7 +66,7 @@ function decideByTag(store: AccessStore, principal: Principal, { amqp }: TaggedR
   return isInHost ? { allowed: true, tag } : undefined;
 }
 
-function decideByPattern(user: UserPermissions, right: AmqpRight, { vhost, name }: AmqpTarget): AmqpVerdict {
+export function decideByPattern(user: UserPermissions, right: AmqpRight, { vhost, name }: AmqpTarget): AmqpVerdict {
   const pattern = user.in(vhost)?.[right] ?? '';
   return { allowed: user.matches(pattern, name), permission: { right, pattern } };
 }

@@ -1,7 +1,7 @@
 import { FollowedRows, type FollowedRowsOptions, RobustError, type RowCodec, rowCodec } from '@robustmq/core';
 import { KeyedLock, requireFeature, rowsOf, servicesOf } from '@robustmq/core/internal';
 import { digestOf } from '../rows.ts';
-import type { AmqpResource } from './resource.ts';
+import type { AmqpResource, AmqpTarget } from './resource.ts';
 import { type PermissionsRow, UserPermissions } from './user-permissions.ts';
 
 const PREFIX = 'amqp-permission/';
@@ -20,6 +20,8 @@ type Update = (row: PermissionsRow) => Partial<PermissionsRow>;
 export class AmqpPermissions {
   /** Set by the AMQP broker, so that a decision about a queue or an exchange can be explained. */
   resourceOf: ((vhost: string, kind: 'queue' | 'exchange', name: string) => AmqpResource) | undefined;
+  /** The exchange that is bridged to MQTT. Set by the AMQP broker. */
+  mqttExchange: AmqpTarget | undefined;
   #open: (Context & { readonly rows: FollowedRows<PermissionsRow> }) | undefined;
   readonly #byUser = new Map<string, UserPermissions>();
   readonly #userByKey = new Map<string, string>();
