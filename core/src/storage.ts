@@ -256,8 +256,8 @@ class NodeStorage implements InternalStorage {
     return this.#waitForOwners(await this.#changes.internal(name));
   }
 
-  async ensureTopic(name: string): Promise<Topic> {
-    return this.#waitForOwners(await this.#changes.ensure(name));
+  async ensureTopic(name: string, overrides?: TopicOverrides): Promise<Topic> {
+    return this.#waitForOwners(await this.#changes.ensure(name, overrides));
   }
 
   /** In a cluster, waits briefly until a new topic has owners, so that a client can use it immediately. */
@@ -343,6 +343,11 @@ class NodeStorage implements InternalStorage {
 
   async isDeleted(topicId: string): Promise<boolean> {
     return (await this.#environment.meta.get(liveKey(topicId))) === undefined;
+  }
+
+  /** @internal */
+  hasTopic(name: string): Promise<boolean> {
+    return this.#changes.exists(name);
   }
 
   /** @internal */

@@ -119,6 +119,11 @@ export const ERRORS: Explanations = {
       'The data was written by a newer version, or uses a feature that this release lacks. As a warning: another node was stopped, because its release lacks a feature that is in use.',
     todo: 'Start the newer version. Older versions never modify data in a format they do not know. `robust-server rollback check RELEASE` on an upgraded node lists what blocks a rollback.',
   },
+  QUEUE_NEEDS_AMQP: {
+    means:
+      'A topic holds an AMQP queue with priorities or `reject-publish`. This node has no AMQP broker to enforce them, so it refuses writes to the shards that it owns.',
+    todo: 'Enable `brokers.amqp` on this node. To run without AMQP, delete the queue first.',
+  },
   SHARED_PORT_STANDALONE: {
     means:
       "A listener has `reusePort`, but the node is not in a cluster. Another node could bind the same port, and the clients of the two would not see each other's messages.",

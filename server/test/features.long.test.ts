@@ -51,6 +51,8 @@ test('every feature is tried', () => {
     'machines',
     'mqtt-presence',
     ...Object.keys(USES.tables.implies),
+    // in amqp/names.long.test.ts
+    'amqp-separate-topics',
     // in batch-limits.long.test.ts
     'split-values',
     'trims-in-place',

@@ -12,7 +12,7 @@ export {
   type PermissionsRow,
   type TopicPermission,
 } from './access/amqp/user-permissions.ts';
-export { reportAutoCreated } from './access/created-topics.ts';
+export { autoCreateTopic, reportAutoCreated } from './access/created-topics.ts';
 export { identify } from './access/identify.ts';
 export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
@@ -88,6 +88,7 @@ export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
 export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
+export { createdBy, leavesMqttName, mayReadAndWrite, SEPARATE_QUEUE_PREFIX } from './topics/name-claims.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -49,7 +49,7 @@ import { Retained } from './retained.ts';
 import { RetainedAdmin } from './retained-admin.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
-import { isMqttOnly, storageTopicsFor } from './storage-topics.ts';
+import { isMqttOnly, sourceOf, storageTopicsFor, withLeftName } from './storage-topics.ts';
 import { sysTopics } from './sys-names.ts';
 import { countTraffic } from './traffic.ts';
 import { Wills } from './wills.ts';
@@ -184,13 +184,24 @@ export class MqttBroker implements Broker {
         node: cluster.node,
         service: `${cluster.broker}.share`,
       });
-    const resourceOf = (principal: Principal, name: string): Resource => ({
+    const strictResourceOf = (principal: Principal, name: string): Resource => ({
       type: 'mqtt-topic',
       name: topicInTenant(principal, name),
       topics: () => storageTopicsFor(name, mapping, storage),
       isMqttOnly: () => isMqttOnly(name, mapping, storage),
     });
-    this.retained = new RetainedAdmin({ retained, publishing: direct, clock, resourceOf });
+    const resourceOf: typeof strictResourceOf = (...asked) => withLeftName(strictResourceOf(...asked), storage);
+    const mayReadFrom: ConnectionServices['mayReadFrom'] = (principal, name, topic) => {
+      const source = sourceOf(name, topic, mapping, storage);
+      return source === undefined || wouldAllow(ctx.authorizer, principal, 'read', source);
+    };
+    this.retained = new RetainedAdmin({
+      retained,
+      publishing: direct,
+      clock,
+      resourceOf: strictResourceOf,
+      mayReadFrom,
+    });
     // client events show the same addresses and user names as the list of clients, and need the same permission
     const mayReadEvents = (principal: Principal): boolean =>
       wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
@@ -245,6 +256,7 @@ export class MqttBroker implements Broker {
         !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
       mayReadEvents,
       mqttOnly: { publishing: direct, includes: (name) => isMqttOnly(name, mapping, storage) },
+      mayReadFrom,
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),

@@ -17,6 +17,7 @@ import {
   type RobustError,
   type Shard,
   type StorageError,
+  type Topic,
 } from '@robustmq/core';
 import { hasOtherStores, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
@@ -157,6 +158,10 @@ export class Connection implements SessionPort, TransportOwner {
 
   mayReadEvents(): boolean {
     return this.#principal !== undefined && this.#services.mayReadEvents(this.#principal);
+  }
+
+  mayReadFrom(name: string, topic: Topic): boolean {
+    return this.#principal !== undefined && this.#services.mayReadFrom(this.#principal, name, topic);
   }
 
   /** Describes the client for operators. Undefined before its CONNECT. */

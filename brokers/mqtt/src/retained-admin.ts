@@ -8,6 +8,7 @@ import {
   RobustError,
   type Shard,
   type StorageError,
+  type Topic,
 } from '@robustmq/core';
 import type {
   RetainedBranch,
@@ -29,6 +30,7 @@ export interface RetainedAdminOptions {
   readonly publishing: Pick<Publishing, 'publish' | 'settled'>;
   readonly clock: Clock;
   resourceOf(principal: Principal, name: string): Resource;
+  mayReadFrom(principal: Principal, name: string, topic: Topic): boolean;
 }
 
 /** Lists and deletes retained messages for operators. Every node of a cluster has all of them. */
@@ -44,11 +46,14 @@ export class RetainedAdmin implements RetainedStore {
     return this.#options.resourceOf(principal, filter);
   }
 
-  async list(filter: string, { limit, after = '', previewBytes, isShown }: RetainedQuery): Promise<RetainedInfo[]> {
+  async list(
+    filter: string,
+    { limit, after = '', previewBytes, isShown, reader }: RetainedQuery,
+  ): Promise<RetainedInfo[]> {
     checkFilter(filter);
     const found: RetainedInfo[] = [];
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
-    for await (const messages of this.#options.retained.find(filter, undefined, after))
+    for await (const messages of this.#find(filter, reader, after))
       for (const message of messages) {
         if (isShown(message.topic) && found.push(infoOf(message, previewBytes)) === limit) return found;
         const turn = pace.step();
@@ -57,11 +62,11 @@ export class RetainedAdmin implements RetainedStore {
     return found;
   }
 
-  async levels(prefix: string, { limit, after, isShown }: RetainedQuery): Promise<RetainedLevel[]> {
+  async levels(prefix: string, { limit, after, isShown, reader }: RetainedQuery): Promise<RetainedLevel[]> {
     checkPrefix(prefix);
     const levels = new FirstKeys<RetainedLevel>(limit, after);
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
-    for await (const messages of this.#options.retained.find(`${prefix}#`))
+    for await (const messages of this.#find(`${prefix}#`, reader))
       for (const { topic: name, payload } of messages) {
         const turn = pace.step();
         if (turn !== undefined) await turn;
@@ -83,14 +88,24 @@ export class RetainedAdmin implements RetainedStore {
   async children(prefix: string, query: RetainedQuery): Promise<(RetainedInfo | RetainedBranch)[]> {
     checkPrefix(prefix);
     const found: (RetainedInfo | RetainedBranch)[] = [];
-    for await (const child of this.#options.retained.children(prefix, query))
-      if (found.push('prefix' in child ? child : infoOf(child, query.previewBytes)) === query.limit) break;
+    for await (const child of this.#options.retained.children(prefix, query)) {
+      if ('prefix' in child) found.push(child);
+      // only a name at the top level can have messages in two topics
+      else if (prefix === '') found.push(...(await this.list(child.topic, { ...query, limit: 1, after: '' })));
+      else found.push(infoOf(child, query.previewBytes));
+      if (found.length === query.limit) break;
+    }
     return found;
   }
 
   async delete(names: readonly string[]): Promise<void> {
     for (let at = 0; at < names.length; at += NAMES_PER_APPEND)
       await this.#clear(names.slice(at, at + NAMES_PER_APPEND));
+  }
+
+  #find(filter: string, reader: Principal | undefined, after?: string): ReturnType<Retained['find']> {
+    const mayReadFrom = reader && ((name: string, topic: Topic) => this.#options.mayReadFrom(reader, name, topic));
+    return this.#options.retained.find(filter, undefined, after, { topicIds: undefined, late: undefined, mayReadFrom });
   }
 
   /** Publishes an empty retained message to each name, as a client would, so that the log and its copies agree. */

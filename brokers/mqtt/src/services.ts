@@ -1,6 +1,6 @@
 import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
 import type { TickBudget } from '@robustmq/broker-common/internal';
-import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
+import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
 import type { ClientEvents } from './events/client-events.ts';
 import type { PublishLimit } from './publish-limit.ts';
 import type { PublishPath } from './publishing.ts';
@@ -53,5 +53,7 @@ export interface MqttServices {
   readonly checksEachName?: boolean;
   /** For a client that is limited to MQTT's own topics: their names, and a way to publish that bypasses AMQP. */
   readonly mqttOnly: { readonly publishing: PublishPath; includes(name: string): boolean };
+  /** Whether a user who may read the name may also read its messages in this topic. */
+  mayReadFrom(principal: Principal, name: string, topic: Topic): boolean;
   newClientId(): string;
 }

@@ -1,6 +1,6 @@
 import { hasWildcard, type TopicMapping } from '@robustmq/broker-common';
-import { mayNameTopic } from '@robustmq/broker-common/internal';
-import type { StorageAdapter } from '@robustmq/core';
+import { leavesMqttName, mayNameTopic } from '@robustmq/broker-common/internal';
+import type { Resource, StorageAdapter, Topic } from '@robustmq/core';
 
 /** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
 export function storageTopicsFor(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
@@ -15,4 +15,26 @@ export function isMqttOnly(name: string, mapping: TopicMapping, storage: Storage
   if (hasWildcard(name)) return storageTopicsFor(name, mapping, storage).length === mapping.configured(name).length;
   const { topic, isMapped } = mapping.destination(name, (each) => storage.topic(each)?.internal === false);
   return isMapped ?? topic !== name;
+}
+
+/** Also admits users of MQTT's own topics to a name that a topic has left to them. Deliveries need {@link sourceOf}. */
+export function withLeftName(resource: Resource, storage: StorageAdapter): Resource {
+  const isLeft = resource.type === 'mqtt-topic' && leavesMqttName(storage.topic(resource.name));
+  return isLeft ? { ...resource, isMqttOnly: () => true } : resource;
+}
+
+/**
+ * A topic's name can have messages both in that topic and in the catch-all topic, and a user may have rights to only
+ * one of them. Returns what a message from `topic` needs, or undefined if the right to its name is enough.
+ */
+export function sourceOf(
+  name: string,
+  topic: Topic,
+  mapping: TopicMapping,
+  storage: StorageAdapter,
+): Resource | undefined {
+  const isCatchAll = topic.name === mapping.catchAll;
+  if (isCatchAll ? storage.topic(name) === undefined : !leavesMqttName(topic)) return undefined;
+  if (mapping.rules.some((rule) => rule.topic === topic.name)) return undefined;
+  return { type: 'mqtt-topic', name, topics: () => [topic.name], isMqttOnly: () => isCatchAll };
 }

@@ -130,6 +130,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   take(delivery: Delivery | Outbound): void {
     if (this.#sentBeforeCrash.size > 0 && this.#wasSentBeforeCrash(delivery)) return;
+    if (this.isForeign(delivery)) return;
     if (delivery.retain) this.onRetained?.(delivery.message.topic);
     const isRaised = delivery.qos === 0 && this.needsAck?.(delivery.message) === true;
     if (this.#takeIfAllowed(isRaised ? { ...delivery, qos: 1 } : delivery)) return;
@@ -156,7 +157,14 @@ export class Subscriber implements DeliverySink, GroupMember {
     return this.#session.open(group);
   }
 
+  /** Whether the message only shares its name with those that the user may read, and is stored in another topic. */
+  isForeign({ tail, message }: Outbound): boolean {
+    return tail !== undefined && this.#session.port.mayReadFrom?.(message.topic, tail.shard.topic) === false;
+  }
+
   takeShared(outbound: Outbound, group: GroupMembership): void {
+    // a group on another node cannot ask first
+    if (this.isForeign(outbound)) return;
     // a forbidden message stays in the queue until the connection has ended, and then goes to another member
     if (!this.#readCheck.allows(outbound)) this.#readCheck.refuse(outbound);
     this.#session.take({ ...outbound, group });

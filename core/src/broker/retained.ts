@@ -25,6 +25,8 @@ export interface RetainedQuery {
   readonly previewBytes?: number;
   /** Messages with other names are neither listed nor counted. */
   isShown(name: string): boolean;
+  /** If a name has messages in two topics, only those that this user may read count. */
+  readonly reader?: Principal;
 }
 
 export interface RetainedInfo {

@@ -28,6 +28,7 @@ export type Feature =
   | 'amqp-limits'
   | 'amqp-permissions'
   | 'amqp-policies'
+  | 'amqp-separate-topics'
   | 'archive-tiers'
   | 'archive-within'
   | 'consumer-protocol'
@@ -82,6 +83,12 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
     what: 'policies',
     risk: 'It ignores their limits and dead-letter exchanges, and refuses writes to a queue with `reject-publish`',
     toClear: 'Delete all policies and operator policies',
+  },
+  'amqp-separate-topics': {
+    since: '0.1.2',
+    what: 'AMQP queues with separate topics',
+    risk: "It does not find their messages, and uses the topic with the queue's name instead",
+    toClear: 'Drain and delete those queues, and declare them again after the rollback',
   },
   'archive-tiers': {
     since: 'a633bc55',

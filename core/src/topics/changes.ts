@@ -156,14 +156,18 @@ export class TopicChanges {
     if (!isInternal(name)) checkShardLimit(this.#table.shards, added, this.#environment.tuning.maxShards);
   }
 
-  async ensure(name: string): Promise<Topic> {
+  async ensure(name: string, overrides: TopicOverrides = {}): Promise<Topic> {
     const known = this.#table.get(name);
     if (known !== undefined) return known.topic;
     if (!this.#table.policy.autoCreate) throw unknownTopic(name, 'Create it first: robust-server topic create');
-    return this.#orExisting(name, this.create(name)).catch((error: unknown) => {
+    return this.#orExisting(name, this.create(name, { overrides })).catch((error: unknown) => {
       // clients retry a missing topic, so they find the mirror once it exists
       throw isStorageError(error, 'TOPIC_MIRRORED') ? new StorageError('TOPIC_UNKNOWN', messageWithHint(error)) : error;
     });
+  }
+
+  async exists(name: string): Promise<boolean> {
+    return (this.#table.get(name) ?? (await this.#environment.meta.get(topicKey(name)))) !== undefined;
   }
 
   /** Returns the topic being created, or the existing one if someone else created it first. */

@@ -15,6 +15,8 @@ import { type Problem, problemText } from './readiness.ts';
 import { securityWarnings } from './security-warnings.ts';
 import type { LocalParts } from './start-local.ts';
 
+const MAX_QUEUE_WARNINGS = 20;
+
 export interface BrokerParts extends NodeContext, Pick<LocalParts, 'memory' | 'access'> {
   readonly storage: InternalStorage;
   readonly schemas: Schemas;
@@ -59,8 +61,20 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   );
   const warnings = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });
   if (links === undefined) warnings.push(...standaloneWarnings(config));
-  for (const warning of warnings) logger.warn({}, problemText(warning));
-  readiness.warningSources.push(() => warnings);
+  const hasAmqp = parts.listeners().some(({ protocol }) => protocol.startsWith('amqp'));
+  const all = (): Problem[] => (hasAmqp ? warnings : [...warnings, ...unservedQueueWarnings(storage)]);
+  for (const warning of all()) logger.warn({}, problemText(warning));
+  readiness.warningSources.push(all);
+}
+
+/** Only the AMQP broker can enforce a queue's priorities and `reject-publish`, so without it writes are refused. */
+function unservedQueueWarnings(storage: InternalStorage): Problem[] {
+  const detail =
+    'it holds an AMQP queue with priorities or reject-publish, so this node refuses writes to it. Enable brokers.amqp';
+  return [...storage.topics()]
+    .filter(({ annotations }) => annotations?.['robust.guarded'] !== undefined)
+    .slice(0, MAX_QUEUE_WARNINGS)
+    .map(({ name }) => ({ code: 'QUEUE_NEEDS_AMQP', where: `topic ${name}`, detail }));
 }
 
 function standaloneWarnings(config: Config): Problem[] {

@@ -121,7 +121,7 @@ export class FromMqtt implements AmqpSender {
 
 /** Drops the queue backed by the topic that stores the MQTT message, since that queue reads the message from there. */
 export function withoutQueueOn(topic: string, queues: readonly KnownQueue[]): KnownQueue[] {
-  return queues.filter(({ identity, resource }) => identity.node !== undefined || resource.name !== topic);
+  return queues.filter(({ identity, topicName }) => identity.node !== undefined || topicName !== topic);
 }
 
 /** Throws if the message is too large to send to an AMQP consumer. MQTT allows larger messages than AMQP. */

@@ -25,7 +25,7 @@ export function addMqtt(
   const topic = bridge.mqtt.topicOf(name);
   // The MQTT topic is also a queue's backing topic, so a copy would enter that queue even without a binding.
   const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
-  if (queue !== undefined && queue.identity.node === undefined) return routed;
+  if (queue?.topicName === topic && queue.identity.node === undefined) return routed;
 
   const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delay?.msTo(exchange) ?? 0);
   let copy: BridgeCopy | undefined;

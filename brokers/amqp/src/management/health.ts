@@ -110,8 +110,8 @@ async function checkCertificates(call: Call): Promise<HttpResponse> {
 
 /** Considers only the queues that the user may see. */
 async function queuesWhoseTopic(call: Call, isWanted: (topic: Topic) => boolean): Promise<KnownQueue[]> {
-  return filterInSlices(call, await visibleQueues(call), ({ identity, resource }) => {
-    const topic = identity.node === undefined ? call.managed.ctx.storage.topic(resource.name) : undefined;
+  return filterInSlices(call, await visibleQueues(call), ({ identity, topicName }) => {
+    const topic = identity.node === undefined ? call.managed.ctx.storage.topic(topicName) : undefined;
     return topic !== undefined && isWanted(topic);
   });
 }

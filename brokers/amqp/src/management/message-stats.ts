@@ -96,9 +96,9 @@ export class MessageStats {
   }
 
   /** Read from the queue's topic, so that an autoscaler's first request already gets the current rate. */
-  async #publishRate({ resource }: KnownQueue): Promise<number | undefined> {
+  async #publishRate({ topicName }: KnownQueue): Promise<number | undefined> {
     const { storage, clock } = this.#ctx;
-    const topic = storage.topic(resource.name);
+    const topic = storage.topic(topicName);
     if (topic === undefined) return undefined;
     const since = clock.wall() - RATE_WINDOW_MS;
     const counts = await Promise.all(storage.shards(topic).map((shard) => recordsSince(shard, since)));

@@ -84,7 +84,7 @@ async function heldIn(call: Call, { identity }: KnownQueue, counts: QueueCounts)
 }
 
 async function queueToJson(call: Call, known: KnownQueue, inspection?: Inspection): Promise<Json> {
-  const { identity, resource } = known;
+  const { identity, topicName } = known;
   const { counts, stats } = inspection ?? (await inspectQueue(call, known));
   return {
     ...queueDeclarationToJson(known),
@@ -92,7 +92,7 @@ async function queueToJson(call: Call, known: KnownQueue, inspection?: Inspectio
     ...appliedPoliciesToJson(known),
     type: textOf(identity.arguments.get('x-queue-type')) ?? 'classic',
     state: counts === undefined ? 'down' : 'running',
-    ...(identity.node === undefined && { topic: resource.name }),
+    ...(identity.node === undefined && { topic: topicName }),
     ...(counts && {
       ...(await lengthsToJson(call, known, counts)),
       messages_dlx: counts.held?.count ?? 0,

@@ -38,6 +38,8 @@ export interface HostSession {
   deleteExchange(name: string, options: { readonly ifUnused: boolean }): Promise<void>;
   /** With an empty name the broker chooses one. */
   declareQueue(queue: QueueDeclaration): Promise<QueueCounts & { readonly name: string }>;
+  /** Declares a durable queue with this binding. If the queue is bound differently, an empty one replaces it. */
+  declareSubscription(binding: Binding): Promise<void>;
   /** @returns the number of messages that the queue held */
   deleteQueue(name: string, options: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number>;
   /** @returns the number of messages that were removed */

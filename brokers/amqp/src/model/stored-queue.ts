@@ -3,13 +3,21 @@
  * are checked here.
  */
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
-import type { HeldMessage, QueueSource, RecordToWrite } from '@robustmq/core';
+import type { HeldMessage, QueueSource, RecordToWrite, TopicOverrides } from '@robustmq/core';
 import type { FieldTable, Message } from './message.ts';
 import type { PublishSink, Queue, QueueCounts, QueueDeclaration } from './port.ts';
 import type { TtlHistory } from './ttl-history.ts';
 import type { UnappliedLog } from './unapplied-log.ts';
 
-export interface QueueIdentity extends QueueDeclaration {
+/** What the rights of a queue's declarer decide about its topic. */
+export interface TopicChoice {
+  /** Set if the messages are not stored in the topic that {@link QueueStore.topicOf} names. */
+  readonly separateTopic?: string | undefined;
+  /** Added to the topic if it is created for the queue. */
+  readonly topicAnnotations?: TopicOverrides['annotations'];
+}
+
+export interface QueueIdentity extends QueueDeclaration, TopicChoice {
   readonly vhost: string;
   /** Never reused: a queue that is deleted and declared again gets a new id. */
   readonly id: string;
@@ -33,7 +41,7 @@ export interface QueueStore {
   readonly unapplied: UnappliedLog;
   /** Validates a declaration before the queue is created. @throws PRECONDITION_FAILED for invalid arguments */
   check(queue: QueueDeclaration): void;
-  /** The name of the topic that holds, or would hold, a queue's messages. Access rules refer to this name. */
+  /** What access rules call a queue. Unless it has a separate topic, the topic of this name holds its messages. */
   topicOf(vhost: string, queue: string): string;
   /**
    * Whether the queue's topic already exists, and declaring the queue would override the topic's retention or reject
@@ -64,6 +72,8 @@ export interface QueueStore {
    * deleted and whose declaration began before `readQueueIds` was called.
    */
   releaseAbandoned(readQueueIds: () => Promise<ReadonlySet<string>>): Promise<void>;
+  /** Deletes the queues whose topics were deleted while no node was watching. */
+  deleteOrphans?(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -97,6 +107,6 @@ export interface TopologyCallbacks {
   route(source: QueueIdentity, letter: Message): Steps<readonly DeadLetterTarget[]>;
   /** Counts the due messages that this node holds back from in-memory queues, by queue id. */
   overdue(): ReadonlyMap<string, number>;
-  /** Called when an auto-delete queue has lost its last consumer, or `x-expires` has passed. */
+  /** Called when an auto-delete queue has lost its last consumer, `x-expires` has passed, or the topic is deleted. */
   unused(queue: QueueIdentity): Promise<void>;
 }

@@ -16,7 +16,7 @@ import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { InFlight } from './in-flight.ts';
 import type { LogReadyList } from './log-ready-list.ts';
 import type { Item } from './ready-list.ts';
-import { topicNameOf } from './topics.ts';
+import { topicOfQueue } from './topics.ts';
 
 /** Limits of one batch. Its last dead letter may exceed the byte limit. */
 const BATCH_COUNT = 500;
@@ -154,8 +154,8 @@ export class DeadLetterSender {
   #writeOf({ key, targets }: Copy): string {
     const { shared, spec } = this.#source;
     if (spec.rules.isAtLeastOnce) return key;
-    const instances = targets.flatMap(({ identity: { vhost, name, node } }) =>
-      node === undefined ? shared.storage.topic(topicNameOf(vhost, name))?.settings.engine : [],
+    const instances = targets.flatMap(({ identity }) =>
+      identity.node === undefined ? shared.storage.topic(topicOfQueue(identity))?.settings.engine : [],
     );
     return [...new Set(instances)].sort().join();
   }

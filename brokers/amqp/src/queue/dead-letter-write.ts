@@ -12,7 +12,7 @@ import { InFlight } from './in-flight.ts';
 import { refusesWhenFull, rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import { TargetCapacity } from './target-capacity.ts';
-import { progressOf, shardFor, topicNameOf } from './topics.ts';
+import { progressOf, shardFor, topicOfQueue } from './topics.ts';
 
 /** A dead letter for all its targets, or for one of them. */
 export interface Copy extends DeadLetter {
@@ -111,7 +111,7 @@ function* recordsOf({ storage, clock }: QueueServices, { message, targets }: Dea
       if (errors.length > 0) throw errors[0];
       continue;
     }
-    const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
+    const topic = storage.topic(topicOfQueue(identity));
     if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
     const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
     const letter = { shard, record: toRecord(message, identity.name, clock.wall()) };

@@ -23,7 +23,7 @@ import { consumerTimeoutIn, refusesWhenFull, rulesOf } from './rules.ts';
 import { ServedQueue } from './served.ts';
 import type { QueueSpec } from './spec.ts';
 import { Stream } from './stream.ts';
-import { topicNameOf } from './topics.ts';
+import { topicOfQueue } from './topics.ts';
 import { unappliedConsumerArguments } from './unapplied.ts';
 
 /** How long a call waits for a queue that is moving between nodes. */
@@ -66,7 +66,7 @@ export class QueueHandle implements StoredQueue {
     this.#shared = shared;
     this.#spec = spec;
     this.#onClosed = closed;
-    this.topicName = identity.node === undefined ? topicNameOf(identity.vhost, identity.name) : '';
+    this.topicName = identity.node === undefined ? topicOfQueue(identity) : '';
     if (identity.node === undefined) this.#writer = new LogWriter(shared, spec);
     if (identity.node === shared.node.id) this.#server = new ServedQueue(shared, spec, new MemoryBacking(shared, spec));
     this.findTopic();

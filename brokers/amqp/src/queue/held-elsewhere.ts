@@ -3,7 +3,7 @@ import type { BrokerContext } from '@robustmq/core';
 import { type Service, settlesWithin } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { QueueServices } from './backing.ts';
-import { topicNameOf } from './topics.ts';
+import { topicOfQueue } from './topics.ts';
 
 const REUSE_MS = 1000;
 /** After this time, the previous counts are used. */
@@ -46,8 +46,8 @@ export class HeldElsewhere {
     if (clock.monotonic() >= this.#refreshAt) this.#refreshed = settlesWithin(clock, WAIT_MS, this.#refresh());
     await this.#refreshed;
     if (this.#counts.size === 0) return () => 0;
-    return ({ id, vhost, name, node }) =>
-      this.#counts.get(node === undefined ? (storage.topic(topicNameOf(vhost, name))?.id ?? '') : id) ?? 0;
+    return (queue) =>
+      this.#counts.get(queue.node === undefined ? (storage.topic(topicOfQueue(queue))?.id ?? '') : queue.id) ?? 0;
   }
 
   /** A node that does not answer, or runs an earlier release, adds nothing. Never rejects. */

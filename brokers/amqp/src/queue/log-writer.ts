@@ -8,7 +8,7 @@ import { toRecord } from '../record/record.ts';
 import type { QueueServices } from './backing.ts';
 import { Fifo } from './fifo.ts';
 import type { QueueSpec } from './spec.ts';
-import { shardFor, topicNameOf } from './topics.ts';
+import { shardFor, topicOfQueue } from './topics.ts';
 
 /** How long to wait for the queue's topic. A node may learn of a queue before it learns of the topic. */
 const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };
@@ -33,7 +33,7 @@ export class LogWriter {
   constructor(shared: QueueServices, spec: QueueSpec) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#topic = topicNameOf(spec.identity.vhost, spec.identity.name);
+    this.#topic = topicOfQueue(spec.identity);
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {

@@ -12,7 +12,7 @@ import { LogReadyList } from './log-ready-list.ts';
 import type { ReadyList } from './ready-list.ts';
 import type { ServedQueue } from './served.ts';
 import type { Stream } from './stream.ts';
-import { topicNameOf } from './topics.ts';
+import { topicNameOf, topicOfQueue } from './topics.ts';
 
 const DEFAULT_BROKER = 'amqp';
 /** A queue with more offsets that it has not counted is not read just to be reported. */
@@ -66,7 +66,8 @@ export class AmqpSource implements QueueSource, QueueLookup {
 
   async contentsOf(vhost: string, name: string): Promise<QueueContents> {
     for (const { identity, served } of this.#handles.values()) {
-      if (identity.name !== name || identity.vhost !== vhost || identity.node === undefined) continue;
+      if (identity.name !== name || identity.vhost !== vhost) continue;
+      if (identity.node === undefined) return topicOfQueue(identity);
       const lists = served?.backing.readyLists ?? [];
       return (await Promise.all(lists.map((list) => this.#peekList(list, name, list.count)))).flat();
     }

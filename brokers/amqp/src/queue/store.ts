@@ -18,7 +18,7 @@ import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
 import { AmqpSource } from './source.ts';
 import type { QueueSpec } from './spec.ts';
-import { CREATED_FOR_ANNOTATION, wouldRestrict } from './topic-claim.ts';
+import { CREATED_FOR_ANNOTATION, isClaimedBy, wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 
 /** Maximum bytes waiting to be appended to one shard. */
@@ -155,6 +155,13 @@ class Store implements QueueStore {
     return releaseAbandonedClaims(this.#shared, this.#broker, readQueueIds);
   }
 
+  async deleteOrphans(): Promise<void> {
+    const { storage } = this.#shared;
+    for (const [name, handle] of this.#byTopic)
+      if (storage.topic(name) === undefined && (await storage.hasTopic?.(name)) === false)
+        await this.#deleteOrphan(handle);
+  }
+
   async close(): Promise<void> {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
@@ -170,8 +177,22 @@ class Store implements QueueStore {
   }
 
   async #watch(): Promise<void> {
-    for await (const { topic } of this.#shared.storage.watch(this.#abort.signal))
-      this.#byTopic.get(topic.name)?.findTopic();
+    for await (const { type, topic } of this.#shared.storage.watch(this.#abort.signal)) {
+      const handle = this.#byTopic.get(topic.name);
+      handle?.findTopic();
+      if (type === 'deleted' && handle !== undefined && isClaimedBy(topic, handle.identity))
+        void this.#deleteOrphan(handle);
+    }
+  }
+
+  /** Never rejects. After a failure, {@link deleteOrphans} tries again. */
+  async #deleteOrphan({ identity, topicName: topic }: QueueHandle): Promise<void> {
+    const { topology, logger } = this.#shared;
+    const about = { vhost: identity.vhost, queue: identity.name, topic };
+    await topology.unused(identity).then(
+      () => logger.warn(about, 'an AMQP queue was deleted with its topic'),
+      (err: unknown) => logger.warn({ ...about, err }, 'could not delete the AMQP queue of a deleted topic'),
+    );
   }
 
   #withRetries(call: () => Promise<void>): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { DispatchedQueue } from '@robustmq/broker-common';
-import { intakeRefusal } from '@robustmq/broker-common/internal';
+import { intakeRefusal, SEPARATE_QUEUE_PREFIX } from '@robustmq/broker-common/internal';
 import {
   isStorageError,
   messageWithHint,
@@ -31,18 +31,28 @@ import {
 
 /** Prefix of derived topic names. No other queue's topic starts with it. */
 const DERIVED_PREFIX = 'amqp-';
+const MAX_SEPARATE_NAME_LENGTH = 216;
 const MIN_SEGMENT_BYTES = 1024 * 1024;
 
 export function topicNameOf(vhost: string, queue: string): string {
   const isLegal = /^(?!__|\.\.?$)[\w.-]{1,249}$/.test(queue);
   if (vhost === '/' && isLegal && !queue.startsWith(DERIVED_PREFIX)) return queue;
-  const tag = (text: string, digits: number): string =>
-    createHash('sha256').update(bytesOf(text)).digest('hex').slice(0, digits);
   const legal = (text: string): string => text.replace(/[^\w.-]/g, '_');
   // the first part has no dot, so that a rule for `amqp-NAME.*` matches exactly one virtual host
-  const host = /^[\w-]{1,64}$/.test(vhost) && !vhost.includes('--') ? vhost : `--${tag(vhost, 24)}`;
+  const host = /^[\w-]{1,64}$/.test(vhost) && !vhost.includes('--') ? vhost : `--${tag(vhost)}`;
   const isShort = /^[\w.-]{1,140}$/.test(queue) && !queue.includes('--');
-  return `${DERIVED_PREFIX}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue, 24)}`}`;
+  return `${DERIVED_PREFIX}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue)}`}`;
+}
+
+/** For a queue whose name is also a topic name. A shortened name is longer than any that is kept, so none collide. */
+export function separateTopicNameOf(queue: string): string {
+  const kept = queue.slice(0, MAX_SEPARATE_NAME_LENGTH);
+  return SEPARATE_QUEUE_PREFIX + (kept === queue ? queue : `${kept}--${tag(queue)}`);
+}
+
+/** The topic that holds a topic-backed queue's messages. */
+export function topicOfQueue({ vhost, name, separateTopic }: QueueIdentity): string {
+  return separateTopic ?? topicNameOf(vhost, name);
 }
 
 export function progressOf({ queues }: QueueServices, { name, id }: QueueIdentity): DispatchedQueue {
@@ -60,7 +70,7 @@ export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: Queue
 export async function createTopic(shared: QueueServices, spec: QueueSpec): Promise<void> {
   const { storage } = shared;
   const { identity, rules } = spec;
-  const name = topicNameOf(identity.vhost, identity.name);
+  const name = topicOfQueue(identity);
   const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
   if (isCreatedFor(topic, identity)) return;
   const mirrored = mirrorRefusal(topic);
@@ -93,7 +103,7 @@ export async function initProgress(shared: QueueServices, spec: QueueSpec, topic
 /** Deletes the topic if it was created for the queue, and otherwise releases the queue's claim on it. Idempotent. */
 export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<void> {
   const { storage } = shared;
-  const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
+  const topic = storage.topic(topicOfQueue(identity));
   if (topic === undefined) return;
   try {
     if (isCreatedFor(topic, identity)) await storage.deleteTopic(topic.name);
@@ -101,6 +111,10 @@ export async function destroyTopic(shared: QueueServices, identity: QueueIdentit
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
   }
+}
+
+function tag(text: string): string {
+  return createHash('sha256').update(bytesOf(text)).digest('hex').slice(0, 24);
 }
 
 function overridesOf(spec: QueueSpec): TopicOverrides {
@@ -111,7 +125,7 @@ function overridesOf(spec: QueueSpec): TopicOverrides {
     retention: retentionOf(rules),
     messageTtlMs: -1,
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
-    annotations: { [CREATED_FOR_ANNOTATION]: identity.id, ...claimOf(spec, true, true) },
+    annotations: { ...identity.topicAnnotations, [CREATED_FOR_ANNOTATION]: identity.id, ...claimOf(spec, true, true) },
   };
 }
 

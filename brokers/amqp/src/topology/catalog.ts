@@ -45,6 +45,8 @@ export interface KnownQueue {
   applied: AppliedPolicies;
   readonly identity: QueueIdentity;
   readonly queue: StoredQueue;
+  /** The topic that holds the messages, unless they are in memory. */
+  readonly topicName: string;
   readonly resource: AmqpResource;
   /** When this node last enqueued a batch of a wide fanout, in monotonic ms. */
   lastBatchAt?: number;
@@ -153,9 +155,11 @@ export class Catalog {
     const topic = this.#store.topicOf(vhost, name);
     const amqp = { vhost, name, topic };
     if (kind === 'exchange') return { type: 'topic', name: topic, amqp };
-    // an in-memory queue does not use the topic of its name
-    const isForeign = (): boolean =>
-      this.#hosts.get(vhost)?.queues.get(name)?.identity.node === undefined && this.#store.isForeignTopic(topic);
+    const isForeign = (): boolean => {
+      const known = this.#hosts.get(vhost)?.queues.get(name);
+      // an in-memory queue does not use the topic of its name
+      return known?.identity.node === undefined && this.#store.isForeignTopic(known?.topicName ?? topic);
+    };
     return { type: 'topic', name: topic, amqp, isForeign };
   }
 
@@ -276,7 +280,8 @@ export class Catalog {
     const identity = identityOf(entry, applied);
     const resource = this.resourceOf(vhost, 'queue', name);
     const queue = this.#store.open(identity);
-    const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue };
+    const topicName = entry.separateTopic ?? resource.name;
+    const known: KnownQueue = { kind: 'queue', id, name, ...tables, applied, identity, resource, queue, topicName };
     this.#byId.set(id, known);
     this.#updateTtlHistory(id);
     if (host.queues.has(name)) this.#shadowed.add(known);
@@ -340,6 +345,8 @@ function identityOf(entry: QueueEntry, { effective, hasPolicyRoute }: AppliedPol
     deadLetterUser,
     hasPolicyRoute,
     arguments: effective,
+    separateTopic: entry.separateTopic,
+    topicAnnotations: entry.topicAnnotations,
   };
 }
 

@@ -106,9 +106,9 @@ export class Delays {
     await later.schedule([{ ...delayed, ...(author && { author }) }]);
   }
 
-  #toDelayed({ resource, queue }: KnownQueue, message: Message, delayMs: number): [DelayedDelivery, DelayedMessage] {
+  #toDelayed({ topicName, queue }: KnownQueue, message: Message, delayMs: number): [DelayedDelivery, DelayedMessage] {
     const { later, storage } = this.#ctx;
-    const topic = storage.topic(resource.name);
+    const topic = storage.topic(topicName);
     const stored = queue.recordOf?.(message, delayMs);
     if (later === undefined || topic === undefined || stored === undefined)
       throw new Error('delayed delivery is unavailable for this queue');

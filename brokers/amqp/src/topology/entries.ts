@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { FieldTable } from '../model/message.ts';
+import type { TopicChoice } from '../model/stored-queue.ts';
 import type { TtlHistory } from '../model/ttl-history.ts';
 import type { QueueRules } from '../queue/rules.ts';
 import { comparableTable, type SavedTable } from './fields.ts';
@@ -45,7 +46,7 @@ export interface ExchangeEntry extends DeclaredEntry {
   readonly internal: boolean;
 }
 
-export interface QueueEntry extends DeclaredEntry {
+export interface QueueEntry extends DeclaredEntry, TopicChoice {
   readonly kind: 'queue';
   readonly exclusive: boolean;
   /** The node that holds the queue in memory. */

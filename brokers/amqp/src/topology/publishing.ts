@@ -92,9 +92,9 @@ export class Publishing {
   }
 
   /** Records that the connection uses the queue's instance. */
-  use({ identity, resource }: KnownQueue): InstanceFlow {
+  use({ identity, topicName }: KnownQueue): InstanceFlow {
     const { storage, clock } = this.#client.ctx;
-    const instance = identity.node === undefined ? storage.topic(resource.name)?.settings.engine : undefined;
+    const instance = identity.node === undefined ? storage.topic(topicName)?.settings.engine : undefined;
     let flow = this.#flows.get(instance);
     if (flow === undefined) {
       flow = new InstanceFlow(clock);
@@ -254,9 +254,9 @@ export class Publishing {
     return addMqtt === undefined || passed === undefined ? routed : addMqtt(client, routed, passed);
   }
 
-  #checkSchema({ identity, resource, queue }: KnownQueue, message: Message): Promise<void> | undefined {
+  #checkSchema({ identity, topicName, queue }: KnownQueue, message: Message): Promise<void> | undefined {
     const { storage, schemas } = this.#client.ctx;
-    const topic = identity.node === undefined ? storage.topic(resource.name) : undefined;
+    const topic = identity.node === undefined ? storage.topic(topicName) : undefined;
     const stored = topic !== undefined && hasSchema(topic) ? queue.recordOf?.(message, 0) : undefined;
     return topic && stored && schemas?.check(topic, [stored.record], this.#client.principal);
   }

@@ -34,11 +34,19 @@ import { Publishing } from './publishing.ts';
 import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { isReplyQueue, REPLY_TO } from './reply-names.ts';
 import { deadLetterRights } from './rights.ts';
+import { chooseTopic, hasRestoredSeparateTopic } from './topic-choice.ts';
 import type { NewQueue, ResolvedBinding } from './topology.ts';
 
 const RESERVED_PREFIX = 'amq.';
 /** How many exclusive queues are deleted concurrently when their connection closes. */
 const DELETE_CONCURRENCY = 64;
+/** The type is explicit, because a virtual host's default may be `stream`. */
+const SUBSCRIPTION: Omit<QueueDeclaration, 'name'> = {
+  durable: true,
+  exclusive: false,
+  autoDelete: false,
+  arguments: new Map([['x-queue-type', { type: 'S', value: Buffer.from('classic') }]]),
+};
 
 /** One connection's operations on the topology, with their permission checks and error texts. */
 export class Session implements HostSession {
@@ -130,23 +138,24 @@ export class Session implements HostSession {
     let known = client.host.queues.get(name);
     if (known !== undefined) client.allowNeeding('configure', 'describe', 'queue', name);
     else {
-      // like an exchange, an in-memory queue does not use the topic of its name
+      // like an exchange, these queues do not use the topic of their name
       const resource = client.topology.catalog.resourceOf(
         client.vhost,
-        isInMemory(declared) ? 'exchange' : 'queue',
+        isInMemory(declared) || hasRestoredSeparateTopic(client, name) ? 'exchange' : 'queue',
         name,
       );
       client.allow('create', 'queue', name, resource);
       client.topology.store.check(declared);
       const applied = applyPolicies(client.host, { ...declared, kind: 'queue', imported: NO_FIELDS });
       const effective = { ...declared, arguments: applied.effective };
-      if (!isInMemory(declared) && (await client.topology.store.restrictsTopic(client.vhost, effective)))
+      const choice = isInMemory(declared) ? undefined : await chooseTopic(client, name);
+      if (choice && !choice.separateTopic && (await client.topology.store.restrictsTopic(client.vhost, effective)))
         client.allowRestricting(name);
       // a route that comes from a policy uses the permissions of the policy's user
       const rights = deadLetterRights(declared);
       for (const right of rights) client.allow(...right);
       const user = rights.length > 0 && { deadLetterUser: storedPrincipal(client.principal) };
-      known = await this.#addQueue({ ...declared, ...user }, isUnique);
+      known = await this.#addQueue({ ...declared, ...choice, ...user }, isUnique);
       const exchange = textOf(effective.arguments.get('x-dead-letter-exchange'));
       client.changed('create', 'queue', name, exchange === undefined ? '' : ` with dead letters to '${exchange}'`);
     }
@@ -163,6 +172,23 @@ export class Session implements HostSession {
     await this.#takeOverDeadLetters(known);
     this.#publishing.use(known);
     return known;
+  }
+
+  async declareSubscription(binding: Binding): Promise<void> {
+    const { destination: name, routingKey } = binding;
+    const { topology } = this.#client;
+    // a refused subscription must neither leave a queue behind nor replace one
+    await this.#resolveBinding(binding);
+    const source = await this.#findExchange(stripLineBreaks(binding.source));
+    if (source === undefined) throw notFound('exchange', binding.source, this.#client.vhost);
+    checkBinding(source.routing, routingKey, binding.arguments);
+    this.checkRead(name);
+    const known = await this.#findQueue(name);
+    const bound = known === undefined ? [] : [...topology.catalog.bindingsTo(known.id)];
+    if (bound.length > 0 && !bound.some((each) => each.source === source.id && each.routingKey === routingKey))
+      await this.deleteQueue(name, { ifUnused: true, ifEmpty: false });
+    await this.ensureQueue({ ...SUBSCRIPTION, name }, true);
+    await this.bind(binding);
   }
 
   async deleteQueue(given: string, only: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number> {

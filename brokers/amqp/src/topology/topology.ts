@@ -4,7 +4,7 @@ import { holdOn, Loop } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
-import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
+import type { QueueIdentity, QueueStore, TopicChoice } from '../model/stored-queue.ts';
 import type { AmqpSettings } from '../settings.ts';
 import {
   Catalog,
@@ -54,7 +54,7 @@ const REPAIR_INTERVAL_MS = 60_000;
  */
 const MAX_STRICT_ATTEMPTS = 5;
 
-export type NewQueue = QueueDeclaration & Pick<QueueEntry, 'deadLetterUser'>;
+export type NewQueue = QueueDeclaration & TopicChoice & Pick<QueueEntry, 'deadLetterUser'>;
 
 export interface ResolvedBinding {
   readonly source: KnownExchange;
@@ -302,6 +302,8 @@ export class Topology {
       autoDelete,
       ...tables,
       ...(deadLetterUser && { deadLetterUser }),
+      ...(declared.separateTopic && { separateTopic: declared.separateTopic }),
+      ...(declared.topicAnnotations && { topicAnnotations: declared.topicAnnotations }),
     };
     const add = async (): Promise<KnownQueue> => {
       for (;;) {
@@ -394,6 +396,7 @@ export class Topology {
     );
     await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#unfinished.finish(key))));
     await this.#ttlHistories.deleteOrphans();
+    await this.store.deleteOrphans?.();
     await this.store.releaseAbandoned(() => this.#rows.readQueueIds());
   }
 
@@ -486,8 +489,8 @@ export class Topology {
   }
 
   /** Whether a restore has brought back a deleted queue, and the messages of the next one with that name. */
-  #wasReplaced({ vhost, name, id }: QueueEntry): boolean {
-    const topic = this.#ctx.storage.topic(this.store.topicOf(vhost, name));
+  #wasReplaced({ vhost, name, id, separateTopic }: QueueEntry): boolean {
+    const topic = this.#ctx.storage.topic(separateTopic ?? this.store.topicOf(vhost, name));
     return topic !== undefined && holdOn(topic)?.replaces === id;
   }
 

@@ -294,6 +294,7 @@ export class Connection implements ClientConnection, Deadline {
     const { clock, settings, traffic } = this.#services;
     return {
       host,
+      containerId: this.#clientId,
       clock,
       log: this.#log,
       maxFrameBytes,

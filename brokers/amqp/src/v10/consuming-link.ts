@@ -11,6 +11,7 @@ import type { LinkSession } from './link.ts';
 import { attachStart, type Link, SENDER_SETTLE_MODE_SETTLED, type Transport } from './link.ts';
 import { RELEASED } from './outcome.ts';
 import type { OutgoingTransfers } from './outgoing.ts';
+import { subscriptionQueueOf } from './subscription-name.ts';
 import { Terminus } from './terminus.ts';
 import { arrayOf, CODE, composite, entriesOf, type Fields, optional, type TypedValue, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
@@ -93,7 +94,7 @@ export class ConsumingLink implements Link, Consumer {
         'amqp:not-implemented',
         `the filter '${this.#filters.unsupported}' is not supported: bind a queue to a headers or topic exchange instead`,
       );
-    this.#queueName = await this.#terminus.source();
+    this.#queueName = await this.#terminus.source(subscriptionQueueOf(this.#transport.containerId, this.tag));
     this.#queue = await this.#transport.host.queue(this.#queueName, 'read');
     this.#subscription = await this.#queue.consume(this);
     // the permission may have been revoked while we waited for the queue
@@ -188,6 +189,11 @@ export class ConsumingLink implements Link, Consumer {
     this.#session.outgoing.release(this);
     await cancelled;
     await this.#terminus.close();
+  }
+
+  /** Ends the link's durable subscription, if it has one. Call this after {@link close}. */
+  unsubscribe(): Promise<void> {
+    return this.#terminus.unsubscribe();
   }
 
   /** Discards the remaining credit once the queue has nothing more for this link. */

@@ -7,6 +7,8 @@ import { CODE, composite, type Fields, type TypedValue, types } from './values.t
 /** What sessions and links need from their connection. */
 export interface Transport {
   readonly host: HostSession;
+  /** The client's container id. */
+  readonly containerId: string;
   readonly clock: Clock;
   readonly log: Logger;
   /** Maximum size of an encoded message. */

@@ -169,8 +169,10 @@ export class Session {
     if (link === 'detached') return;
     const couldSend = this.outgoing.canSend();
     await this.#close(link);
+    const unsubscribes = detach.flag(1) && link instanceof ConsumingLink;
+    const error = unsubscribes ? await link.unsubscribe().then(() => undefined, errorOf) : undefined;
     this.#writeConfirmed();
-    this.#write(composite(CODE.detach, types.wrap_uint(handle), closed));
+    this.#write(composite(CODE.detach, types.wrap_uint(handle), closed, error));
     if (!couldSend) this.pump();
   }
 

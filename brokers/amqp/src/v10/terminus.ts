@@ -1,7 +1,7 @@
 /** The queue or exchange at the broker's end of a link. */
 import { AmqpError } from '../errors.ts';
 import { NO_FIELDS } from '../model/message.ts';
-import type { HostSession } from '../model/port.ts';
+import type { Binding, HostSession } from '../model/port.ts';
 import { type Address, parseAddress, queueAddress, tryParseAddress } from './address.ts';
 import { ConditionError } from './condition.ts';
 import { arrayOf, CODE, composite, type Fields, itemsOf, optional, type TypedValue, types } from './values.ts';
@@ -25,6 +25,8 @@ export class Terminus {
   readonly #wantsDurability: boolean;
   /** A queue that was created for this link, and is deleted with it. */
   #temporaryQueue: string | undefined;
+  /** The queue of a durable subscription. It is kept until the client closes the link, rather than detaching it. */
+  #durableQueue: string | undefined;
 
   /** `fields`: a source or a target. */
   constructor(host: HostSession, fields: Fields) {
@@ -35,7 +37,7 @@ export class Terminus {
     const wanted = fields.any(fields.code === CODE.source ? 10 : 6);
     const all = [wanted, ...itemsOf(wanted)].map((each) => each?.value);
     this.#wantedCapabilities = NODE_KINDS.filter((kind) => all.includes(kind));
-    this.#wantsDurability = Boolean(fields.any(1)?.value);
+    this.#wantsDurability = Boolean(fields.any(1)?.value) && (fields.any(2)?.value ?? 'never') === 'never';
   }
 
   get isTemporary(): boolean {
@@ -46,12 +48,13 @@ export class Terminus {
     return tryParseAddress(this.address ?? '')?.kind === 'exchange';
   }
 
-  /** The six fields that a source and a target share, as they are in effect. No terminus outlives its link. */
+  /** The six fields that a source and a target share, as they are in effect. */
   commonFields(): (TypedValue | undefined)[] {
+    const isDurable = this.#durableQueue !== undefined;
     return [
       optional(this.address, types.wrap_string),
-      types.wrap_uint(0), // durable
-      types.wrap_symbol('link-detach'),
+      types.wrap_uint(isDurable ? 1 : 0), // durable: configuration, or none
+      types.wrap_symbol(isDurable ? 'never' : 'link-detach'),
       undefined, // timeout
       types.wrap_boolean(this.isDynamic),
       this.isDynamic ? DYNAMIC_NODE_PROPERTIES : undefined,
@@ -66,8 +69,6 @@ export class Terminus {
 
   /** How this source falls short of the subscription that the client asked for, if it does. */
   subscriptionWarning(getsCopies: boolean): string | undefined {
-    if (this.isExchange && this.#wantsDurability)
-      return 'a durable subscription keeps no messages while it is detached: receive from a durable queue that is bound to the exchange';
     if (!getsCopies && this.#wantedCapabilities.some((kind) => kind.endsWith('topic')))
       return 'a client subscribed to a queue as a topic, so each message reaches only one subscriber: use the address /topic/KEY';
     return undefined;
@@ -85,8 +86,17 @@ export class Terminus {
     return address;
   }
 
-  /** @returns the name of the queue to consume from */
-  async source(): Promise<string> {
+  /**
+   * @param subscription the queue to use if the link is a durable subscription
+   * @returns the name of the queue to consume from
+   */
+  async source(subscription: string): Promise<string> {
+    // a link without a source resumes its subscription, which is how JMS clients begin to unsubscribe
+    if (this.#code === undefined) {
+      this.address = queueAddress(subscription);
+      this.#durableQueue = subscription;
+      return subscription;
+    }
     if (this.isDynamic) return this.#createDynamicQueue();
     const address = parseAddress(this.address ?? '');
     if (address.kind === 'queue') {
@@ -95,15 +105,24 @@ export class Terminus {
     }
     if (address.exchange === '' || this.address?.startsWith('/exchanges/'))
       throw new ConditionError('amqp:invalid-field', `a source is /queues/QUEUE, not '${this.address}'`);
-    const queue = await this.#declareTemporary();
-    await this.#host.bind({
+    const queue = this.#wantsDurability ? subscription : await this.#declareTemporary();
+    const binding: Binding = {
       source: address.exchange,
       destination: queue,
       destinationType: 'queue',
       routingKey: address.key ?? '',
       arguments: NO_FIELDS,
-    });
+    };
+    if (this.#wantsDurability) {
+      await this.#host.declareSubscription(binding);
+      this.#durableQueue = queue;
+    } else await this.#host.bind(binding);
     return queue;
+  }
+
+  async unsubscribe(): Promise<void> {
+    if (this.#durableQueue !== undefined)
+      await this.#host.deleteQueue(this.#durableQueue, { ifUnused: true, ifEmpty: false });
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,6 @@
 import type { AccessRule, Resource } from '@robustmq/core';
 import { hasWildcard } from '../topics/mqtt-names.ts';
+import { SEPARATE_QUEUE_PREFIX } from '../topics/name-claims.ts';
 import { type HostMatcher, hostMatcher } from './host-pattern.ts';
 
 /** Up to this many rules are faster to scan than to look up. */
@@ -37,6 +38,7 @@ export class RuleList {
     if (this.size <= MAX_SCANNED || resource.type === 'cluster') return this.#entries;
     const isMqtt = resource.type === 'mqtt-topic';
     if (isMqtt && hasWildcard(resource.name)) return this.#entries;
+    if (resource.name.startsWith(SEPARATE_QUEUE_PREFIX)) return this.#entries;
     this.#index ??= indexOf(this.#entries);
     const names = isMqtt ? [resource.name, ...(resource.topics?.() ?? [])] : [resource.name];
     let found: readonly Entry[] = [];

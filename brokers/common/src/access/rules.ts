@@ -9,6 +9,7 @@ import {
 } from '@robustmq/core';
 import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../topics/mqtt-names.ts';
+import { SEPARATE_QUEUE_PREFIX } from '../topics/name-claims.ts';
 import { isHostPattern } from './host-pattern.ts';
 import { RuleList } from './rule-list.ts';
 
@@ -140,6 +141,7 @@ function withCachedTopics(resource: Resource): Resource {
 
 function isDenied(rule: Rule, principal: Principal, operation: Operation, resource: Resource): boolean {
   if (rule.operation !== 'all' && rule.operation !== operation) return false;
+  if (resource.type === 'topic') return rule.resource === 'topic' && deniesTopic(rule.name, resource.name);
   if (resource.type !== 'mqtt-topic')
     return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
   if (rule.resource === 'mqtt-topic') return deniesFilter(rule.name, principal, resource.name);
@@ -147,8 +149,14 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
   return (
     rule.resource === 'topic' &&
     (filtersMeet(rule.name, resource.name) ||
-      (resource.topics?.() ?? []).some((topic) => matchesName(rule.name, topic)))
+      (resource.topics?.() ?? []).some((topic) => deniesTopic(rule.name, topic)))
   );
+}
+
+/** A rule that denies a queue's name also denies the queue's separate topic. */
+function deniesTopic(denied: string, topic: string): boolean {
+  if (matchesName(denied, topic)) return true;
+  return topic.startsWith(SEPARATE_QUEUE_PREFIX) && matchesName(denied, topic.slice(SEPARATE_QUEUE_PREFIX.length));
 }
 
 function deniesFilter(denied: string, principal: Principal, filter: string): boolean {

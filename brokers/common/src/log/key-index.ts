@@ -166,8 +166,8 @@ export class KeyIndex {
   }
 
   /** Like {@link get}, for a name as the index stores it. */
-  newestOf(name: string): Promise<IndexedRecord | undefined> {
-    return this.#newest(() => this.#names.entriesOf(name));
+  newestOf(name: string, isWanted: (source: string) => boolean = () => true): Promise<IndexedRecord | undefined> {
+    return this.#newest(() => this.#names.entriesOf(name).filter((entry) => isWanted(this.#sourceOfEntry(entry).id)));
   }
 
   /**

@@ -9,7 +9,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { checkTopicName } from '@robustmq/core/internal';
-import { reportAutoCreated } from '../access/created-topics.ts';
+import { autoCreateTopic } from '../access/created-topics.ts';
 import { topicInTenant } from '../topics/tenancy.ts';
 
 /**
@@ -27,7 +27,7 @@ export async function topicToUse(
   let topic = ctx.storage.topic(name);
   if (topic === undefined) {
     requirePermission(ctx, principal, 'create', name);
-    topic = reportAutoCreated(ctx.authorizer, principal, await ctx.storage.ensureTopic(name));
+    topic = await autoCreateTopic(ctx, principal, name);
   }
   if (topic.internal) throw internalTopicError(name);
   return topic;

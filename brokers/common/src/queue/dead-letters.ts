@@ -18,6 +18,7 @@ import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
 import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
+import { CREATED_BY_NODE } from '../topics/name-claims.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type DeadLetterRecord, type PendingDeadLetters, partsOf } from './commands.ts';
@@ -233,7 +234,9 @@ export class DeadLetters {
   /** An operator or a broker configured this topic, so it is created even if clients may not auto-create topics. */
   async #ensureTopic(name: string): Promise<Topic> {
     const { storage } = this.#options;
-    const made = storage.topic(name) ?? (await storage.createTopic(name).catch(() => storage.ensureTopic(name)));
+    const made =
+      storage.topic(name) ??
+      (await storage.createTopic(name, { overrides: CREATED_BY_NODE }).catch(() => storage.ensureTopic(name)));
     return requireWritable(made);
   }
 

@@ -1,4 +1,5 @@
 import { topicInTenant } from '@robustmq/broker-common';
+import { createdBy } from '@robustmq/broker-common/internal';
 import { isStorageError, type Topic, type TopicOverrides } from '@robustmq/core';
 import { isShardLimitError } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
@@ -63,7 +64,10 @@ async function create(
     const overrides = await withinBatchLimit(requested, validate, storage);
     const refused = await checkReplication({ replicationFactor, configs }, () => validate(overrides), context);
     if (refused !== undefined) return refused;
-    const topic = await storage.createTopic(name, { overrides, validateOnly });
+    const topic = await storage.createTopic(name, {
+      overrides: createdBy(services.authorizer, principal, name, overrides),
+      validateOnly,
+    });
     if (!validateOnly)
       reportChange(context, 'create', { type: 'topic', name }, 'CreateTopics', { partitions: topic.shards, configs });
     return topic;

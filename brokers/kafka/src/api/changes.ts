@@ -1,5 +1,5 @@
 import { topicInTenant } from '@robustmq/broker-common';
-import { reportAutoCreated } from '@robustmq/broker-common/internal';
+import { autoCreateTopic } from '@robustmq/broker-common/internal';
 import type { Operation, Resource, Topic } from '@robustmq/core';
 import type { RequestContext } from './api.ts';
 
@@ -20,6 +20,5 @@ export function reportChange(
  * @throws the same errors as `ensureTopic`
  */
 export async function autoCreate(name: string, { services, principal }: RequestContext): Promise<Topic> {
-  const topic = await services.storage.ensureTopic(topicInTenant(principal, name));
-  return reportAutoCreated(services.authorizer, principal, topic);
+  return await autoCreateTopic(services, principal, topicInTenant(principal, name));
 }

@@ -402,6 +402,7 @@ function servicesOfBridge(services: ConnectionServices): ConnectionServices {
     meter: () => undefined,
     authorize: () => true,
     mayRead: () => true,
+    mayReadFrom: () => true,
     hasReturned: undefined,
     closed: () => {},
   };

@@ -217,12 +217,18 @@ export class RetainedSender {
     const { filter, where } = subscription;
     const keeps = where === undefined ? undefined : (record: Filterable) => subscriptionWants(subscription, record);
     const { retained } = this.#services;
+    const { port } = this.#session;
+    const mayReadFrom = port.mayReadFrom?.bind(port);
     if (late === undefined)
-      return retained.find(filter, keeps, sent, { topicIds, late: (id, isReady) => this.#defer(job, id, isReady) });
+      return retained.find(filter, keeps, sent, {
+        topicIds,
+        mayReadFrom,
+        late: (id, isReady) => this.#defer(job, id, isReady),
+      });
     const ready = new Set([...late.keys()].filter((id) => late.get(id)?.()));
     for (const id of ready) late.delete(id);
     if (late.size === 0) this.#lateJobs.delete(job);
-    return retained.find(filter, keeps, sent, { topicIds: ready, late: undefined });
+    return retained.find(filter, keeps, sent, { topicIds: ready, mayReadFrom, late: undefined });
   }
 
   #defer(job: Job, topicId: string, isReady: () => boolean): void {

@@ -1,4 +1,4 @@
-import { reportAutoCreated } from '@robustmq/broker-common/internal';
+import { createdBy, reportAutoCreated } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   isStorageError,
@@ -50,7 +50,7 @@ export class Topics {
     if (known === undefined) {
       // permission on a group allows auto-creating its retry topic, but not choosing the queue count
       this.#callers.requireTopic(caller, groupOfRetryTopic(name) === undefined ? 'create' : 'alter', name);
-      const made = await this.make(name, queues);
+      const made = await this.make(name, queues, caller);
       this.#callers.changed(caller, 'create', { type: 'topic', name: made.name }, `updateTopic with ${queues} queues`);
       return this.#route(caller, name, made);
     }
@@ -102,17 +102,18 @@ export class Topics {
     const isRetry = groupOfRetryTopic(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
     if (!isOn || !this.#callers.mayAccessTopic(caller, 'create', name)) throwTopicNotFound(name);
-    const planned = isRetry ? undefined : await this.make(name, undefined, true);
+    const planned = isRetry ? undefined : await this.make(name, undefined, caller, true);
     const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
-    return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards));
+    return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards, caller));
   }
 
   /** Creates the topic without a permission check, or returns it if another client created it first. */
-  async make(name: string, shards?: number, validateOnly = false): Promise<Topic> {
-    const { storage } = this.#ctx;
+  async make(name: string, shards?: number, caller?: Caller, validateOnly = false): Promise<Topic> {
+    const { storage, authorizer } = this.#ctx;
     const stored = topicNameOf(name);
     try {
-      return await storage.createTopic(stored, { overrides: shards === undefined ? {} : { shards }, validateOnly });
+      const overrides = createdBy(authorizer, caller?.principal, stored, shards === undefined ? {} : { shards });
+      return await storage.createTopic(stored, { overrides, validateOnly });
     } catch (error) {
       if (isStorageError(error, 'TOPIC_MIRRORED')) throw new RocketError('TOPIC_NOT_FOUND', messageWithHint(error));
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;

@@ -1,4 +1,4 @@
-import { reportAutoCreated } from '@robustmq/broker-common/internal';
+import { autoCreateTopic } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Topic } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { allow } from '../../admin/allow.ts';
@@ -11,5 +11,5 @@ export async function topicToWrite(request: FastifyRequest, storage: StorageAdap
   const { client, server } = request;
   if (storage.topic(name) !== undefined || client === undefined) return storage.ensureTopic(name);
   allow(request, 'create', name);
-  return reportAutoCreated(server.access, client, await storage.ensureTopic(name));
+  return autoCreateTopic({ storage, authorizer: server.access }, client, name);
 }

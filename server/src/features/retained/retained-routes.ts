@@ -80,7 +80,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
     async (request): Promise<RetainedJson> => {
       const { filter = '#', limit: limitText = '100', after } = request.query;
       const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
-      const found = await store.list(filter, { limit: limit + 1, after, isShown: mayRead(request, store) });
+      const found = await store.list(filter, { limit: limit + 1, after, ...readable(request, store) });
       const messages = found.slice(0, limit).map(infoJson);
       return { messages, ...pageOf(found, limit, ({ name }) => name) };
     },
@@ -96,7 +96,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
     async (request): Promise<RetainedLevelsJson> => {
       const { prefix = '', limit: limitText = '100', after } = request.query;
       const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
-      const found = await store.levels(prefix, { limit: limit + 1, after, isShown: mayRead(request, store) });
+      const found = await store.levels(prefix, { limit: limit + 1, after, ...readable(request, store) });
       return { levels: found.slice(0, limit), ...pageOf(found, limit, ({ level }) => level) };
     },
   );
@@ -111,7 +111,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
     async (request): Promise<RetainedTreeJson> => {
       const { prefix = '', limit: limitText = '100', after } = request.query;
       const [store, limit] = [storeOf(context), parseLimit(limitText, MAX_LIMIT)];
-      const found = await store.children?.(prefix, { limit: limit + 1, after, isShown: mayRead(request, store) });
+      const found = await store.children?.(prefix, { limit: limit + 1, after, ...readable(request, store) });
       if (found === undefined)
         throw new RobustError('NOT_SUPPORTED', 'the broker cannot list its retained messages as a tree', {
           hint: `Use ${RETAINED}/levels`,
@@ -137,7 +137,7 @@ export function retainedRoutes(app: FastifyInstance, context: AdminContext): voi
       const store = storeOf(context);
       const resource = store.resourceOf(principalOf(request), name);
       allow(request, 'read', resource);
-      const [found] = await store.list(name, { limit: 1, previewBytes: MAX_VALUE_BYTES, isShown: () => true });
+      const [found] = await store.list(name, { limit: 1, previewBytes: MAX_VALUE_BYTES, ...readable(request, store) });
       return { ...(found && { message: infoJson(found) }), mayDelete: mayDo(request, 'delete', resource) };
     },
   );
@@ -182,9 +182,12 @@ function infoJson({ preview, ...rest }: RetainedInfo): RetainedInfoJson {
   return { ...rest, ...jsonOf('value', preview) };
 }
 
-function mayRead(request: FastifyRequest, store: RetainedStore): (name: string) => boolean {
-  const principal = principalOf(request);
-  return (name) => mayDo(request, 'read', store.resourceOf(principal, name));
+function readable(
+  request: FastifyRequest,
+  store: RetainedStore,
+): { reader: Principal; isShown(name: string): boolean } {
+  const reader = principalOf(request);
+  return { reader, isShown: (name) => mayDo(request, 'read', store.resourceOf(reader, name)) };
 }
 
 function principalOf({ client }: FastifyRequest): Principal {

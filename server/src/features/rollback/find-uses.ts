@@ -47,6 +47,7 @@ const FINDERS: Readonly<Record<Feature, (sources: UseSources) => string[] | Prom
   ],
   'amqp-permissions': ({ access }) => (AmqpPermissions.of(access)?.rows() ?? []).map(({ user }) => `user ${user}`),
   'amqp-policies': ({ meta }) => newerAmqpEntries(meta, ['0-operator-policy/', '0-policy/']),
+  'amqp-separate-topics': ({ meta }) => queuesWithSeparateTopics(meta),
   'archive-tiers': ({ storage }) => settingsWith('archive-tiers', storage),
   'archive-within': ({ storage }) => settingsWith('archive-within', storage),
   'consumer-protocol': ({ groups }) => consumerProtocolGroups(groups()),
@@ -146,6 +147,18 @@ async function hostsWithDefaultQueueType(meta: Meta): Promise<string[]> {
       if (!row.startsWith('RM\x01a{"kind":"vhost"')) continue;
       const { vhost, defaultQueueType = 'classic' } = JSON.parse(row.slice(4));
       if (defaultQueueType !== 'classic') uses.push(`virtual host ${vhost}`);
+    }
+  return uses;
+}
+
+async function queuesWithSeparateTopics(meta: Meta): Promise<string[]> {
+  const uses: string[] = [];
+  for await (const broker of brokerPrefixes(meta))
+    for await (const { value } of rowsOf(meta, `${broker}queue/`)) {
+      const row = Buffer.from(value).toString();
+      if (!row.startsWith('RM\x01a{"kind":"queue"')) continue;
+      const { name, separateTopic } = JSON.parse(row.slice(4));
+      if (separateTopic !== undefined) uses.push(`queue ${name}`);
     }
   return uses;
 }

@@ -1,4 +1,4 @@
-import { deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common/internal';
+import { createdBy, deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common/internal';
 import {
   type JsonSchema,
   type SegmentInfo,
@@ -126,7 +126,12 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       allow(request, 'create', name);
       for (const extension of context.topicExtensions) await extension.check?.(request, name, settings ?? {});
       const topic = await context.storage().createTopic(name, {
-        ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
+        overrides: createdBy(
+          context.access,
+          request.client,
+          name,
+          withDeadLetterAuthor(request, context, settings ?? {}),
+        ),
         ...(validateOnly === undefined ? {} : { validateOnly }),
       });
       return reply.code(validateOnly === true ? 200 : 201).send(await describeChanged(context, topic, request.query));

@@ -43,7 +43,7 @@ export class TtlHistories {
     await new Pace(clock).map([...host.queues.values()], (queue) => {
       if (queue.identity.node !== undefined) return;
       const ttlMs = ttlUnder(host, queue);
-      const topic = storage.topic(queue.resource.name);
+      const topic = storage.topic(queue.topicName);
       if (topic === undefined || ttlMs === ttlUnder(after, queue)) return;
       const shards = storage.shards(topic).slice(0, MAX_SHARDS);
       const ends = shards.map((): number | null => null);

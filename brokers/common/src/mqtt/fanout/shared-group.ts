@@ -20,6 +20,8 @@ export interface GroupMember {
   /** Whether the member has capacity for another message. Called before each {@link takeShared}. */
   hasRoom(): boolean;
   takeShared(delivery: SharedDelivery, group: GroupMembership): void;
+  /** Whether the message only shares its name with those that the member's user may read. */
+  isForeign?(delivery: SharedDelivery): boolean;
   /** The member's unacknowledged messages, which go to others if it leaves. */
   held?(group: GroupMembership): readonly ShardOffset[];
 }
@@ -87,6 +89,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   readonly #history = new GroupHistory();
   #claimTimer: Timer | undefined;
   #next = 0;
+  /** A full member that got a message because no other could read it. The group waits until it has capacity. */
+  #overfull: GroupMember | undefined;
   #isRedelivering = false;
 
   constructor(feed: LiveFeed, id = '', queues?: GiveBack) {
@@ -106,6 +110,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   hasRoom(): boolean {
+    if (this.#overfull?.hasRoom() === false) return false;
+    this.#overfull = undefined;
     return this.#members.some(({ member }) => member.hasRoom());
   }
 
@@ -216,6 +222,9 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     if (at >= 0) this.#members.splice(at, 1);
     for (const entry of unacknowledged) this.#returned.push(entry);
     void this.#redeliver();
+    if (this.#overfull !== member) return;
+    this.#overfull = undefined;
+    this.pump();
   }
 
   /** Waits for an offline member until this time on the monotonic clock. */
@@ -261,13 +270,18 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   #dispatch(delivery: SharedDelivery): void {
+    const entry = this.#memberFor(delivery);
+    entry?.member.takeShared({ ...delivery, ...Match.alone(entry.subscription, delivery.message) }, this);
+  }
+
+  #memberFor(delivery: SharedDelivery): { member: GroupMember; subscription: Subscription } | undefined {
     for (let tries = 0; tries < this.#members.length; tries++) {
       const entry = this.#members[this.#next++ % this.#members.length];
-      if (entry === undefined || !entry.member.hasRoom()) continue;
-      const { member, subscription } = entry;
-      member.takeShared({ ...delivery, ...Match.alone(subscription, delivery.message) }, this);
-      return;
+      if (entry?.member.hasRoom() && !entry.member.isForeign?.(delivery)) return entry;
     }
+    const full = this.#members.find(({ member }) => member.isForeign?.(delivery) === false);
+    this.#overfull = full?.member;
+    return full;
   }
 
   async #redeliver(): Promise<void> {

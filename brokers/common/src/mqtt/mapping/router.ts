@@ -8,7 +8,9 @@ import {
   type StorageAdapter,
   type Topic,
 } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { reportAutoCreated } from '../../access/created-topics.ts';
+import { leavesMqttName } from '../../topics/name-claims.ts';
 import { shardOf } from '../../topics/partitioner.ts';
 import { priorityShardOf } from '../../topics/priority-shard.ts';
 import type { Destination, TopicMapping } from './mapping.ts';
@@ -36,7 +38,7 @@ export class TopicRouter {
    * @throws NOT_AUTHORIZED if `client` may not create it; as `createTopic` and `ensureTopic`.
    */
   route(name: string, client?: Principal): Route | Promise<Route> {
-    const destination = this.#mapping.destination(name, (topic) => this.#storage.topic(topic)?.internal === false);
+    const destination = this.#mapping.destination(name, (topic) => this.#takesName(topic, client));
     const topic = this.#storage.topic(destination.topic);
     if (topic !== undefined) return { destination, topic };
     return this.#authorizeAndCreate(name, destination, client).then((made) => ({ destination, topic: made }));
@@ -47,6 +49,22 @@ export class TopicRouter {
     const { topic, destination } = route;
     const index = priorityShardOf(topic, record) ?? shardOf(record.key ?? Buffer.from(destination.key), topic.shards);
     return this.#storage.shard(topic, index);
+  }
+
+  /** Whether a topic of this name exists, and receives what the client publishes under that name. */
+  #takesName(name: string, client: Principal | undefined): boolean {
+    const topic = this.#storage.topic(name);
+    const authorizer = this.#authorizer;
+    if (topic?.internal !== false) return false;
+    if (!leavesMqttName(topic) || authorizer === undefined || client === undefined) return true;
+    const mayWrite = (isMqttOnly: boolean): boolean =>
+      wouldAllow(authorizer, client, 'write', {
+        type: 'mqtt-topic',
+        name,
+        topics: () => [name],
+        isMqttOnly: () => isMqttOnly,
+      });
+    return mayWrite(false) || !mayWrite(true);
   }
 
   async #authorizeAndCreate(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {

@@ -10,6 +10,8 @@ export interface LookupScope {
    * polled, because a promise would keep every client that disconnects during an outage in memory.
    */
   readonly late: ((topicId: string, isReady: () => boolean) => void) | undefined;
+  /** A name can have messages in two topics. Those that this rejects are left out, and replace no other. */
+  readonly mayReadFrom?: ((name: string, topic: Topic) => boolean) | undefined;
 }
 
 interface LateTopicsOptions {

@@ -22,6 +22,7 @@ import { LateTopics, type LookupScope } from './late-topics.ts';
 import {
   checkpointOffsetOf,
   parseRetainedKey,
+  parseSource,
   type RetainedMessage,
   retainedMessage,
   type SourceId,
@@ -153,9 +154,12 @@ export class RetainedMessages {
     for await (const records of matching) {
       const now = deletionTime(clock);
       const messages: RetainedMessage[] = [];
-      for (const record of records) {
+      for (const newest of records) {
         const turn = pace.step();
         if (turn !== undefined) await turn;
+        const lookup = scope?.mayReadFrom && this.#newestReadable(newest, scope.mayReadFrom);
+        const record = lookup === undefined ? newest : await lookup;
+        if (record === undefined) continue;
         const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined || !isIncluded(topic.id)) continue;
@@ -200,6 +204,20 @@ export class RetainedMessages {
     void this.#sweeps.stop();
     this.#enrolled.close();
     this.#index.close();
+  }
+
+  /** Looks the record's name up again if it is also a topic's name. Other names are stored in only one topic. */
+  #newestReadable(
+    { key }: StoredRecord,
+    mayReadFrom: NonNullable<LookupScope['mayReadFrom']>,
+  ): Promise<StoredRecord | undefined> | undefined {
+    const { storage } = this.#options;
+    const name = key === null ? undefined : parseRetainedKey(keyToName(key))?.name;
+    if (name === undefined || storage.topic(name) === undefined) return undefined;
+    return this.#index.newestOf(name, (source) => {
+      const topic = storage.topicById(parseSource(source).topicId);
+      return topic !== undefined && mayReadFrom(name, topic);
+    });
   }
 
   /** Called for each record of `__retained`, in order. */

@@ -1,0 +1,50 @@
+import { createdBy, mayReadAndWrite } from '@robustmq/broker-common/internal';
+import { isStorageError } from '@robustmq/core';
+import type { TopicChoice } from '../model/stored-queue.ts';
+import { restoredStarts } from '../queue/topic-claim.ts';
+import { separateTopicNameOf } from '../queue/topics.ts';
+import type { ClientContext } from './client-context.ts';
+
+/**
+ * Chooses the topic of a new topic-backed queue. A RabbitMQ permission gives no right to what other protocols send to
+ * the queue's name, so a queue that only such a permission covers gets a separate topic. Call this in the same tick as
+ * the check that the user may declare the queue.
+ * @throws ACCESS_REFUSED
+ */
+export async function chooseTopic(client: ClientContext, queue: string): Promise<TopicChoice> {
+  const { storage, authorizer, logger } = client.ctx;
+  const { store } = client.topology;
+  const usual = store.topicOf(client.vhost, queue);
+  const annotated = (topic: string): TopicChoice => ({
+    topicAnnotations: createdBy(authorizer, client.principal, topic).annotations,
+  });
+  if (usual !== queue || !needsSeparateTopic(client, queue)) return annotated(usual);
+  const separateTopic = separateTopicNameOf(queue);
+  if (store.isForeignTopic(separateTopic)) throw client.refusal('queue', queue);
+  try {
+    await storage.requireFeature?.('amqp-separate-topics');
+  } catch (err) {
+    if (!isStorageError(err, 'NOT_SUPPORTED')) throw err;
+    // a refusal would stop applications during a rolling upgrade
+    logger.warn({ err, queue }, 'an AMQP queue shares its topic with other protocols, because a node is not upgraded');
+    return annotated(usual);
+  }
+  return { ...annotated(separateTopic), separateTopic };
+}
+
+/** Whether an archive has brought back the separate topic of a queue with this name. */
+export function hasRestoredSeparateTopic(client: ClientContext, queue: string): boolean {
+  return client.topology.store.topicOf(client.vhost, queue) === queue && isRestored(client, separateTopicNameOf(queue));
+}
+
+function needsSeparateTopic(client: ClientContext, name: string): boolean {
+  if (hasRestoredSeparateTopic(client, name)) return true;
+  // only a rule or a role allows a queue on a foreign topic
+  if (!client.hasPermission || isRestored(client, name) || client.topology.store.isForeignTopic(name)) return false;
+  return !mayReadAndWrite(client.ctx.authorizer, client.principal, { type: 'topic', name });
+}
+
+function isRestored({ ctx }: ClientContext, name: string): boolean {
+  const topic = ctx.storage.topic(name);
+  return topic !== undefined && restoredStarts(topic) !== undefined;
+}

@@ -1,0 +1,76 @@
+/** Durable subscriptions in AMQP 1.0, with the frames that Qpid JMS sends. */
+import { once } from 'node:events';
+import { silentLogger } from '@robustmq/core';
+import { startNode } from '@robustmq/server';
+import rhea from 'rhea';
+import { expect, test } from 'vitest';
+import { configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
+
+const sets = ['brokers.amqp.port=0'];
+
+function connect(node, id = 'client') {
+  const container = rhea.create_container({ id });
+  for (const event of ['error', 'disconnected']) container.on(event, () => {});
+  return container.connect({ host: '127.0.0.1', port: portOf(node, 'amqp'), reconnect: false });
+}
+
+async function subscribe(node, address, id) {
+  const source = { address, durable: 2, expiry_policy: 'never', distribution_mode: 'copy', capabilities: ['topic'] };
+  const link = connect(node, id).open_receiver({ name: 'news', source });
+  if (address === undefined) link.local.attach.source = null;
+  const got = [];
+  const closed = once(link, 'receiver_close');
+  await once(
+    link.on('message', ({ message }) => got.push(message.body)),
+    'receiver_open',
+  );
+  const end = (how) => {
+    link[how]();
+    return closed;
+  };
+  return { link, got, closed, end };
+}
+
+async function publish(node, address, body) {
+  const sender = connect(node, 'sender').open_sender(address);
+  await once(sender, 'sendable');
+  sender.send({ body });
+  await once(sender, 'settled');
+}
+
+test('a subscription keeps its messages while it is detached, also across a restart', () =>
+  inFolder(async (folder) => {
+    const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
+    let node = await start();
+    try {
+      for (const id of ['one', 'two']) await (await subscribe(node, '/topic/a', id)).end('detach');
+      await publish(node, '/topic/a', 'first');
+      await node.stop();
+      node = await start();
+      await publish(node, '/topic/a', 'second');
+      for (const id of ['one', 'two']) {
+        const { link, got } = await subscribe(node, '/topic/a', id);
+        await expect.poll(() => got).toEqual(['first', 'second']);
+        expect(link.source.expiry_policy).toBe('never');
+      }
+    } finally {
+      await node.stop();
+    }
+  }));
+
+test('another topic replaces the subscription, and unsubscribing leaves nothing behind', () =>
+  withNode({ sets }, async (node) => {
+    await (await subscribe(node, '/topic/a')).end('detach');
+    await publish(node, '/topic/a', 'old');
+    await (await subscribe(node, '/topic/b')).end('detach');
+    for (const key of ['a', 'b']) await publish(node, `/topic/${key}`, key);
+    const resumed = await subscribe(node, undefined);
+    await expect.poll(() => resumed.got).toEqual(['b']);
+    await resumed.end('close');
+    for (const address of [undefined, '/exchange/missing/a']) {
+      const { link, closed } = await subscribe(node, address);
+      await closed;
+      expect(link.error.condition).toBe('amqp:not-found');
+    }
+    expect(await (await fetch(`${urlOf(node)}/api/queues`)).json()).toEqual([]);
+  }));
