@@ -51,6 +51,7 @@ import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
 import { isMqttOnly, storageTopicsFor } from './storage-topics.ts';
 import { sysTopics } from './sys-names.ts';
+import { TakeoverRights } from './takeover-rights.ts';
 import { countTraffic } from './traffic.ts';
 import { Wills } from './wills.ts';
 
@@ -153,6 +154,10 @@ export class MqttBroker implements Broker {
     const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
+    const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name) =>
+      wouldAllow(ctx.authorizer, principal, operation, resourceOf(principal, targetName(name))),
+    );
+    const mayReplace = takeovers.mayReplace.bind(takeovers);
     const sessions = new SessionHost({
       storage,
       clock,
@@ -166,6 +171,7 @@ export class MqttBroker implements Broker {
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,
+      mayReplace,
       released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
@@ -217,6 +223,8 @@ export class MqttBroker implements Broker {
       reading: new PublishLimit(ctx.clock, traffic.messages.received, BYTES_PER_TICK),
       readingAcks: new TickBudget(BYTES_PER_TICK),
       traffic,
+      mayReplace,
+      connectionOf: (clientId) => this.#clients.get(clientId),
       attach: (clientId, connection) => this.#attach(clientId, connection),
       detach: (clientId, connection) => {
         if (this.#clients.get(clientId) === connection) this.#clients.delete(clientId);

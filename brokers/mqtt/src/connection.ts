@@ -1,15 +1,8 @@
 /** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
 
 import type { Duplex } from 'node:stream';
-import {
-  ANONYMOUS,
-  type ClientLog,
-  type GroupMembership,
-  type Message,
-  type Peer,
-  type ShardOffset,
-} from '@robustmq/broker-common';
-import { holdFilters } from '@robustmq/broker-common/internal';
+import type { ClientLog, GroupMembership, Message, Peer, ShardOffset } from '@robustmq/broker-common';
+import { holdFilters, storedPrincipal } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -36,6 +29,7 @@ import { publishReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
 import type { ResumedSession } from './session/commands.ts';
+import { CLEAN_SESSION_FILTERS, type Holder, userOf } from './session/holder.ts';
 import { foundSession, PersistentSession } from './session/persistent-session.ts';
 import type {
   FoundSession,
@@ -56,8 +50,11 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
+const CLIENT_ID_TAKEN = "another user has this client id, and this user's permissions do not cover that session";
 
 export interface ConnectionServices extends MqttServices {
+  connectionOf(clientId: string): Connection | undefined;
+  mayReplace(newcomer: Principal, holder: Holder): boolean;
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
   attach(clientId: string, connection: Connection): void;
   detach(clientId: string, connection: Connection): void;
@@ -87,6 +84,8 @@ export class Connection implements SessionPort, TransportOwner {
   /** Set once the CONNECT is accepted. */
   #source: EventSource | undefined;
   #takeover: TakeoverCause | undefined;
+  /** Set while the session is being opened. Never rejects. */
+  #opening: Promise<void> | undefined;
   #ended = false;
 
   constructor(stream: Duplex, services: ConnectionServices, log: ClientLog, peer: Peer) {
@@ -355,10 +354,47 @@ export class Connection implements SessionPort, TransportOwner {
     this.#transport.loggedIn(principal, clientId);
     if (will !== undefined && !this.authorize('write', will.message.topic))
       throw new ConnectRefused(version, REASON.notAuthorized, 5, 'the client may not publish its will');
+    return this.#takeClientId(request, principal);
+  }
+
+  /** @throws ConnectRefused */
+  #takeClientId(request: SessionRequest, principal: Principal): Promise<void> | undefined {
+    if (this.#ended) return undefined;
+    const { clientId } = request;
+    const other = this.isBridge ? undefined : this.#services.connectionOf(clientId);
+    if (other !== undefined && other.#principal !== undefined && userOf(other.#principal) !== userOf(principal)) {
+      // its subscriptions are not known yet, and it may be refused itself
+      if (other.#opening !== undefined) return other.#opening.then(() => this.#takeClientId(request, principal));
+      if (!this.#services.mayReplace(principal, other.#asHolder(other.#principal))) throw this.#clientIdRefusal();
+    }
     this.#services.attach(clientId, this);
-    const earlierWill = this.#services.sessions.cleanups.wait(clientId);
-    if (earlierWill === undefined) return this.#start(request, principal);
-    return earlierWill.then(() => (this.#ended ? undefined : this.#start(request, principal)));
+    const start = (): Promise<void> | undefined => (this.#ended ? undefined : this.#start(request, principal));
+    const opening = this.#services.sessions.cleanups.wait(clientId)?.then(start) ?? start();
+    this.#opening = opening
+      ?.catch((error: unknown) => this.#transport.failed(error))
+      .then(() => {
+        this.#opening = undefined;
+      });
+    return this.#opening;
+  }
+
+  #asHolder(principal: Principal): Holder {
+    return {
+      principal: userOf(principal) === null ? undefined : principal,
+      filters: this.#persistent === undefined ? CLEAN_SESSION_FILTERS : this.#subscriber.filters(),
+      willTopic: this.session.client.will?.message.topic,
+    };
+  }
+
+  #clientIdRefusal(): ConnectRefused {
+    return new ConnectRefused(this.session.version ?? 4, REASON.notAuthorized, 5, CLIENT_ID_TAKEN);
+  }
+
+  #refuseAfterConnack(): void {
+    // events would report the client that keeps the id as disconnected
+    if (this.#source?.number === 0) this.#source = undefined;
+    this.session.client.will = undefined;
+    this.session.kick(REASON.notAuthorized, CLIENT_ID_TAKEN);
   }
 
   #start(request: SessionRequest, principal: Principal): Promise<void> | undefined {
@@ -391,13 +427,19 @@ export class Connection implements SessionPort, TransportOwner {
 
   async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
     const { sessions, storage } = this.#services;
-    // A principal named "anonymous" that logged in with a certificate or a token has a role, and counts as a named
-    // user.
-    const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
+    const user = userOf(principal);
     const isReadmitted = user !== null && this.#services.isDeleted(user);
-    const { found, isStored, way, confirmed } = await sessions
+    const { found, isStored, isRefused, way, confirmed, refused } = await sessions
       .connect(
-        { client: clientId, cleanStart, expiry, user, isReadmitted, will: will && storedWill(will, principal) },
+        {
+          client: clientId,
+          cleanStart,
+          expiry,
+          user,
+          principal: this.isBridge ? undefined : storedPrincipal(principal),
+          isReadmitted,
+          will: will && storedWill(will, principal),
+        },
         (hasWill, cause) => this.takenOver(hasWill, cause),
       )
       .catch((error: unknown) => {
@@ -407,6 +449,8 @@ export class Connection implements SessionPort, TransportOwner {
         const why = isTaken ? 'another connection has taken over the client id' : 'the session cannot be opened now';
         throw new MqttError('MQTT_REFUSED', REASON.serverUnavailable, why);
       });
+    if (isRefused) throw this.#clientIdRefusal();
+    void refused?.then((yes) => yes && this.#refuseAfterConnack());
     // Recheck the stored subscriptions: the access rules may have changed, and any user can resume a session that has
     // no owner.
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };

@@ -119,6 +119,11 @@ export class Subscriber implements DeliverySink, GroupMember {
     for (const subscription of this.#sys.values()) void this.#watchEvents(subscription);
   }
 
+  /** Its filters as the client wrote them. */
+  filters(): string[] {
+    return [...this.inbox.subscriptions.keys(), ...this.#shared.keys(), ...this.#sys.keys()];
+  }
+
   describe(): Subscriptions {
     return shownSubscriptions(this.count, this.inbox.subscriptions.keys(), this.#shared.keys(), this.#sys.keys());
   }

@@ -73,7 +73,7 @@ export async function startOn<Storage extends StorageAdapter>(
     ...(options.meta && { meta: options.meta }),
     ...(options.schemas && { schemas: options.schemas }),
     authorizer: { authorize: options.authorize ?? (() => true) },
-    ...(options.authenticator && { authenticator: options.authenticator }),
+    ...(options.authenticator && { authenticator: options.authenticator, accessControl: options.authenticator }),
     memory,
     clock: options.clock ?? systemClock,
     random: systemRandom,

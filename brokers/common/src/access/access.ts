@@ -106,6 +106,14 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
   }
 
+  /** @internal The principal's rules about reading and writing topics and MQTT names. */
+  dataRulesOf(principal: Principal): Rule[] {
+    return (['read', 'write'] as const).flatMap((operation) => [
+      ...this.#store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),
+      ...this.#store.ruleBook.rulesFor(principal, operation, 'topic'),
+    ]);
+  }
+
   /** Distinguishes a user from the deleted users of the same name. */
   generationOf(user: string): number {
     return this.#store.generationOf(user);

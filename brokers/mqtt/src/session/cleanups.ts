@@ -1,8 +1,10 @@
-import type { Clock } from '@robustmq/core';
+import type { Clock, Principal } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 
 /** The wait is limited, so that a shard that accepts no messages cannot lock a client out. */
 const WAIT_TIMEOUT_MS = 5000;
+
+type ReturnListener = (principal: Principal | undefined) => void;
 
 /**
  * Tracks the pending work that a client's next connection must wait for: publishing the client's will, and removing the
@@ -11,18 +13,19 @@ const WAIT_TIMEOUT_MS = 5000;
 export class Cleanups {
   readonly #clock: Clock;
   readonly #byClient = new Map<string, Promise<unknown>>();
-  readonly #waits = new Map<string, number>();
+  readonly #returnListeners = new Map<string, ReturnListener[]>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** `stored` must not reject. */
-  add(client: string, stored: Promise<void>): void {
+  /** `stored` must not reject. Until it resolves, `onReturn` is called whenever the client id is admitted again. */
+  add(client: string, stored: Promise<unknown>, onReturn?: ReturnListener): void {
+    if (onReturn) this.#returnListeners.set(client, [...(this.#returnListeners.get(client) ?? []), onReturn]);
     const all: Promise<unknown> = Promise.all([this.#byClient.get(client), stored]).then(() => {
       if (this.#byClient.get(client) !== all) return;
       this.#byClient.delete(client);
-      this.#waits.delete(client);
+      this.#returnListeners.delete(client);
     });
     this.#byClient.set(client, all);
   }
@@ -31,13 +34,11 @@ export class Cleanups {
   wait(client: string, timeoutMs: number = WAIT_TIMEOUT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
     if (pending === undefined) return undefined;
-    this.#waits.set(client, this.waitsOf(client) + 1);
     return settlesWithin(this.#clock, timeoutMs, pending);
   }
 
-  /** Grows whenever the client connects while a cleanup is pending. */
-  waitsOf(client: string): number {
-    return this.#waits.get(client) ?? 0;
+  returned(client: string, principal: Principal | undefined): void {
+    for (const listener of this.#returnListeners.get(client) ?? []) listener(principal);
   }
 
   async waitForAll(): Promise<void> {

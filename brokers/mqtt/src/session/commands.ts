@@ -1,7 +1,7 @@
 /** The commands of the session state machine, and their responses. */
 
 import type { Publish, Reply } from '@robustmq/broker-common';
-import type { RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
+import type { Principal, RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
 import type { SessionDetails } from '@robustmq/core/internal';
 import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredWill } from './records.ts';
 
@@ -21,6 +21,8 @@ export interface ConnectCommand extends Command {
   readonly will: StoredWill | undefined;
   /** The connecting user; `null` for an anonymous client. A node running an earlier release omits it. */
   readonly user?: string | null;
+  /** Its rights must cover another user's session. Operators, bridges and earlier releases omit it. */
+  readonly principal?: Principal | undefined;
   /** See {@link StoredSession.isReadmitted}. */
   readonly isReadmitted?: boolean;
   /**
@@ -48,6 +50,8 @@ export interface ConnectAnswer {
   readonly isStored: boolean;
   /** In a cluster: nothing was done, because the named connection holds the client id and must leave first. */
   readonly heldBy?: string;
+  /** Nothing was done, because the user may not take the client id from the user who has it. */
+  readonly isRefused?: true;
 }
 
 export interface ResumedSession extends Positions {

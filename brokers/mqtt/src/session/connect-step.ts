@@ -1,9 +1,11 @@
 /** The step of the session state machine that creates, resumes or takes over a session. */
 
+import type { Principal } from '@robustmq/core';
 import { advanceDone } from './change-steps.ts';
 import type { ConnectCommand, ResumedSession } from './commands.ts';
 import { remove, WILL_GRACE_MS } from './disconnect-steps.ts';
 import { storeDueWill } from './due-wills.ts';
+import { storedHolder } from './holder.ts';
 import { positionsIn, type StoredSession } from './records.ts';
 
 import type { SessionCallbacks } from './session-callbacks.ts';
@@ -18,13 +20,18 @@ export function connect(
   callbacks: SessionCallbacks,
 ): void {
   const isCluster = callbacks.restored !== undefined;
-  const { client, connection, expiry, will, to, isForced = false, waitsUntil = 0 } = command;
+  const { client, connection, expiry, will, principal, to, isForced = false, waitsUntil = 0 } = command;
   const isIn = command.isIn === true && now >= waitsUntil;
   const known = sessions.get(client);
   const { user = known?.user } = command;
   // the same connection sends the command again because the response was lost
   const isRepeated = known?.by === connection;
   const isOtherUser = known?.user !== undefined && known.user !== user;
+  if (!mayConnect(sessions, command, known, callbacks)) {
+    if (sessions.newest.get(client) === connection) sessions.newest.delete(client);
+    context.answer(to, { isStored: false, found: undefined, isRefused: true });
+    return;
+  }
   const cleanStart = command.cleanStart || isOtherUser || (!isRepeated && hasExpired(known, now));
   const heldBy = isCluster && !isForced && !isRepeated ? sessions.connections.get(client) : undefined;
   if (heldBy !== undefined) {
@@ -62,11 +69,26 @@ export function connect(
       filters: left?.filters ?? [],
       ...(will && { will }),
       ...(typeof user === 'string' && { user }),
+      ...(typeof user === 'string' && principal && { login: loginOf(principal) }),
       ...(command.isReadmitted && { isReadmitted: true }),
     });
     // Forget the earlier connection, or its late commands would be stored although no session exists.
   } else sessions.connections.delete(client);
   context.answer(to, { isStored, found: left && resumedSession(sessions, client, left) });
+}
+
+function mayConnect(
+  sessions: Sessions,
+  { client, user, principal }: ConnectCommand,
+  known: StoredSession | undefined,
+  callbacks: SessionCallbacks,
+): boolean {
+  if (known === undefined || principal === undefined || (known.user ?? null) === user) return true;
+  return callbacks.mayReplace(principal, storedHolder(client, known, sessions.extras(client)?.filters.values()));
+}
+
+function loginOf({ role, host }: Principal): NonNullable<StoredSession['login']> {
+  return { ...(role && { role }), ...(host !== undefined && { host }) };
 }
 
 /**

@@ -127,15 +127,20 @@ export class Gateway {
     const isIn = request.cleanStart && request.expiry === 0;
     const opening = this.#open(channel, request, isIn, request.cleanStart ? 'discarded' : 'takenover');
     if (isIn) {
-      const settled = opening.catch((err) => {
-        if (isStorageError(err, 'FENCED')) takenOver(false);
-        else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
-      });
-      const confirmed = settlesWithin(this.#options.clock, CONFIRM_TIMEOUT_MS, settled);
+      const refused = opening.then(
+        ({ isRefused }) => isRefused === true,
+        (err) => {
+          if (isStorageError(err, 'FENCED')) takenOver(false);
+          else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
+          return false;
+        },
+      );
+      const confirmed = settlesWithin(this.#options.clock, CONFIRM_TIMEOUT_MS, refused);
       // A client with a will probably had one on its previous connection too. Wait, because another node may be
       // publishing it.
-      if (request.will !== undefined) await confirmed;
-      return { isStored: false, found: undefined, way: channel, confirmed };
+      if (request.will !== undefined && (await confirmed) && (await refused))
+        return { ...(await opening), way: channel };
+      return { isStored: false, found: undefined, way: channel, confirmed, refused };
     }
     if (await settlesWithin(this.#options.clock, CONNECT_TIMEOUT_MS, opening))
       return { ...(await opening), way: channel };
@@ -198,6 +203,7 @@ export class Gateway {
         await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil, cause });
         answer = await sendConnect(true);
       }
+      if (answer.isRefused) this.#local.delete(channel.connection);
       return answer;
     } catch (error) {
       this.#local.delete(channel.connection);

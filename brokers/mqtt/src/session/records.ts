@@ -97,6 +97,8 @@ export interface StoredSession extends Positions {
    * any user.
    */
   readonly user?: string;
+  /** What the user's rights depend on, besides its name and client id. */
+  readonly login?: Pick<Principal, 'role' | 'host'>;
   /**
    * The session's user logged in with a token or through the authentication hook after a user of the same name was
    * deleted.

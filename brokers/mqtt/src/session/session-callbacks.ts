@@ -1,6 +1,8 @@
 import type { Reply } from '@robustmq/broker-common';
+import type { Principal } from '@robustmq/core';
 import type { ConnectAnswer, EndedSession } from './commands.ts';
 import type { WillCallbacks } from './due-wills.ts';
+import type { Holder } from './holder.ts';
 
 export interface SessionCallbacks extends WillCallbacks {
   /** Notified when a session with shared subscriptions ends. */
@@ -11,6 +13,7 @@ export interface SessionCallbacks extends WillCallbacks {
    */
   readonly restored?: (() => void) | undefined;
   /** Delays the response to a CONNECT until the client's will is published and its old session has left its groups. */
-  afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer>;
+  afterCleanup(client: string, to: Reply<ConnectAnswer>, principal: Principal | undefined): Reply<ConnectAnswer>;
+  mayReplace(newcomer: Principal, holder: Holder): boolean;
   isDeleted(user: string): boolean;
 }

@@ -20,13 +20,15 @@ export type TakeoverCause = 'takenover' | 'discarded' | 'kicked';
 
 export type ConnectRequest = Pick<
   ConnectCommand,
-  'client' | 'cleanStart' | 'expiry' | 'will' | 'user' | 'isReadmitted'
+  'client' | 'cleanStart' | 'expiry' | 'will' | 'user' | 'principal' | 'isReadmitted'
 >;
 
 export interface OpenedSession extends ConnectAnswer {
   readonly way: SessionChannel;
   /** The CONNECT can be answered now, but later packets must wait for this. Never rejects. */
   readonly confirmed?: Promise<unknown>;
+  /** Set with `confirmed`, and may take longer: the owner's {@link ConnectAnswer.isRefused}. Never rejects. */
+  readonly refused?: Promise<boolean>;
 }
 
 /** A reply target that ignores the outcome. */

@@ -28,6 +28,7 @@ import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
 import { Gateway } from './gateway.ts';
+import type { Holder } from './holder.ts';
 import type { ConnectRequest, OpenedSession, SessionChannel, TakeoverCallback } from './session-channel.ts';
 import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
@@ -62,6 +63,7 @@ export interface SessionHostOptions {
   };
   /** Resolves when the group no longer waits for the client. Never rejects. */
   forgetMember(group: string, filter: string, client: string): Promise<void> | void;
+  mayReplace(newcomer: Principal, holder: Holder): boolean;
   isDeleted(user: string): boolean;
   /** Called when a client has connected through another node, which waits for it. Never rejects. */
   released(): Promise<void>;
@@ -234,14 +236,15 @@ export class SessionHost {
   }
 
   #createHost(): CoordinatorHost<Sessions, SessionCommand, Answer> {
-    const { wills: _, cluster, isDeleted, ...rest } = this.#options;
+    const { wills: _, cluster, isDeleted, mayReplace, ...rest } = this.#options;
     let coordinator: SessionCoordinator; // set before the machine's first step
     const machine = sessionMachine({
-      willIsDue: { answered: (due) => this.cleanups.add(due.client, this.#publishWill(due)), failed: () => {} },
+      willIsDue: { answered: (due) => this.#onWillDue(due), failed: () => {} },
       shardOf: (key) => coordinator.shardOf(key),
       ended: { answered: (ended) => this.cleanups.add(ended.client, this.#leaveGroups(ended)), failed: () => {} },
       restored: cluster && (() => this.#gateway?.restored()),
-      afterCleanup: (client, to) => this.#afterCleanup(client, to),
+      afterCleanup: (client, to, principal) => this.#afterCleanup(client, to, principal),
+      mayReplace,
       isDeleted,
     });
     const loaded: typeof machine.loaded = (sessions, now, log) => {
@@ -283,9 +286,11 @@ export class SessionHost {
     return allNotified;
   }
 
-  #afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer> {
+  #afterCleanup(client: string, to: Reply<ConnectAnswer>, principal: Principal | undefined): Reply<ConnectAnswer> {
     return {
       answered: (answer) => {
+        if (answer.isRefused) return to.answered(answer);
+        this.cleanups.returned(client, principal);
         const stored = this.cleanups.wait(client);
         if (stored === undefined) to.answered(answer);
         else void stored.then(() => to.answered(answer));
@@ -302,21 +307,28 @@ export class SessionHost {
     }
   }
 
+  #onWillDue(due: DueWill): void {
+    let hasReturned = false;
+    const published = this.#publishWill(due, () => hasReturned);
+    this.cleanups.add(due.client, published, (principal) => {
+      hasReturned ||= principal === undefined || this.#options.wills.mayPublish(principal, due.will.topic);
+    });
+  }
+
   /**
    * Never rejects. If this node stops or loses the shard first, the will stays stored, and the next owner publishes it.
    */
-  async #publishWill(due: DueWill): Promise<void> {
+  async #publishWill(due: DueWill, hasReturned: () => boolean): Promise<void> {
     if (this.#isClosed) return;
     const { clock, logger } = this.#options;
     const { client } = due;
-    const waits = this.cleanups.waitsOf(client);
     const backoff = new Backoff(WILL_RETRY_MS, MAX_WILL_RETRY_MS);
     try {
       let refusal = await this.#runWill(due, await this.#prepareWill(due));
       while (refusal?.retryable === true) {
         await sleep({ clock }, backoff.next());
         if (this.#isClosed) return;
-        if (this.cleanups.waitsOf(client) > waits) {
+        if (hasReturned()) {
           // the will would overwrite the status that the client's next connection has published
           await this.#runWill(due, undefined);
           break;

@@ -5,7 +5,7 @@
  *     none       connect -> connected
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected
  *     away       connect -> connected; the will's delay is over -> away, and the will is published; expired -> none
- *     any        connect with a clean start, or by another user -> the old session is gone
+ *     any        connect with a clean start, or by another user whose rights cover it -> the old session is gone
  *     away       its user is deleted -> none
  */
 import type { Answer, Machine } from '@robustmq/broker-common';
@@ -34,7 +34,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
       if (command.type === 'connect')
         connect(
           sessions,
-          { ...command, to: callbacks.afterCleanup(command.client, command.to) },
+          { ...command, to: callbacks.afterCleanup(command.client, command.to, command.principal) },
           now,
           context,
           callbacks,
