@@ -345,7 +345,6 @@ class NodeStorage implements InternalStorage {
     return (await this.#environment.meta.get(liveKey(topicId))) === undefined;
   }
 
-  /** @internal */
   hasTopic(name: string): Promise<boolean> {
     return this.#changes.exists(name);
   }

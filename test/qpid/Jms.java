@@ -92,6 +92,22 @@ public final class Jms {
     for (var subscriber : subscribers) seen.add(subscriber.receiveBody(String.class, TIMEOUT_MS));
   }
 
+  void durable() {
+    var topic = context.createTopic("/topic/durable.news");
+    try (var first = connect("?jms.clientID=reader", JMSContext.AUTO_ACKNOWLEDGE)) {
+      first.createDurableConsumer(topic, "news").close();
+    }
+    context.createProducer().send(topic, "missed").send(topic, "dropped");
+    var second = connect("?jms.clientID=reader", JMSContext.AUTO_ACKNOWLEDGE);
+    try (var consumer = second.createDurableConsumer(topic, "news")) {
+      seen.add(consumer.receiveBody(String.class, TIMEOUT_MS));
+    }
+    second.unsubscribe("news");
+    var consumer = second.createDurableConsumer(topic, "news");
+    context.createProducer().send(topic, "new");
+    seen.add(consumer.receiveBody(String.class, TIMEOUT_MS));
+  }
+
   void refusals() throws Exception {
     context.createProducer().send(queue, "kept");
     List<java.util.concurrent.Callable<?>> attempts = List.of(

@@ -39,5 +39,6 @@ testSteps('Qpid JMS', JAVA, [
   ['receiveNoWait finds a waiting message', 'polling', '[null, a, null, b]'],
   ['a 0-9-1 service answers to a temporary queue', 'request', '[re: ping, 7]'],
   ['each subscriber of a topic gets a copy', 'topics', '[news, news]'],
+  ['a durable subscription keeps messages until it is unsubscribed', 'durable', '[missed, new]'],
   ['unsupported features throw, and consume nothing', 'refusals', `[${'refused, '.repeat(6)}kept 1]`],
 ]);

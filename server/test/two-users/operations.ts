@@ -31,7 +31,7 @@ const deleting = (remove) => ({
 });
 
 const reading = (path) => ({
-  run: async (user, name) => user.saw(await user.http.ask('GET', `/api/v1/${path(name)}`)),
+  run: async (user) => user.saw(await user.http.ask('GET', `/api/v1/${path}`)),
 });
 
 export const AMQP = {
@@ -134,15 +134,15 @@ export const OTHERS = {
       await user.http.ask('POST', '/api/v1/queues/g/settle', { receipts, outcome: 'reject' });
     },
   },
-  'HTTP read': reading((name) => `topics/${name}/records?limit=1000`),
-  'HTTP retained': reading(() => 'retained'),
-  'HTTP retained tree': reading(() => 'retained/tree'),
+  'HTTP read': { run: readTopic },
+  'HTTP retained': reading('retained'),
+  'HTTP retained tree': reading('retained/tree'),
 };
 
 /** How each kind of user reads what it has sent to a name. A read may end once it has all of `owed`. */
 export const READ_BACK = {
   amqp: peekQueue,
-  topics: OTHERS['HTTP read'].run,
+  topics: readTopic,
   mqtt: (user, name, owed) => receive(user, name, FROM_BEGINNING, owed),
 };
 
@@ -155,6 +155,15 @@ export function receive(user, name, options, owed) {
       10_000,
     );
   });
+}
+
+async function readTopic(user, name) {
+  const path = `/api/v1/topics/${name}`;
+  const read = async (shard) => user.saw(await user.http.ask('GET', `${path}/records?limit=1000&shard=${shard}`));
+  const payloads = await read(0);
+  const { shardCount } = JSON.parse(await user.http.ask('GET', path));
+  for (let shard = 1; shard < shardCount; shard++) payloads.push(...(await read(shard)));
+  return payloads;
 }
 
 /** Closing the channel requeues the messages. */
