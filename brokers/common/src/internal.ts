@@ -3,6 +3,7 @@
 export { Semaphore } from '@robustmq/core/internal';
 export { userUnknown } from './access/access-store.ts';
 export type { AmqpVerdict } from './access/amqp/decide.ts';
+export { Grants } from './access/amqp/decide-grant.ts';
 export type { MqttResource } from './access/amqp/decide-mqtt.ts';
 export { AmqpPermissions } from './access/amqp/permission-store.ts';
 export type { AmqpAuthor, AmqpResource, AmqpTarget, TaggedResource } from './access/amqp/resource.ts';
@@ -38,7 +39,7 @@ export {
   Bridge,
   type BridgeCopy,
   type MqttEndpoint as MqttEnd,
-  type OnSkipped,
+  type QueueCopies,
 } from './mqtt/bridge.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';

@@ -9,7 +9,13 @@ import {
   topicFilterProblem,
   topicNameProblem,
 } from '@robustmq/broker-common';
-import { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd } from '@robustmq/broker-common/internal';
+import {
+  type AmqpSender,
+  Bridge,
+  type BridgeCopy,
+  type MqttEnd,
+  type QueueCopies,
+} from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Counter,
@@ -19,9 +25,18 @@ import {
   type Shard,
   StorageError,
 } from '@robustmq/core';
+import { isLoopMark } from './bridges/loop-marks.ts';
 import { FORBIDDEN_CHARACTERS } from './codec/byte-reader.ts';
 import { isDelayed } from './delayed.ts';
-import { asStorageError, type Publishing, type PublishPath, type Sender, waitForTurn } from './publishing.ts';
+import {
+  asStorageError,
+  type PreparedWithCopies,
+  type Publishing,
+  type PublishPath,
+  type Sender,
+  waitForTurn,
+} from './publishing.ts';
+import { CopySupport } from './session/copy-support.ts';
 import type { MqttSettings } from './settings.ts';
 
 interface BridgeOptions {
@@ -64,14 +79,14 @@ function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttE
       !FORBIDDEN_CHARACTERS.test(name) &&
       amqpFilters.some((filter) => filterMatches(filter, name)),
     topicOf: (name) => mapping.destination(name, (topic) => ctx.storage.topic(topic)?.internal === false).topic,
-    prepare: async (message, principal) => {
+    prepare: async (message, principal, author = principal) => {
       const name = message.topic;
       try {
         if (!mayPublish(principal, name)) {
           const cause = new RobustError('NOT_AUTHORIZED', `${principal.name} may not publish to ${name}`);
           throw new StorageError('IO_ERROR', cause.message, { cause, outcome: 'none' });
         }
-        const checked = await publishing.prepare(message, { principal });
+        const checked = await publishing.prepare(message, { principal: author });
         return counts.counted(name, {
           store: (done) => publishing.store(checked, { published: (_, error) => done(error) }, 1, name),
         });
@@ -89,6 +104,7 @@ function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttE
 class AmqTopicPublishing implements PublishPath {
   readonly reachesAmqp = true;
   readonly #publishing: Publishing;
+  readonly #copies: CopySupport;
   readonly #bridge: Bridge;
   readonly #counts: CrossingCounters;
   readonly #senders = new WeakMap<PublishSink, AmqpSender>();
@@ -97,6 +113,7 @@ class AmqTopicPublishing implements PublishPath {
 
   constructor(ctx: BrokerContext, publishing: Publishing, bridge: Bridge) {
     this.#publishing = publishing;
+    this.#copies = new CopySupport(ctx);
     this.#bridge = bridge;
     this.#counts = new CrossingCounters(ctx, 'amqp');
   }
@@ -116,21 +133,12 @@ class AmqTopicPublishing implements PublishPath {
     });
   }
 
-  /**
-   * Stores the AMQP copy and prepares the MQTT record. The copy must be stored first, because once the packet id is
-   * stored with the record, a repeated PUBLISH is ignored.
-   */
-  prepare(message: Message, sender: Sender): Promise<Publish> {
-    const preparing = this.#prepareCopy(message, sender.principal, undefined);
-    if (preparing === undefined) return this.#publishing.prepare(message, sender);
-    const storeCopy = async (): Promise<Publish> => {
-      const copy = await preparing;
-      const checked = await this.#publishing.prepare(message, sender);
-      const error = copy && (await new Promise<StorageError | undefined>((resolve) => void copy.store(resolve)));
-      if (error !== undefined) throw error;
-      return checked;
-    };
-    return this.#track(storeCopy());
+  async prepare(message: Message, sender: Sender): Promise<Publish> {
+    return (await this.#track(this.#prepare(message, sender, false))).publish;
+  }
+
+  prepareWithCopies(message: Message, sender: Sender): Promise<PreparedWithCopies> {
+    return this.#track(this.#prepare(message, sender, this.#copies.isSupported));
   }
 
   settled(shards: Iterable<Shard>): Promise<void> {
@@ -142,39 +150,63 @@ class AmqTopicPublishing implements PublishPath {
     await this.#publishing.drain();
   }
 
+  /**
+   * Copies outside the transaction must be stored first, because once the packet id is stored with the record, a
+   * repeated PUBLISH is ignored.
+   */
+  async #prepare(message: Message, sender: Sender, inTransaction: boolean): Promise<PreparedWithCopies> {
+    const { records, copy, denial } =
+      (await this.#prepareCopy(message, sender.principal, undefined, inTransaction)) ?? {};
+    const publish = await this.#publishing.prepare(message, sender);
+    const error = copy && (await new Promise<StorageError | undefined>((resolve) => void copy.store(resolve)));
+    if (error !== undefined) throw error;
+    const isUncounted = copy === undefined && records !== undefined;
+    return {
+      publish,
+      copies: records?.length ? records : undefined,
+      denial: isToldOfDenial(sender, message) ? denial : undefined,
+      settled: isUncounted ? (refusal) => this.#counts.settled(message.topic, refusal) : undefined,
+    };
+  }
+
   /** Returns or resolves to undefined if the message does not cross the bridge. */
   #prepareCopy(
     message: Message,
     principal: Principal | undefined,
     from: PublishSink | undefined,
-  ): Promise<BridgeCopy | undefined> | undefined {
+    inTransaction = false,
+  ): Promise<QueueCopies | undefined> | undefined {
     if (principal === undefined || isDelayed(message)) return undefined;
     let amqp = from && this.#senders.get(from);
     if (amqp === undefined) {
-      amqp = this.#bridge.senderFor(principal, (name, error) => this.#counts.refused(name, error));
+      amqp = this.#bridge.senderFor(principal);
       // the node is still starting, and the bindings are not known yet
-      if (amqp === undefined) return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from));
+      if (amqp === undefined)
+        return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from, inTransaction));
       if (from !== undefined) this.#senders.set(from, amqp);
     }
-    return amqp.prepare(message)?.then(
-      (copy) => copy && this.#counts.counted(message.topic, copy),
+    return amqp.prepare(message, inTransaction)?.then(
+      (copies) => {
+        if (copies.denial !== undefined) this.#counts.refused(message.topic, copies.denial);
+        return { ...copies, copy: copies.copy && this.#counts.counted(message.topic, copies.copy) };
+      },
       (error: unknown) => Promise.reject(this.#counts.refused(message.topic, error)),
     );
   }
 
   /** Resolves when both sides have queued the message. Never rejects. */
   async #cross(
-    preparing: Promise<BridgeCopy | undefined>,
+    preparing: Promise<QueueCopies | undefined>,
     message: Message,
     sender: Sender,
     from: PublishSink,
     token: number,
   ): Promise<void> {
     const name = message.topic;
-    let copy: BridgeCopy | undefined;
+    let copies: QueueCopies | undefined;
     let checked: Publish;
     try {
-      copy = await preparing;
+      copies = await preparing;
       checked = await this.#publishing.prepare(message, sender);
     } catch (error) {
       if (await waitForTurn(sender, from)) from.published(token, asStorageError(error, name), name);
@@ -182,7 +214,9 @@ class AmqTopicPublishing implements PublishPath {
     }
     if (!(await waitForTurn(sender, from))) return;
     sender.shards?.add(checked.shard);
-    const answers = new CombinedSink(from, token === 0 ? 1 : 2); // the topic does not answer for QoS 0
+    const copy = copies?.copy;
+    const denial = isToldOfDenial(sender, message) && token !== 0 ? copies?.denial : undefined;
+    const answers = new CombinedSink(from, token === 0 ? 1 : 2, denial); // the topic does not answer for QoS 0
     void this.#track(answers.complete);
     if (sender.retries === true && copy !== undefined && token !== 0)
       return copy.store((error) => {
@@ -203,6 +237,11 @@ class AmqTopicPublishing implements PublishPath {
   }
 }
 
+/** A bridge, here or in another cluster, would repeat the stored message for as long as it is refused. */
+function isToldOfDenial({ hasReasonCodes, retries }: Sender, { properties }: Message): boolean {
+  return hasReasonCodes === true && retries !== true && properties.user?.some(isLoopMark) !== true;
+}
+
 /**
  * Waits for the results of both sides of the bridge, then answers the publisher once, with the first error if there was
  * one.
@@ -210,11 +249,13 @@ class AmqTopicPublishing implements PublishPath {
 class CombinedSink implements PublishSink {
   readonly complete: Promise<void>;
   readonly #from: PublishSink;
+  readonly #denial: StorageError | undefined;
   #left: number;
   #error: StorageError | undefined;
   #onComplete: (() => void) | undefined;
 
-  constructor(from: PublishSink, count: number) {
+  constructor(from: PublishSink, count: number, denial: StorageError | undefined) {
+    this.#denial = denial;
     this.#from = from;
     this.#left = count;
     this.complete = new Promise((resolve) => (this.#onComplete = resolve));
@@ -224,7 +265,7 @@ class CombinedSink implements PublishSink {
     this.#error ??= error;
     if (--this.#left > 0) return;
     this.#onComplete?.();
-    if (token !== 0 || this.#error !== undefined) this.#from.published(token, this.#error, name);
+    if (token !== 0 || this.#error !== undefined) this.#from.published(token, this.#error ?? this.#denial, name);
   }
 }
 
@@ -256,11 +297,15 @@ class CrossingCounters {
     return {
       store: (done) =>
         copy.store((error) => {
-          if (error === undefined) this.#stored.value++;
-          else this.refused(name, error);
+          this.settled(name, error);
           done(error);
         }),
     };
+  }
+
+  settled(name: string, error: unknown): void {
+    if (error === undefined) this.#stored.value++;
+    else this.refused(name, error);
   }
 
   refused(name: string, cause: unknown): StorageError {

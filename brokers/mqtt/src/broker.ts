@@ -15,10 +15,12 @@ import {
   topicInTenant,
 } from '@robustmq/broker-common';
 import {
+  Bridge,
   ConnectionGate,
   ConnectionSet,
   GroupProgressStore,
   indexedFeed,
+  type MqttResource,
   reserveTopics,
   TickBudget,
   watchIsolation,
@@ -32,10 +34,10 @@ import {
   MAX_DECOMPRESSED_BYTES,
   Pace,
   type Principal,
-  type Resource,
 } from '@robustmq/core';
 import { hasOtherStores, type RetainedStore, registerPools, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
+import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';
 import { bridgeWarnings } from './bridges/check-settings.ts';
 import { REASON } from './codec/reason-codes.ts';
@@ -184,8 +186,9 @@ export class MqttBroker implements Broker {
         node: cluster.node,
         service: `${cluster.broker}.share`,
       });
-    const resourceOf = (principal: Principal, name: string): Resource => ({
+    const resourceOf = (principal: Principal, name: string, filters?: ReadonlyMap<string, unknown>): MqttResource => ({
       type: 'mqtt-topic',
+      filters,
       name: topicInTenant(principal, name),
       topics: () => storageTopicsFor(name, mapping, storage),
       isMqttOnly: () => isMqttOnly(name, mapping, storage),
@@ -223,6 +226,9 @@ export class MqttBroker implements Broker {
       },
       identify: (login) => {
         const { authenticator, authorizer } = ctx;
+        // RabbitMQ permissions apply only once the AMQP broker has started
+        const bridge = (login.user ?? login.password ?? login.certificate) && Bridge.of(storage);
+        if (bridge && !bridge.isJoined) return bridge.joined.then(() => this.#services.identify(login));
         // in MQTT 5 a password, such as a token, may come without a name
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login(login);
@@ -235,14 +241,17 @@ export class MqttBroker implements Broker {
       },
       isValid: (principal) => ctx.authenticator?.isValid?.(principal) ?? true,
       meter: (principal, clientId) => ctx.authenticator?.meter?.(principal, { clientId, protocol: 'mqtt' }),
-      authorize: (principal, operation, written) => {
+      authorize: (principal, operation, written, filters) => {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
         if (operation === 'read' && hidesEvents(principal, name))
           return ctx.authorizer.authorize(principal, 'describe', { type: 'cluster', about: 'client events' });
-        return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name));
+        return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name, filters));
       },
-      mayRead: (principal, name) =>
-        !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
+      mayRead: (principal, name, filters) =>
+        !hidesEvents(principal, name) &&
+        wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name, filters)),
+      amqpRefusal: (principal, operation, name) =>
+        amqpRefusal(ctx, principal, operation, resourceOf(principal, targetName(name))),
       mayReadEvents,
       mqttOnly: { publishing: direct, includes: (name) => isMqttOnly(name, mapping, storage) },
       newClientId: () => `auto-${ctx.random.uuid()}`,

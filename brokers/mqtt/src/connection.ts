@@ -141,18 +141,38 @@ export class Connection implements SessionPort, TransportOwner {
 
   publishDenied(topic: string): void {
     this.#services.traffic.denied.value++;
+    const why = this.#principal && this.#services.amqpRefusal?.(this.#principal, 'write', topic);
     this.#log.warn(
-      { peer: this.#address, topic: topic.slice(0, 200) },
+      { peer: this.#address, topic: topic.slice(0, 200), ...(why && { why }) },
       'dropped a message that its client may not publish',
     );
+    // as RabbitMQ does, because MQTT 3 would acknowledge the message
+    if (why !== undefined && this.session.version !== 5) this.session.kick(REASON.notAuthorized, why);
+  }
+
+  explainSubscription(filter: string): string | undefined {
+    const why = this.#principal && this.#services.amqpRefusal?.(this.#principal, 'read', filter);
+    if (why !== undefined)
+      this.#log.warn(
+        { peer: this.#address, filter: filter.slice(0, 200), why },
+        'a client may not read all that its filter matches',
+      );
+    return why;
   }
 
   authorize(operation: 'read' | 'write', name: string): boolean {
-    return this.#principal !== undefined && this.#services.authorize(this.#principal, operation, name);
+    return (
+      this.#principal !== undefined &&
+      this.#services.authorize(this.#principal, operation, name, this.#filtersOf(operation))
+    );
   }
 
   mayRead(name: string): boolean {
-    return this.#principal !== undefined && this.#services.mayRead(this.#principal, name);
+    return this.#principal !== undefined && this.#services.mayRead(this.#principal, name, this.#filtersOf('read'));
+  }
+
+  #filtersOf(operation: 'read' | 'write'): ReadonlyMap<string, unknown> | undefined {
+    return operation === 'read' ? this.#subscriber.inbox.subscriptions : undefined;
   }
 
   mayReadEvents(): boolean {
@@ -222,6 +242,7 @@ export class Connection implements SessionPort, TransportOwner {
       note: this.session.publisherNote,
       shards: this.#shards,
       retries: this.isBridge,
+      hasReasonCodes: this.session.version === 5,
       after: this.#transport.pipelined,
     };
   }
@@ -240,8 +261,13 @@ export class Connection implements SessionPort, TransportOwner {
     this.onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }
 
-  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
-    this.#transport.block(this.#subscribe(packetId, requests, codes));
+  subscribe(
+    packetId: number,
+    requests: readonly (SubscriptionRequest | undefined)[],
+    codes: readonly number[],
+    reason?: string,
+  ): void {
+    this.#transport.block(this.#subscribe(packetId, requests, codes, reason));
   }
 
   unsubscribe(packetId: number, filters: readonly string[]): void {
@@ -467,6 +493,7 @@ export class Connection implements SessionPort, TransportOwner {
     packetId: number,
     requests: readonly (SubscriptionRequest | undefined)[],
     codes: readonly number[],
+    reason: string | undefined,
   ): Promise<void> {
     if (this.#shards !== undefined) {
       const { publishing, clock } = this.#services;
@@ -486,7 +513,7 @@ export class Connection implements SessionPort, TransportOwner {
       this.#holdFeed(filters, this.session.client.expiry);
       await this.#persistent.subscribed(stored, []);
     }
-    onSubscribed(this.session, packetId, answers);
+    onSubscribed(this.session, packetId, answers, reason);
     this.#subscriber.sendRetained();
     const published = this.#source && this.#services.events.subscribed(this.#source, granted);
     if (published !== undefined) await published;

@@ -27,6 +27,8 @@ export interface Sender {
   readonly shards?: Set<Shard>;
   /** The sender repeats a refused message until it is stored, so a refusal by AMQP must leave no copy in the topic. */
   readonly retries?: boolean;
+  /** The sender uses MQTT 5, and so can be told that a bound AMQP queue was denied its copy. */
+  readonly hasReasonCodes?: boolean;
   /** The promise for the sender's previous message, if that is still pending. This message is queued after it. */
   readonly after?: Promise<void> | undefined;
   /** Set by {@link Publishing.publish} if the next message may be published at once, with {@link after}. */
@@ -39,6 +41,17 @@ const MAX_PIPELINED_MESSAGES = 4096;
 /** The interface that connections publish through: {@link Publishing}, or the AMQP bridge that wraps it. */
 export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' | 'prepare' | 'settled' | 'drain'> {
   readonly reachesAmqp?: boolean;
+  /** Like `prepare`, for a caller that stores the copies for AMQP queues in the same transaction. */
+  prepareWithCopies?(message: Message, sender: Sender): Promise<PreparedWithCopies>;
+}
+
+export interface PreparedWithCopies {
+  readonly publish: Publish;
+  readonly copies?: readonly Publish[] | undefined;
+  /** The answer for the sender, once the message is stored. */
+  readonly denial?: StorageError | undefined;
+  /** Takes the transaction's outcome. */
+  readonly settled?: ((refusal: unknown) => void) | undefined;
 }
 
 /** Carries messages from a session into a shard. */

@@ -1,7 +1,7 @@
 import type { Message } from '@robustmq/broker-common';
 import { isStorageError, RobustError, sleep } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
-import type { Sender } from './publishing.ts';
+import type { PreparedWithCopies, Sender } from './publishing.ts';
 import type { MqttServices } from './services.ts';
 import type { PersistentSession } from './session/persistent-session.ts';
 
@@ -42,13 +42,21 @@ export class Qos2Receiver {
       this.#changed.notifyAll();
       this.#outcomes.answered(token, refusal, message.topic);
     };
-    const to = { answered, failed: this.#outcomes.failed };
     this.#receiving++;
     try {
-      const publish = await publishing.prepare(message, sender);
+      const { publish, copies, denial, settled }: PreparedWithCopies = publishing.prepareWithCopies
+        ? await publishing.prepareWithCopies(message, sender)
+        : { publish: await publishing.prepare(message, sender) };
+      const stored = (refusal: RobustError | undefined): void => {
+        settled?.(refusal);
+        if (refusal !== undefined || denial === undefined) answered(refusal);
+        // after a failure code, the client reuses the packet id without releasing it [MQTT-4.3.3-9]
+        else this.#session.remember({ type: 'released', packetId }, () => answered(denial));
+      };
+      const to = { answered: stored, failed: this.#outcomes.failed };
       for (;;)
         try {
-          this.#session.receive(packetId, publish, to);
+          this.#session.receive(packetId, publish, to, copies);
           break;
         } catch (error) {
           if (!isStorageError(error, 'BACKPRESSURE')) throw error;

@@ -45,9 +45,17 @@ export interface MqttServices {
   /** Whether a user of this name was deleted, and not created again. */
   isDeleted(user: string): boolean;
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
-  authorize(principal: Principal, operation: 'read' | 'write', name: string): boolean;
+  /** `filters` are the client's subscriptions, if it reads. */
+  authorize(
+    principal: Principal,
+    operation: 'read' | 'write',
+    name: string,
+    filters?: ReadonlyMap<string, unknown>,
+  ): boolean;
   /** Like `authorize`, but without an audit log entry. */
-  mayRead(principal: Principal, name: string): boolean;
+  mayRead(principal: Principal, name: string, filters?: ReadonlyMap<string, unknown>): boolean;
+  /** What a user who relies on RabbitMQ permissions lacks. Undefined for other users, or if nothing. */
+  amqpRefusal?(principal: Principal, operation: 'read' | 'write', name: string): string | undefined;
   mayReadEvents(principal: Principal): boolean;
   /** Whether {@link mayRead} decides for each message, even if its subscription is allowed. */
   readonly checksEachName?: boolean;

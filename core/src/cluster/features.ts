@@ -183,8 +183,11 @@ export const FEATURES: Readonly<Record<Feature, FeatureDefinition>> = {
   },
 };
 
-/** What this release writes into its node's row. Direct writes are recorded in each engine's directory, not in Meta. */
-export const NODE_FEATURES: readonly string[] = [...Object.keys(FEATURES), 'direct-writes'];
+/**
+ * What this release writes into its node's row. Direct writes are recorded in each engine's directory, not in Meta.
+ * `qos2-copies` changes only a request between MQTT brokers.
+ */
+export const NODE_FEATURES: readonly string[] = [...Object.keys(FEATURES), 'direct-writes', 'qos2-copies'];
 
 /** Commit a633bc55 has these features, but does not list them. It is the first release that lists `tables`. */
 const UNLISTED: readonly string[] = ['consumer-protocol', 'machines', 'mqtt-presence'] satisfies Feature[];

@@ -89,7 +89,7 @@ test.each(QUEUE_KINDS)(
     }),
 );
 
-test("dead letters of an imported queue use the importer's current permissions, even after a restart, until another user redeclares the queue", () =>
+test("dead letters of an imported queue are held by a deleted importer's deny rule, even after a restart, until another user redeclares the queue", () =>
   inFolder(async (folder) => {
     const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
     let node = await start();
@@ -98,6 +98,13 @@ test("dead letters of an imported queue use the importer's current permissions, 
       const table = { 'x-message-ttl': 0, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'dead' };
       const queues = [{ name: 'jobs', arguments: table }, { name: 'dead' }];
       await http(node, 'POST definitions/%2F', { queues }, 'importer');
+      await expectSuccess(node, 'POST v1/rules', {
+        effect: 'deny',
+        user: 'importer',
+        operations: ['write'],
+        resource: 'topic',
+        name: 'dead',
+      });
       await expectSuccess(node, 'DELETE v1/users/importer', {});
       await send(await channelOn(node), '', 'jobs', 'held');
       await expect.poll(() => metric(node, 'dead_letters')).toBe(1);

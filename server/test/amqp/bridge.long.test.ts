@@ -232,7 +232,7 @@ test('a queue stored in the topic that an MQTT name maps to gets each message on
   ));
 
 test.each([
-  ['q', ['3', '1', '2', 'will']],
+  ['q', ['3', '1', '2', '2', 'bridged', 'will']],
   ['amq.topic', []],
 ])(
   'when its publisher loses permission for %s, an MQTT message skips only the queues that need that permission',
@@ -253,10 +253,12 @@ test.each([
         name,
       });
       expect(await publish(old, 'a/b', '3')).toBe(0);
-      for (const qos of [1, 2]) expect(await publish(device, 'a/b', `${qos}`, { qos })).toBe(0);
+      for (const qos of [1, 2, 2]) expect(await publish(device, 'a/b', `${qos}`, { qos })).toBe(NOT_AUTHORIZED);
+      const properties = { userProperties: { 'robust.bridge': 'another-cluster' } };
+      expect(await publish(device, 'a/b', 'bridged', { properties })).toBe(0);
       device.drop();
-      expect(await subscriber.take(5)).toEqual(['before', '3', '1', '2', 'will']);
-      expect(await counts(node, 'amqp')).toEqual([1 + inOther.length, 4]);
+      expect(await subscriber.take(7)).toEqual(['before', '3', '1', '2', '2', 'bridged', 'will']);
+      expect(await counts(node, 'amqp')).toEqual([1 + inOther.length, 6]);
       const channel = await channelOn(node, { user: 'app' });
       channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
       expect(await channel.failed).toContain('ACCESS_REFUSED');
@@ -331,6 +333,18 @@ test('a full queue with reject-publish refuses the message, and the other receiv
     expect(await counts(node, 'amqp')).toEqual([1, 2]);
   }));
 
+test('a QoS 2 message of a persistent session that a full queue refuses reaches no queue until its retry', () =>
+  withBridge(async (node, channel) => {
+    await declareAndBind(channel, 'full', 'a.*', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+    await declareAndBind(channel, 'roomy', 'a.*', { maxPriority: 2 });
+    await send(channel, '', 'full', 'first');
+    const device = await mqttOn(node, 'd', PERSISTENT_SESSION);
+    expect(await publish(device, 'a/b', 'once', { qos: 2 })).toBe(QUOTA_EXCEEDED);
+    expect(await drainQueue(channel, 'full')).toEqual(['first']);
+    expect(await publish(device, 'a/b', 'once', { qos: 2 })).toBe(0);
+    for (const queue of ['roomy', 'full']) await expect.poll(() => drainQueue(channel, queue)).toEqual(['once']);
+  }));
+
 test('a message that arrives before the AMQP broker has started waits for it', () =>
   inFolder(async (folder) => {
     const [mqtt] = await freePorts(1);
@@ -378,6 +392,16 @@ async function publishUntil(node, round, interrupt) {
   return acknowledged;
 }
 
+/** Repeats the QoS 2 messages of the first `publishUntil`, and checks that the queue `once` has each of them once. */
+async function expectQos2Once(node) {
+  const device = await mqttOn(node, 'p1', PERSISTENT_SESSION);
+  const ids = times(31, (at) => 10 * (at + 1));
+  for (const messageId of ids) expect(await publish(device, 'a/b', `up 1 ${messageId}`, { qos: 2, messageId })).toBe(0);
+  const got = [];
+  await (await channelOn(node)).consume('once', ({ content }) => got.push(`${content}`), { noAck: true });
+  await expect.poll(() => got.filter((text) => /^up 1 \d+0$/.test(text))).toEqual(ids.map((id) => `up 1 ${id}`));
+}
+
 /** Checks that the persistent session `s` and the queue `q` both have every acknowledged message. */
 async function expectOnBothSides(node, acknowledged) {
   const [inQueue, inSession] = [new Set(), new Set()];
@@ -405,10 +429,11 @@ test('acknowledged messages are on both sides after kill -9 and after a clean st
     };
     try {
       let node = await start();
-      await declareAndBind(await channelOn(node), 'q', 'a.*');
+      for (const queue of ['q', 'once']) await declareAndBind(await channelOn(node), queue, 'a.*');
       await (await mqttOn(node, 's', { ...PERSISTENT_SESSION, filter: 'a/#' })).leave();
       const killed = await publishUntil(node, 1, () => server.kill());
       node = await start();
+      await expectQos2Once(node);
       await mqttOn(node, 'w', { will: { topic: 'a/w', payload: Buffer.from('will'), qos: 1 } });
       const stopped = await publishUntil(node, 2, async () => expect(await server.stop()).toBe(0));
       await expectOnBothSides(await start(), [...killed, ...stopped, 'will']);
@@ -426,6 +451,7 @@ test("messages are bridged between nodes and survive the loss of their publisher
       const [first, second, third] = cluster.ids.map((id) => asNode(cluster.portsOf(id)));
       const channel = await channelOn(second);
       await declareAndBind(channel, 'q', 'a.*');
+      await declareAndBind(channel, 'once', 'a.*');
       await declareAndBind(channel, 'private', 'b.*', { exclusive: true });
       const live = await mqttOn(third, 'live', { filter: 'b/#' });
       expect(await publish(await mqttOn(first, 'd'), 'b/c', 'up')).toBe(0);
@@ -436,6 +462,7 @@ test("messages are bridged between nodes and survive the loss of their publisher
       await (await mqttOn(third, 's', { ...PERSISTENT_SESSION, filter: 'a/#' })).leave();
       const acknowledged = await publishUntil(first, 1, () => cluster.node(cluster.ids[0]).kill());
       await expectOnBothSides(third, acknowledged);
+      await expectQos2Once(third);
     } finally {
       await cluster.close();
     }

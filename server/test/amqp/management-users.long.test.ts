@@ -141,12 +141,11 @@ test.each(['sha256', 'sha512', 'md5'])(
         users: [
           { name: 'imported', tags: ['management'], ...hashed(digest) },
           { name: 'wrong', tags: 'administrator', ...hashed(digest, 'another') },
-          { name: 'put', tags: [], ...hashed(digest, 'another') },
         ],
         permissions: [{ user: 'imported', vhost: '/', ...all('.*') }],
         topic_permissions: [{ user: 'imported', vhost: '/', exchange: 'amq.topic', write: '^eu', read: '.*' }],
       });
-      expect(json.skipped).toMatchObject([{ name: 'put' }]);
+      expect(json.skipped).toEqual([]);
       await channelOn(node, { user: 'put' });
       const channel = await channelOn(node, { user: 'imported' });
       await send(channel, 'amq.direct', 'us', 'allowed');
@@ -158,6 +157,7 @@ test.each(['sha256', 'sha512', 'md5'])(
         name: 'imported',
         tags: ['management'],
         limits: {},
+        password_hash: 'redacted',
         hashing_algorithm,
       });
 

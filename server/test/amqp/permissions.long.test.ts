@@ -169,10 +169,10 @@ test("a deleted policymaker's routes keep working where no rule denied them", ()
     await expect.poll(() => drainQueue(admin, 'to'), POLL_OPTIONS).toEqual(['x']);
   }));
 
-test('a permission on amq.topic gives no MQTT name, and topic permissions cover CC keys and MQTT publishers', () =>
+test('topic permissions cover CC keys and MQTT publishers', () =>
   withNode({ sets: [...sets, 'brokers.mqtt.amqpVirtualHost=/'] }, async (node) => {
     await addUser(node, { write: '^amq\\.topic$' });
-    expect(await attempt(node, (c) => send(c, 'amq.topic', 'd.one', 'x'))).toContain("MQTT topic 'd/one'");
+    expect(await attempt(node, (c) => send(c, 'amq.topic', 'd.one', 'x'))).toBe('allowed');
     await run(node, 'acl add allow app write mqtt-topic d/#');
     await http(node, 'PUT topic-permissions/%2F/app', {
       exchange: 'amq.topic',

@@ -147,9 +147,7 @@ test('keys without effect are reported, an import changes no policy, and a delet
     expect(await skipped(file)).toMatchObject([
       { name: 'p', reason: expect.stringContaining('federation-upstream-set') },
     ]);
-    expect(await skipped({ policies: [{ ...policy, definition: { expires: 1 } }] })).toMatchObject([
-      { reason: expect.stringContaining('a different policy') },
-    ]);
+    expect((await http(node, 'POST definitions', { policies: [{ ...policy, definition: {} }] })).status).toBe(400);
     expect((await http(node, 'GET definitions/v')).json).toMatchObject({ policies: policies.toReversed(), parameters });
     expect((await http(node, 'GET policies/v/p')).json.unapplied_keys).toEqual(['federation-upstream-set']);
     expect((await http(node, 'GET queues/v/q')).json).toMatchObject({

@@ -11,6 +11,8 @@ export interface RabbitMq {
   readonly port: number;
   /** The management API's port, if enabled. */
   readonly managementPort: number;
+  /** The MQTT plug-in's port, if enabled. */
+  readonly mqttPort: number;
   readonly pid: number;
   stop(): Promise<void>;
 }
@@ -24,20 +26,25 @@ const START_MS = 180_000;
 interface RabbitMqOptions {
   readonly version?: '3.10' | '4.2';
   readonly withManagement?: boolean;
+  readonly withMqtt?: boolean;
   readonly withShovel?: boolean;
 }
 
 /** Starts a real RabbitMQ with its own port mapper. All its ports are on the loopback address. */
 export async function startRabbitMq(options: RabbitMqOptions = {}): Promise<RabbitMq> {
-  const { version = '3.10', withManagement = false, withShovel = false } = options;
-  const [port = 0, managementPort = 0, mapperPort = 0, nodePort = 0] = await Promise.all([1, 2, 3, 4].map(freePort));
+  const { version = '3.10', withManagement = false, withMqtt = false, withShovel = false } = options;
+  const [port = 0, managementPort = 0, mapperPort = 0, nodePort = 0, mqttPort = 0] = await Promise.all(
+    [1, 2, 3, 4, 5].map(freePort),
+  );
   const directory = await mkdtemp(join(tmpdir(), 'robust-rabbitmq-'));
   const management = ['management.tcp.ip = 127.0.0.1', `management.tcp.port = ${managementPort}`];
   const lines = [`listeners.tcp.1 = 127.0.0.1:${port}`, ...(withManagement ? management : []), ''];
+  if (withMqtt) lines.unshift(`mqtt.listeners.tcp.1 = 127.0.0.1:${mqttPort}`);
   await writeFile(join(directory, 'rabbitmq.conf'), lines.join('\n'));
   const plugins = [
     'rabbitmq_consistent_hash_exchange',
     withManagement && 'rabbitmq_management',
+    withMqtt && 'rabbitmq_mqtt',
     withShovel && 'rabbitmq_shovel',
   ].filter(Boolean);
   await writeFile(join(directory, 'plugins'), `[${plugins.join()}].`);
@@ -76,7 +83,7 @@ export async function startRabbitMq(options: RabbitMqOptions = {}): Promise<Rabb
     await rm(directory, { recursive: true, maxRetries: 3 });
   };
   for (const end = performance.now() + START_MS; broker.exitCode === null && performance.now() < end; await sleep(50))
-    if (/completed with \d+ plugins/.test(log)) return { port, managementPort, pid: broker.pid ?? -1, stop };
+    if (/completed with \d+ plugins/.test(log)) return { port, managementPort, mqttPort, pid: broker.pid ?? -1, stop };
   await stop();
   throw new Error(`RabbitMQ did not start:\n${log}`);
 }

@@ -3,7 +3,7 @@ import {
   type AmqpSender,
   type Bridge,
   type BridgeCopy,
-  type OnSkipped,
+  type QueueCopies,
   TimeBudget,
 } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
@@ -21,13 +21,14 @@ import type { Topology } from '../topology/topology.ts';
 import { isShortString } from '../v10/field-values.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import { toAmqp } from './convert.ts';
+import { recordsFor } from './queue-records.ts';
 
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
 
 /**
  * Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. Queues that the
- * publisher may not write to are skipped. The message itself is not refused: MQTT 3 acknowledges and drops a refused
+ * publisher may not write to are skipped. The message itself is still stored: MQTT 3 acknowledges and drops a refused
  * message, so any binding to such a queue would silently discard it.
  */
 export class FromMqtt implements AmqpSender {
@@ -35,24 +36,16 @@ export class FromMqtt implements AmqpSender {
   readonly #bridge: Bridge;
   readonly #client: ClientContext;
   readonly #budget: TimeBudget;
-  readonly #onSkipped: OnSkipped;
   #publishing: Publishing | undefined;
 
-  constructor(
-    ctx: BrokerContext<AmqpSettings>,
-    topology: Topology,
-    bridge: Bridge,
-    principal: Principal,
-    onSkipped: OnSkipped,
-  ) {
-    this.#onSkipped = onSkipped;
+  constructor(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge, principal: Principal) {
     this.#settings = ctx.config;
     this.#bridge = bridge;
     this.#client = new ClientContext(ctx, topology, bridge.virtualHost, principal, principal.name);
     this.#budget = new TimeBudget(ctx.clock);
   }
 
-  prepare(given: MqttMessage): Promise<BridgeCopy | undefined> | undefined {
+  prepare(given: MqttMessage, inTransaction: boolean): Promise<QueueCopies> | undefined {
     const { ctx, topology, vhost } = this.#client;
     const message = toAmqp(given);
     const host = topology.catalog.host(vhost);
@@ -63,7 +56,7 @@ export class FromMqtt implements AmqpSender {
     const found = this.#budget.run(route(ctx, topology.catalog, host, exchange, message, mayWrite, skipped));
     if (!(found instanceof Promise) && found.queues.length === 0 && skipped.size === 0 && !found.refusal)
       return undefined;
-    return this.#copyOf(exchange, message, found, skipped, given.topic).catch((error: unknown) =>
+    return this.#copyOf(exchange, message, found, skipped, given.topic, inTransaction).catch((error: unknown) =>
       Promise.reject(toStorageError(error)),
     );
   }
@@ -74,9 +67,9 @@ export class FromMqtt implements AmqpSender {
     found: Destinations | Promise<Destinations>,
     skipped: ReadonlySet<KnownQueue>,
     name: string,
-  ): Promise<BridgeCopy | undefined> {
+    inTransaction: boolean,
+  ): Promise<QueueCopies> {
     const { queues: routed, refusal, delay } = await found;
-    if (refusal !== undefined) this.#onSkipped(name, toStorageError(refusal));
     const topic = this.#bridge.mqtt.topicOf(name);
     const queues = withoutQueueOn(topic, routed);
     const client = this.#client;
@@ -84,44 +77,44 @@ export class FromMqtt implements AmqpSender {
       client.allow('write', 'exchange', exchange.name, exchange.resource);
       client.allowKey('write', exchange, message.routingKey, client.principal.clientId);
     };
-    if (queues.length > 0 && message.exchange !== '' && !this.#authorize(name, allowExchange)) return undefined;
+    const ofExchange = queues.length > 0 && message.exchange !== '' ? denialOf(allowExchange) : undefined;
+    if (ofExchange !== undefined) return { denial: ofExchange };
     // an exclusive queue can be forbidden through one exchange and permitted through another
     const forbidden = withoutQueueOn(topic, [...skipped]).find((queue) => !queues.includes(queue));
-    if (forbidden !== undefined)
-      this.#authorize(name, () =>
-        client.allow('write', 'queue', forbidden.name, through(exchange.resource, forbidden.resource)),
-      );
-    if (queues.length === 0) return undefined;
+    const ofQueue =
+      forbidden &&
+      denialOf(() => client.allow('write', 'queue', forbidden.name, through(exchange.resource, forbidden.resource)));
+    const denial = ofQueue ?? (refusal && toStorageError(refusal));
+    if (queues.length === 0) return { denial };
     checkSize(message, this.#settings);
     this.#publishing ??= new Publishing(this.#client);
     const enqueue = await this.#publishing.prepare(message, { queues, delay });
-    return {
+    const { records, others } = inTransaction
+      ? recordsFor(client.ctx.storage, message, { queues, delay })
+      : { records: [], others: queues };
+    if (others.length === 0) return { records, denial };
+    const copy: BridgeCopy = {
       store: (done) =>
-        enqueue({
+        enqueue(others, {
           published: (_, outcome) =>
             done(outcome === 'stored' || outcome === 'unroutable' ? undefined : toStorageError(outcome)),
         }),
     };
-  }
-
-  /**
-   * Whether the publisher may write to the exchange or queue. A denial is written to the audit log and reported to the
-   * bridge.
-   */
-  #authorize(topicName: string, allow: () => void): boolean {
-    try {
-      allow();
-      return true;
-    } catch (error) {
-      this.#onSkipped(topicName, toStorageError(error));
-      return false;
-    }
+    return { records, copy, denial };
   }
 }
 
 /** Drops the queue backed by the topic that stores the MQTT message, since that queue reads the message from there. */
 export function withoutQueueOn(topic: string, queues: readonly KnownQueue[]): KnownQueue[] {
   return queues.filter(({ identity, resource }) => identity.node !== undefined || resource.name !== topic);
+}
+
+function denialOf(allow: () => void): StorageError | undefined {
+  try {
+    return void allow();
+  } catch (error) {
+    return toStorageError(error);
+  }
 }
 
 /** Throws if the message is too large to send to an AMQP consumer. MQTT allows larger messages than AMQP. */

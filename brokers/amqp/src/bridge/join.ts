@@ -12,5 +12,5 @@ export function joinBridge(ctx: BrokerContext<AmqpSettings>, topology: Topology,
   if (permissions !== undefined)
     permissions.mqttExchange = topology.catalog.resourceOf(bridge.virtualHost, 'exchange', TOPIC_EXCHANGE).amqp;
   topology.addMqtt = (client, routed, passed) => addMqtt(bridge, topology.catalog, client, routed, passed);
-  bridge.join((principal, onSkipped) => new FromMqtt(ctx, topology, bridge, principal, onSkipped));
+  bridge.join((principal) => new FromMqtt(ctx, topology, bridge, principal));
 }

@@ -5,6 +5,7 @@ import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
 import { asAmqpError } from '../topology/refusals.ts';
+import { authorOf } from '../topology/rights.ts';
 import type { PublishingClient, RoutedMessage } from '../topology/routed.ts';
 import { toMqtt } from './convert.ts';
 import { withoutQueueOn } from './from-mqtt.ts';
@@ -27,9 +28,17 @@ export function addMqtt(
   const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
   if (queue !== undefined && queue.identity.node === undefined) return routed;
 
-  const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delay?.msTo(exchange) ?? 0);
+  const delayMs = routed.delay?.msTo(exchange) ?? 0;
+  const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), delayMs);
   let copy: BridgeCopy | undefined;
-  const prepared = bridge.mqtt.prepare(message, client.principal).then(
+  // a permission is needed only for the exchange that the message was published to
+  const [
+    {
+      resource: { amqp },
+    } = exchange,
+  ] = passed;
+  const author = delayMs > 0 ? { ...authorOf(client.ctx, 'message', client.principal, amqp), amqp } : undefined;
+  const prepared = bridge.mqtt.prepare(message, { ...client.principal, amqp }, author).then(
     (checked) => (copy = checked),
     (error: unknown) => Promise.reject(toPublishError(error, name, client)),
   );

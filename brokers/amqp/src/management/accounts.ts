@@ -18,6 +18,7 @@ export interface Account {
 
 export interface User extends Account, Pick<UserRow, 'role' | 'passwordHash'> {
   readonly name: string;
+  readonly hasPassword: boolean;
   readonly limits: LimitValues;
 }
 
@@ -38,7 +39,9 @@ export class Accounts {
   }
 
   async list(): Promise<User[]> {
-    return sortByName(await this.#call.pace.map(this.access.users(), (user) => userOf(user.name, user)));
+    return sortByName(
+      await this.#call.pace.map(this.access.users(), (user) => userOf(user.name, { ...user, keys: user.scram })),
+    );
   }
 
   /** Includes changes that another node has just made. */
@@ -70,17 +73,22 @@ export class Accounts {
   }
 }
 
-export function attributesWith(tags: readonly string[]): NonNullable<UserRow['attributes']> {
-  return { amqp: { ...accountIn(undefined), tags } };
-}
-
-function userOf(name: string, { role, passwordHash, attributes }: Omit<UserRow, 'keys'>): User {
+function userOf(name: string, { role, passwordHash, attributes, keys }: UserRow): User {
   const account = accountIn(attributes);
   // the role may have been changed by other means
   const isCurrent = account.tags.includes(ADMIN_TAG) === (role === 'admin');
   const others = account.tags.filter((tag) => tag !== ADMIN_TAG);
   const tags = isCurrent ? account.tags : role === 'admin' ? [ADMIN_TAG, ...others] : others;
-  return { ...account, name, role, tags, limits: userLimitsIn(attributes), ...(passwordHash && { passwordHash }) };
+  const hasPassword = passwordHash !== undefined || Object.keys(keys).length > 0;
+  return {
+    ...account,
+    name,
+    role,
+    tags,
+    hasPassword,
+    limits: userLimitsIn(attributes),
+    ...(passwordHash && { passwordHash }),
+  };
 }
 
 function accountIn(attributes: UserRow['attributes']): Account {

@@ -1,13 +1,14 @@
 /** Imports the users and permissions of a definitions file. An item that throws is reported as skipped. */
 import type { AccessRule } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import { Accounts, ADMIN_TAG, attributesWith } from './accounts.ts';
+import { Accounts } from './accounts.ts';
 import { badRequest, type Call } from './call.ts';
 import { type Json, parseName } from './json.ts';
+import { replacing } from './not-replaced.ts';
 import { Permissions, restrictedRights } from './permission-changes.ts';
 import { RIGHTS, type Right } from './permission-rules.ts';
 import { parsePattern, parsePermission, parseTopicPermission } from './permissions.ts';
-import { parseUser } from './users.ts';
+import { putUser } from './users.ts';
 
 const UNTIL_UPGRADED = 'while a node runs an older release';
 /** The empty pattern would still match the empty routing key. */
@@ -21,12 +22,11 @@ export async function importUser(call: Call, item: Json): Promise<void> {
   checkWholeFile(call);
   const { name } = item;
   if (typeof name !== 'string') throw badRequest('a user needs a name');
-  const { tags, ...credentials } = parseUser(name, item);
-  const role = tags.includes(ADMIN_TAG) ? 'admin' : 'none';
-  const { access } = new Accounts(call);
-  const [result] = await access.importUsers([{ name, role, ...credentials, attributes: attributesWith(tags) }]);
-  if (result?.outcome === 'skipped') throw badRequest(result.message);
-  if (result?.outcome === 'created') call.changed(`import the user ${JSON.stringify({ name, role, tags })}`);
+  const accounts = new Accounts(call);
+  // every export of RabbitMQ has a guest, who is never imported
+  await replacing(name !== 'guest' && accounts.access.hasUser(name), () =>
+    putUser(call, accounts, name, item, 'import'),
+  );
 }
 
 /** Import these before the permissions, which would otherwise allow all routing keys for a moment. */
@@ -59,9 +59,8 @@ export async function importTopicPermission(call: Call, item: Json, failed: Unre
   const [row] = await permissions.list(user);
   const stored = row?.topicPermissions.find((each) => each.vhost === vhost && each.exchange === permission.exchange);
   if (stored?.write !== permission.write || stored.read !== permission.read) {
-    if (stored !== undefined && restrictedRights(stored).length > 0)
-      throw badRequest('the user already has another topic permission for this exchange');
-    await permissions.setTopic(user, permission).catch((error: unknown) => {
+    const isReplacing = row?.permissions.some((each) => each.vhost === vhost) === true;
+    await replacing(isReplacing, () => permissions.setTopic(user, permission)).catch((error: unknown) => {
       failed.add(JSON.stringify([user, vhost]));
       throw error;
     });
@@ -84,15 +83,10 @@ export async function importPermission(call: Call, item: Json, failed: Unrestric
     orReport(() => permissions.translated.rulesOf(user, permission, [right]), report);
   for (const right of isTranslated ? RIGHTS : [])
     if (translate(right, (reason) => skip(`${right}: ${reason}`)) === undefined) permission[right] = '';
-  const isInHost = (each: { readonly vhost: string }): boolean => each.vhost === vhost;
-  const translated = (await permissions.accounts.find(user))?.permissions.find(isInHost);
-  const stored = translated ?? (await permissions.list(user))[0]?.permissions.find(isInHost);
-  // an earlier import stored the empty pattern for a right that it could not translate
-  const wasOmitted = (right: Right): boolean => translated?.[right] === '' && translate(right) === undefined;
-  if (stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right] && !wasOmitted(right)))
-    throw badRequest('the user already has other permissions in this vhost');
+  const stored = (await permissions.list(user))[0]?.permissions.find((each) => each.vhost === vhost);
+  const isReplacing = stored !== undefined && RIGHTS.some((right) => stored[right] !== permission[right]);
   // a name without a stored user may log in with a certificate or a token, or be added later
-  await permissions.set(user, permission);
+  await replacing(isReplacing, () => permissions.set(user, permission));
   call.changed(`import the permissions ${JSON.stringify({ user, ...permission })}`);
   if (isTranslated)
     skip(

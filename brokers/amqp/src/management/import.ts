@@ -3,15 +3,18 @@ import { AmqpError } from '../errors.ts';
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import { changedArguments } from '../topology/declarations.ts';
 import { typeOf } from '../topology/policies/applied.ts';
+import { Accounts } from './accounts.ts';
 import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { importClusterName, isClusterName } from './cluster-name.ts';
 import { importHostMetadata } from './host-metadata.ts';
 import { importPermission, importTopicPermission, importUser } from './import-access.ts';
 import { looseFields, unreadFields } from './import-fields.ts';
+import { importWarnings } from './import-warnings.ts';
 import { type Json, parseExchange, parseName, parseObject, parseQueue, parseQueueType } from './json.ts';
 import { importHostLimits, importUserLimits, isHostLimits, limitsOfUsers } from './limits.ts';
 import { mapInBatches } from './listing.ts';
+import { NotReplaced } from './not-replaced.ts';
 import { importPolicy, isOperatorPolicy } from './policies.ts';
 import { parseHostName } from './vhosts.ts';
 
@@ -24,6 +27,8 @@ export interface ImportReport {
     readonly name: string;
     readonly reason: string;
   }[];
+  /** Where access differs from RabbitMQ's. */
+  readonly warnings?: readonly string[];
 }
 
 const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions', 'topic_permissions'];
@@ -32,10 +37,11 @@ const PARAMETER_SECTIONS = ['parameters', 'global_parameters', 'user_limits'];
 const BINDING_CONCURRENCY = 400;
 /** Policies are imported one at a time, in order of priority, so that no queue gets the wrong one meanwhile. */
 const POLICY_CONCURRENCY = 1;
+const MAX_FAILURES_SHOWN = 10;
 
 /**
- * Imports what it can from a definitions file and reports the rest. It removes no existing object, and changes only
- * the user of an equal policy, so it is safe to repeat.
+ * Imports what it can from a definitions file and reports the rest. As in RabbitMQ, it overwrites users, permissions and
+ * policies, and removes nothing.
  */
 export class Import {
   readonly #call: Call;
@@ -45,6 +51,7 @@ export class Import {
   readonly #looseFields: Json;
   /** The `limits` of the imported virtual hosts. */
   readonly #hostLimits: { readonly name: string; readonly value: unknown }[] = [];
+  readonly #notReplaced: string[] = [];
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
   constructor(call: Call, file: Json) {
@@ -84,7 +91,17 @@ export class Import {
       } as const;
       await (await call.session(this.#vhostOf(item))).bind(parseBinding(ends, item));
     });
-    await this.#importSection('users', (item) => importUser(call, item));
+    const users = this.#items('users');
+    // the caller comes last, because the file may take away the right to import
+    const caller = call.request.principal.name;
+    const isStored = Accounts.areSupported(call) && new Accounts(call).access.hasUser(caller);
+    const own = users.findLast((item) => isStored && item['name'] === caller);
+    const addUser = (item: Json): Promise<void> => importUser(call, item);
+    await this.#importSection(
+      'users',
+      addUser,
+      users.filter((item) => item !== own),
+    );
     const unrestricted = new Set<string>();
     if (this.#sections.has('topic_permissions'))
       await this.#importSection('topic_permissions', (item) =>
@@ -107,7 +124,14 @@ export class Import {
     for (const [section, items] of this.#sections)
       if (!SECTIONS.includes(section))
         for (const item of items) this.#skip(section, item, 'this section is not supported');
-    return this.#report;
+    if (own !== undefined) await this.#importSection('users', addUser, [own]);
+    if (this.#notReplaced.length > 0)
+      throw badRequest(
+        `${this.#notReplaced.length} of the existing definitions could not be replaced, and still apply. The rest was imported. ${this.#notReplaced.slice(0, MAX_FAILURES_SHOWN).join('; ')}`,
+      );
+    const names = [...users, ...this.#items('permissions')].map(({ name, user }) => String(user ?? name));
+    const warnings = this.#targetVhost === undefined ? await importWarnings(call, new Set(names)) : [];
+    return { ...this.#report, ...(warnings.length > 0 && { warnings }) };
   }
 
   async #addHosts(): Promise<void> {
@@ -209,15 +233,19 @@ export class Import {
     );
   }
 
-  async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {
+  async #importSection(
+    section: string,
+    importItem: (item: Json) => Promise<void>,
+    items = this.#items(section),
+  ): Promise<void> {
     const concurrency = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
     const taken = await mapInBatches(
       this.#call,
-      this.#items(section),
+      items,
       (item) => this.#tryImport(section, item, () => importItem(item)),
       concurrency,
     );
-    this.#report.imported[section] = taken.filter(Boolean).length;
+    this.#report.imported[section] = (this.#report.imported[section] ?? 0) + taken.filter(Boolean).length;
   }
 
   /** A rejected item is skipped; any other failure aborts the import. */
@@ -229,6 +257,8 @@ export class Import {
       this.#skipUnapplied(section, item, 'fields', unreadFields(section, item));
       return true;
     } catch (error) {
+      if (error instanceof NotReplaced)
+        this.#notReplaced.push(`${section} ${item['name'] ?? item['user']}: ${error.message}`);
       if (!(error instanceof RobustError) || isStorageError(error)) throw error;
       this.#skip(section, item, (error as RobustError).message); // the line above narrows the type to never
       return false;

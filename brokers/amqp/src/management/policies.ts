@@ -23,6 +23,7 @@ import { APPLY_TO, type KnownPolicy } from '../topology/policies/policy-set.ts';
 import { badRequest, type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
 import { listing, sortByName } from './listing.ts';
+import { replacing } from './not-replaced.ts';
 
 /** In definitions, operator policies are parameters of this component. */
 const OPERATOR_COMPONENT = 'operator_policy';
@@ -70,23 +71,25 @@ export function isOperatorPolicy(parameter: Json): boolean {
 }
 
 /**
- * Adds a policy, or a parameter that is an operator policy, from a definitions file. Unknown keys do not prevent the
+ * Sets a policy, or a parameter that is an operator policy, from a definitions file. Unknown keys do not prevent the
  * others from applying.
  * @returns what was not imported, if anything
- * @throws PRECONDITION_FAILED, also if a different policy of this name exists
+ * @throws PRECONDITION_FAILED
  */
 export async function importPolicy(call: Call, vhost: string, item: Json): Promise<string | undefined> {
   const isOperator = isOperatorPolicy(item);
   const json = isOperator ? parseObject(item['value'], 'value') : item;
   // earlier releases did not need a name
   const name = item['name'] ?? `imported-${digestOf([JSON.stringify(item)])}`;
-  const entry = parsePolicy(call, { vhost, name, isOperator }, json);
   const host = call.topology.catalog.host(vhost);
   if (host === undefined) throw badRequest(`vhost ${vhost} not found`);
-  const existing = policiesOf(host, { isOperator }).get(entry.name);
-  if (existing === undefined) await putPolicy(call, entry);
-  else if (describe({ ...existing, definition: saveTable(existing.definition) }) !== describe(entry))
-    throw badRequest('a different policy with this name exists; change it with PUT, or delete it first');
+  const existing = policiesOf(host, { isOperator }).get(String(name));
+  const before = existing && describe({ ...existing, definition: saveTable(existing.definition) });
+  const entry = await replacing(existing !== undefined, async () => {
+    const parsed = parsePolicy(call, { vhost, name, isOperator }, json);
+    if (describe(parsed) !== before) await putPolicy(call, parsed);
+    return parsed;
+  });
   const keys = unappliedKeys(loadTable(entry.definition), isOperator);
   return keys.length === 0 ? undefined : `imported, but these keys have no effect: ${keys.join(', ')}`;
 }

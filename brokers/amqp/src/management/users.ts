@@ -1,4 +1,4 @@
-import type { PasswordHash } from '@robustmq/broker-common';
+import type { PasswordHash, UserChange } from '@robustmq/broker-common';
 import { Accounts, ADMIN_TAG, type User } from './accounts.ts';
 import {
   badRequest,
@@ -19,6 +19,8 @@ const ALGORITHMS = [
   ['rabbit_password_hashing_sha512', 'sha512-salt-password'],
   ['rabbit_password_hashing_md5', 'md5-salt-password'],
 ] as const;
+/** Stands for the current password, which no API reveals. It is valid base64, and too short for a hash. */
+const REDACTED = 'redacted';
 const SALT_BYTES = 4;
 const MAX_PASSWORD_LENGTH = 1024;
 
@@ -42,22 +44,7 @@ export const userEndpoints: readonly Endpoint[] = [
       const accounts = accountsFor(call, `set the user ${name}`);
       const body = parseObject(call.request.body);
       if (body['tags'] === undefined) throw badRequest('tags is required, and may be empty');
-      const { tags, password, passwordHash = null } = parseUser(name, body);
-      const before = await accounts.find(name);
-      // tags do not affect the roles read and write, which only the Admin API assigns
-      const role = tags.includes(ADMIN_TAG)
-        ? 'admin'
-        : before === undefined || before.role === 'admin'
-          ? 'none'
-          : before.role;
-      if (role !== before?.role)
-        for (const patterns of before?.permissions ?? []) checkRoleAllows(name, role, patterns);
-      await accounts.change(name, () => ({ tags }), {
-        role,
-        ...(password === undefined ? { passwordHash } : { password }),
-      });
-      call.changed(`set the user ${JSON.stringify({ name, role, tags })}`);
-      return createdOrNoContent(before === undefined);
+      return createdOrNoContent(await putUser(call, accounts, name, body));
     },
   ),
   endpoint('DELETE users/{user}', 'Deletes a user with its permissions and access rules', async (call) => {
@@ -76,13 +63,35 @@ export function accountsFor(call: Call, about: string): Accounts {
   return new Accounts(call);
 }
 
-export interface ParsedUser {
-  readonly tags: readonly string[];
-  readonly password?: string;
-  readonly passwordHash?: PasswordHash;
+/** @returns whether the user is new */
+export async function putUser(
+  call: Call,
+  accounts: Accounts,
+  name: string,
+  json: Json,
+  verb = 'set',
+): Promise<boolean> {
+  const { tags, ...credentials } = parseUser(name, json);
+  const before = await accounts.find(name);
+  if (before === undefined && credentials.exists === true)
+    throw badRequest(`the password_hash '${REDACTED}' keeps the password of an existing user: send a password`);
+  // tags do not affect the roles read and write, which only the Admin API assigns
+  const role = tags.includes(ADMIN_TAG)
+    ? 'admin'
+    : before === undefined || before.role === 'admin'
+      ? 'none'
+      : before.role;
+  if (role !== before?.role) for (const patterns of before?.permissions ?? []) checkRoleAllows(name, role, patterns);
+  await accounts.change(name, () => ({ tags }), { role, ...credentials });
+  call.changed(`${verb} the user ${JSON.stringify({ name, role, tags })}`);
+  return before === undefined;
 }
 
-export function parseUser(name: string, json: Json): ParsedUser {
+interface ParsedUser extends Pick<UserChange, 'password' | 'passwordHash' | 'exists'> {
+  readonly tags: readonly string[];
+}
+
+function parseUser(name: string, json: Json): ParsedUser {
   if (name === 'guest')
     throw badRequest(
       'RabbitMQ admits guest only from its own machine, which would not apply here: use another name, or robust-server user add',
@@ -91,7 +100,8 @@ export function parseUser(name: string, json: Json): ParsedUser {
   const [password, hash] = [json['password'] ?? '', json['password_hash'] ?? ''];
   if (typeof password !== 'string' || password.length > MAX_PASSWORD_LENGTH)
     throw badRequest(`password must be a string of up to ${MAX_PASSWORD_LENGTH} characters`);
-  if (hash === '') return password === '' ? { tags } : { tags, password };
+  if (hash === REDACTED) return password === '' ? { tags, exists: true } : { tags, password };
+  if (hash === '') return password === '' ? { tags, passwordHash: null } : { tags, password };
   if (password !== '') throw badRequest('send either password or password_hash');
   return { tags, passwordHash: parseHash(hash, json['hashing_algorithm'] ?? ALGORITHMS[0][0]) };
 }
@@ -107,8 +117,13 @@ function parseHash(text: unknown, algorithmName: unknown): PasswordHash {
   return { algorithm, salt: bytes.toString('base64', 0, SALT_BYTES), hash: bytes.toString('base64', SALT_BYTES) };
 }
 
-/** The hash is left out, because the Admin API does not reveal it either. */
-function userToJson({ name, tags, limits, passwordHash }: User): Json {
+function userToJson({ name, tags, limits, passwordHash, hasPassword }: User): Json {
   const algorithm = ALGORITHMS.find(([, ours]) => ours === passwordHash?.algorithm)?.[0];
-  return { name, tags, limits, ...(algorithm && { hashing_algorithm: algorithm }) };
+  return {
+    name,
+    tags,
+    limits,
+    password_hash: hasPassword ? REDACTED : '',
+    ...(algorithm && { hashing_algorithm: algorithm }),
+  };
 }

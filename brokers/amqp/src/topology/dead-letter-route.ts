@@ -1,15 +1,16 @@
-import type { Steps } from '@robustmq/broker-common/internal';
+import { type AmqpAuthor, Grants, type Steps } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
-import type { Message } from '../model/message.ts';
+import type { FieldTable, Message } from '../model/message.ts';
 import type { DeadLetterTarget, QueueIdentity } from '../model/stored-queue.ts';
 import { ClientContext } from './client-context.ts';
+import { textOf } from './fields.ts';
 import { checkDeadLetterRoute } from './policies/confined-routes.ts';
-import { deadLetterRights } from './rights.ts';
+import { authorOf, deadLetterRights } from './rights.ts';
 import { route } from './route.ts';
 import type { Topology } from './topology.ts';
 
 /**
- * The queues that a dead letter of `source` goes to, with the current rights of the user who declared the route.
+ * The queues that a dead letter of `source` goes to, with the rights of the user who declared the route.
  * @throws ACCESS_REFUSED
  */
 export function* routeDeadLetter(
@@ -41,7 +42,22 @@ export function deadLetterUserOf(
   topology: Topology,
   { vhost, hasPolicyRoute, deadLetterUser: user }: QueueIdentity,
 ): ClientContext | undefined {
-  return hasPolicyRoute || user === undefined ? undefined : new ClientContext(ctx, topology, vhost, user, user.name);
+  if (hasPolicyRoute || user === undefined) return undefined;
+  // earlier releases stored no grant
+  const author: AmqpAuthor = { grant: {}, ...user };
+  return new ClientContext(ctx, topology, vhost, author, user.name);
+}
+
+/** The client as the author of the dead-letter route in a queue's arguments. */
+export function routeAuthorOf({ ctx, topology, vhost, principal }: ClientContext, table: FieldTable): AmqpAuthor {
+  const exchange = textOf(table.get('x-dead-letter-exchange')) || 'amq.default';
+  return authorOf(ctx, 'route', principal, topology.catalog.resourceOf(vhost, 'exchange', exchange).amqp);
+}
+
+/** Whether the route's author still exists and may use it. Otherwise another user may take it over. */
+export function keepsDeadLetters(author: ClientContext, queue: QueueIdentity): boolean {
+  const isGone = Grants.of(author.ctx.accessControl)?.isAuthorGone(author.principal);
+  return !isGone && maySetUpDeadLetters(author, queue);
 }
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {

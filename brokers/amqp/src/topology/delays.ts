@@ -1,4 +1,4 @@
-import { type AmqpAuthor, AmqpPermissions, storedPrincipal } from '@robustmq/broker-common/internal';
+import { type AmqpAuthor, AmqpPermissions } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Counter,
@@ -17,7 +17,7 @@ import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { detached } from '../record/detached.ts';
 import { type AmqpSettings, DEFAULT_DELAYED_BYTES } from '../settings.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
-import { through } from './rights.ts';
+import { authorOf, through } from './rights.ts';
 
 /** Limit for messages being written to disk. Above it, publishers wait. */
 const MAX_SCHEDULING_BYTES = 8 * 1024 * 1024;
@@ -60,12 +60,10 @@ export class Delays {
     sink: PublishSink,
     token: number,
   ): Promise<void> | undefined {
+    const author = sender && this.#authorOf(known, message, sender);
     if (known.identity.node !== undefined)
-      return void sink.published(
-        token,
-        this.#hold(known.id, message, delayMs, sender && storedPrincipal(sender)) ? 'stored' : 'refused',
-      );
-    const scheduled = this.#schedule(known, message, delayMs, sender && this.#authorOf(known, message, sender)).then(
+      return void sink.published(token, this.#hold(known.id, message, delayMs, author) ? 'stored' : 'refused');
+    const scheduled = this.#schedule(known, message, delayMs, author).then(
       () => sink.published(token, 'stored'),
       (error: unknown) => sink.published(token, refusalOf(error)),
     );
@@ -97,8 +95,12 @@ export class Delays {
   /** A RabbitMQ permission is checked against the exchange, so the exchange is stored with the sender. */
   #authorOf({ identity: { vhost }, resource }: KnownQueue, { exchange }: Message, sender: Principal): AmqpAuthor {
     const permission = AmqpPermissions.of(this.#ctx.accessControl)?.get(sender.name)?.in(vhost);
-    if (permission === undefined || resource.isForeign?.()) return sender;
-    return { ...sender, amqp: this.#catalog.resourceOf(vhost, 'exchange', exchange || 'amq.default').amqp };
+    const { amqp } = this.#catalog.resourceOf(vhost, 'exchange', exchange || 'amq.default');
+    const author = authorOf(this.#ctx, 'message', sender, amqp);
+    if (permission === undefined) return author;
+    return resource.isForeign?.()
+      ? { ...author, grant: { ...author.grant, byPermission: false } }
+      : { ...author, amqp };
   }
 
   async #schedule(known: KnownQueue, message: Message, delayMs: number, author: Principal | undefined): Promise<void> {

@@ -137,17 +137,17 @@ export class Publishing {
 
   /**
    * For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores
-   * it.
+   * it in some of them.
    */
   async prepare(
     message: Message,
     { queues, delay }: Destinations,
-  ): Promise<(sink: PublishSink) => Promise<void> | undefined> {
+  ): Promise<(some: readonly KnownQueue[], sink: PublishSink) => Promise<void> | undefined> {
     for (const queue of queues) {
       const wait = this.#checkSchema(queue, message) ?? this.#budget.turn();
       if (wait !== undefined) await wait;
     }
-    return (sink) => this.#enqueue({ message, queues, delay, checks: undefined }, sink, 0);
+    return (some, sink) => this.#enqueue({ message, queues: some, delay, checks: undefined }, sink, 0);
   }
 
   #runInOrder(bytes: number, work: () => Promise<void>): Promise<void> | undefined {

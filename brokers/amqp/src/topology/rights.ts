@@ -1,6 +1,13 @@
 /** Permission checks that are not tied to a single client operation. */
 
-import { AmqpPermissions, type AmqpResource } from '@robustmq/broker-common/internal';
+import {
+  type AmqpAuthor,
+  AmqpPermissions,
+  type AmqpResource,
+  type AmqpTarget,
+  Grants,
+  storedPrincipal,
+} from '@robustmq/broker-common/internal';
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
@@ -66,6 +73,17 @@ export function deadLetterRights({
     ['read', 'queue', name],
     queue ? ['write', 'routed-queue', queue] : ['write', 'exchange', exchange || 'amq.default'],
   ];
+}
+
+/** The principal to store with an authorized dead-letter route or delayed message, which then outlives it. */
+export function authorOf(
+  { accessControl }: BrokerContext,
+  use: 'route' | 'message',
+  principal: Principal,
+  exchange: AmqpTarget,
+): AmqpAuthor {
+  const grant = Grants.of(accessControl)?.issue(use, principal, exchange);
+  return { ...storedPrincipal(principal), ...(grant && { grant }) };
 }
 
 /** The resource of a queue, for a message that was published to `exchange`. */

@@ -1,4 +1,3 @@
-import { storedPrincipal } from '@robustmq/broker-common/internal';
 import { Pace, type Principal } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
@@ -15,7 +14,7 @@ import type {
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
-import { deadLetterUserOf, maySetUpDeadLetters } from './dead-letter-route.ts';
+import { deadLetterUserOf, keepsDeadLetters, maySetUpDeadLetters, routeAuthorOf } from './dead-letter-route.ts';
 import {
   changedArguments,
   checkAlternate,
@@ -145,7 +144,7 @@ export class Session implements HostSession {
       // a route that comes from a policy uses the permissions of the policy's user
       const rights = deadLetterRights(declared);
       for (const right of rights) client.allow(...right);
-      const user = rights.length > 0 && { deadLetterUser: storedPrincipal(client.principal) };
+      const user = rights.length > 0 && { deadLetterUser: routeAuthorOf(client, declared.arguments) };
       known = await this.#addQueue({ ...declared, ...user }, isUnique);
       const exchange = textOf(effective.arguments.get('x-dead-letter-exchange'));
       client.changed('create', 'queue', name, exchange === undefined ? '' : ` with dead letters to '${exchange}'`);
@@ -305,9 +304,9 @@ export class Session implements HostSession {
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
-    if (current === undefined || identity.node !== undefined || maySetUpDeadLetters(current, identity)) return;
+    if (current === undefined || identity.node !== undefined || keepsDeadLetters(current, identity)) return;
     if (!maySetUpDeadLetters(client, identity) || !client.may('create', 'queue', name)) return;
-    await client.topology.setDeadLetterUser(identity, storedPrincipal(client.principal));
+    await client.topology.setDeadLetterUser(identity, routeAuthorOf(client, identity.arguments));
     client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
   }
 

@@ -17,6 +17,7 @@ import { CHANGE_OPERATIONS, SharedServices } from '@robustmq/core/internal';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { decideAmqp } from './amqp/decide.ts';
+import { decideByGrant, Grants } from './amqp/decide-grant.ts';
 import { decideMqtt } from './amqp/decide-mqtt.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
@@ -41,6 +42,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     this.#options = options;
     this.#store = new AccessStore(options);
     this.services.set(AmqpPermissions, this.#store.amqp);
+    this.services.set(Grants, new Grants(this.#store, (principal) => this.#roleOf(principal)));
     this.#logins = new Logins({
       access: options,
       store: this.#store,
@@ -92,6 +94,10 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   /** Like `wouldAllow`, but also returns the deciding rule. */
   explain(principal: Principal, operation: Operation, resource: Resource): Verdict {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
+    const granted =
+      Object.hasOwn(principal, 'grant') &&
+      decideByGrant(this.#store, principal, this.#roleOf(principal), operation, resource);
+    if (granted) return granted;
     if (this.#store.isDeletedPrincipal(principal)) return { allowed: false };
     if (isAmqpResource(resource))
       return decideAmqp(this.#store, principal, this.#roleOf(principal), operation, resource);
@@ -100,7 +106,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return decideMqtt(this.#store, principal, operation, resource) ?? verdict;
   }
 
-  /** @internal `topics` are MQTT's catch-all topic and those of its mappings. */
+  /** `topics` are MQTT's catch-all topic and those of its mappings. */
   hasMqttRights(principal: Principal, topics: readonly string[]): boolean {
     if (this.#store.isDeletedPrincipal(principal)) return false;
     return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);

@@ -188,10 +188,15 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
 }
 
 function allowsName(rule: Rule, name: string): boolean {
-  if (!hasExclusion(rule)) return matchesName(rule.name, name);
-  const at = rule.name.indexOf('*!');
-  const excluded = rule.name.slice(at + 2, -1);
-  if (!name.startsWith(rule.name.slice(0, at))) return false;
+  return rule.resource === 'topic' ? allowsTopicName(rule.name, name) : matchesName(rule.name, name);
+}
+
+/** `pattern` is the name of an allow rule for topics. */
+export function allowsTopicName(pattern: string, name: string): boolean {
+  const at = pattern.indexOf('*!');
+  if (at < 0) return matchesName(pattern, name);
+  const excluded = pattern.slice(at + 2, -1);
+  if (!name.startsWith(pattern.slice(0, at))) return false;
   return excluded.startsWith('*')
     ? !name.includes(excluded.slice(1), at + 2 - excluded.length)
     : !name.startsWith(excluded);

@@ -195,8 +195,8 @@ export class DelayedMessages implements DelayedDelivery {
     if (host === undefined) return dueAt;
     // JSON takes up to six bytes for a character
     const namesBytes = 6 * (mqttName.length + (author?.clientId?.length ?? 0));
-    const exchangeBytes = author !== undefined && 'amqp' in author ? Buffer.byteLength(JSON.stringify(author.amqp)) : 0;
-    const limit = host.topic.settings.maxMessageBytes - MESSAGE_OVERHEAD_BYTES - namesBytes - exchangeBytes;
+    const authorBytes = author !== undefined && 'grant' in author ? Buffer.byteLength(JSON.stringify(author)) : 0;
+    const limit = host.topic.settings.maxMessageBytes - MESSAGE_OVERHEAD_BYTES - namesBytes - authorBytes;
     if (sizeOf(fullRecord) > limit)
       throw new StorageError(
         'BATCH_TOO_LARGE',

@@ -1,5 +1,7 @@
 import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
 import { servicesOf } from '@robustmq/core/internal';
+import type { AmqpAuthor } from '../access/amqp/resource.ts';
+import type { Publish } from '../state/machine.ts';
 import type { Message } from './message/message.ts';
 
 /** A message that the receiving broker has checked and not yet stored. */
@@ -13,20 +15,32 @@ export interface MqttEndpoint {
   accepts(name: string): boolean;
   /** The topic that stores messages with this name. */
   topicOf(name: string): string;
-  /** @throws StorageError, whose cause is NOT_AUTHORIZED if a permission is missing */
-  prepare(message: Message, principal: Principal): Promise<BridgeCopy>;
+  /**
+   * `author` is stored with a delayed message.
+   * @throws StorageError, whose cause is NOT_AUTHORIZED if a permission is missing
+   */
+  prepare(message: Message, principal: AmqpAuthor, author?: AmqpAuthor): Promise<BridgeCopy>;
 }
 
 /** The route of one MQTT publisher into AMQP queues. */
 export interface AmqpSender {
-  /** Undefined if the message reaches no permitted queue. Rejects with a StorageError. */
-  prepare(message: Message): Promise<BridgeCopy | undefined> | undefined;
+  /**
+   * Undefined if the message is routed to no queue. Rejects with a StorageError.
+   * @param inTransaction asks for {@link QueueCopies.records}
+   */
+  prepare(message: Message, inTransaction: boolean): Promise<QueueCopies> | undefined;
 }
 
-/** Called once for a message that skips queues because its publisher lacks a permission. */
-export type OnSkipped = (name: string, error: StorageError) => void;
+export interface QueueCopies {
+  /** The caller stores these in the transaction of the MQTT message. */
+  readonly records?: readonly Publish[];
+  /** For the permitted queues that have no record. */
+  readonly copy?: BridgeCopy | undefined;
+  /** Set if the message skips queues because its publisher lacks a permission. */
+  readonly denial?: StorageError | undefined;
+}
 
-type OpenSender = (principal: Principal, onSkipped: OnSkipped) => AmqpSender;
+type OpenSender = (principal: Principal) => AmqpSender;
 
 /**
  * Connects the MQTT broker of a node with its AMQP broker; neither imports the other. The MQTT broker opens first and
@@ -55,13 +69,17 @@ export class Bridge {
     return servicesOf(storage).get(Bridge);
   }
 
+  get isJoined(): boolean {
+    return this.#openSender !== undefined;
+  }
+
   join(openSender: OpenSender): void {
     this.#openSender = openSender;
     this.#onJoined?.();
   }
 
   /** Undefined until the AMQP broker has joined. */
-  senderFor(principal: Principal, onSkipped: OnSkipped): AmqpSender | undefined {
-    return this.#openSender?.(principal, onSkipped);
+  senderFor(principal: Principal): AmqpSender | undefined {
+    return this.#openSender?.(principal);
   }
 }

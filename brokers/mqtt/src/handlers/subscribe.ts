@@ -19,12 +19,14 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
     return;
   }
   const codes: number[] = [];
+  let reason: string | undefined;
   const requests = packet.requests.map((request): SubscriptionRequest | undefined => {
     const { name, filter } = sharedParts(request.filter);
     if (name !== undefined && request.noLocal) throw protocolError('No Local on a shared subscription [MQTT-3.8.3-4]');
     // `$queue/` is EMQX's older syntax for shared subscriptions. No client can publish there, so such a subscription
     // would never receive anything.
     const isInvalid = filter === undefined || filter.startsWith('$queue/');
+    if (!isInvalid) reason ??= session.port.explainSubscription?.(filter);
     if (isInvalid || !maySubscribe(session.port, request.filter)) {
       codes.push(isInvalid ? REASON.topicFilterInvalid : REASON.notAuthorized);
       return undefined;
@@ -54,7 +56,7 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
       from,
     };
   });
-  session.port.subscribe(packet.packetId, requests, codes);
+  session.port.subscribe(packet.packetId, requests, codes, reason);
 }
 
 /** The user property that selects records by header or key. If it is given several times, all must match. */
@@ -66,16 +68,25 @@ function recordFilter(user: readonly UserProperty[] | undefined): RecordFilter |
 }
 
 function refuse(session: Session, { packetId, requests }: Subscribe, reason: string): void {
-  const bare = { type: 'suback', packetId, codes: requests.map(() => REASON.implementationSpecific) } as const;
-  const explained = { ...bare, reason };
+  sendSuback(
+    session,
+    packetId,
+    requests.map(() => REASON.implementationSpecific),
+    reason,
+  );
+}
+
+function sendSuback(session: Session, packetId: number, codes: readonly number[], reason: string | undefined): void {
+  const bare = { type: 'suback', packetId, codes } as const;
+  const explained = reason !== undefined && { ...bare, reason };
   const wantsReason = session.client.connect.properties.requestProblemInformation !== 0; // [MQTT-3.1.2-29]
-  session.port.send(wantsReason && session.fits(explained) ? explained : bare); // [MQTT-3.9.2-1]
+  session.port.send(explained && wantsReason && session.fits(explained) ? explained : bare); // [MQTT-3.9.2-1]
 }
 
 /**
  * Called by the port once the subscriptions are active or refused. Messages may follow from now on, not before
  * [MQTT-3.8.4-1].
  */
-export function onSubscribed(session: Session, packetId: number, codes: readonly number[]): void {
-  if (session.connected) session.port.send({ type: 'suback', packetId, codes });
+export function onSubscribed(session: Session, packetId: number, codes: readonly number[], reason?: string): void {
+  if (session.connected) sendSuback(session, packetId, codes, reason);
 }

@@ -22,7 +22,7 @@ const MAX_INLINE_FILTER_LENGTH = 1024;
 
 export function receive(
   sessions: Sessions,
-  { client, packetId, message, to }: ReceiveCommand,
+  { client, packetId, message, copies = [], to }: ReceiveCommand,
   context: StepContext,
 ): void {
   if (sessions.extras(client)?.received.has(packetId) === true) {
@@ -45,7 +45,7 @@ export function receive(
     for (const each of waiting) step.answer(each, error);
     return step;
   };
-  context.publish = { messages: [message], published: () => settled(undefined), refused: settled };
+  context.publish = { messages: [message, ...copies], published: () => settled(undefined), refused: settled };
 }
 
 export function change(sessions: Sessions, command: SubscribeCommand | ChangeCommand, context: StepContext): void {

@@ -77,6 +77,8 @@ export interface ReceiveCommand extends Command {
   readonly type: 'receive';
   readonly packetId: number;
   readonly message: Publish;
+  /** For the AMQP queues that the message is routed to. */
+  readonly copies?: readonly Publish[];
   readonly to: Reply<RobustError | undefined>;
 }
 

@@ -56,9 +56,9 @@ export class PersistentSession implements ConnectedSession {
    * Stores a QoS 2 message together with its packet id; `to` receives the error if it is not stored.
    * @throws BACKPRESSURE and others, in which case `to` is not called
    */
-  receive(packetId: number, message: Publish, to: Reply<RobustError | undefined>): void {
+  receive(packetId: number, message: Publish, to: Reply<RobustError | undefined>, copies?: readonly Publish[]): void {
     const { way, client } = this.#options;
-    way.run({ type: 'receive', client, connection: way.connection, packetId, message, to });
+    way.run({ type: 'receive', client, connection: way.connection, packetId, message, to, ...(copies && { copies }) });
   }
 
   /** Resolves when the change is stored, or its failure has ended the connection. */

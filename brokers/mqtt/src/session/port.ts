@@ -22,12 +22,19 @@ export interface SessionPort {
   mayReadEvents(): boolean;
   /** A message is dropped because the client may not publish it. */
   publishDenied(topic: string): void;
+  /** Logs and returns what the user's RabbitMQ permissions lack for this filter. */
+  explainSubscription?(filter: string): string | undefined;
   /**
    * The result goes to `onStored` if `token` is not 0. With a packet id (QoS 2), message and id are stored together.
    */
   publish(message: Message, token: number, packetId: number): void;
   /** The result goes to `onSubscribed`. `undefined` entries were refused already. */
-  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void;
+  subscribe(
+    packetId: number,
+    requests: readonly (SubscriptionRequest | undefined)[],
+    codes: readonly number[],
+    reason?: string,
+  ): void;
   /** The result goes to `onUnsubscribed`. */
   unsubscribe(packetId: number, filters: readonly string[]): void;
   /**

@@ -26,7 +26,10 @@ const MAX_TICK_BYTES = 256 * 1024;
 
 export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, SessionCommand, Answer> {
   return {
-    targetsOf: (command) => ('message' in command && command.message !== undefined ? [command.message.shard] : []),
+    targetsOf(command) {
+      if (command.type === 'receive') return [command.message, ...(command.copies ?? [])].map(({ shard }) => shard);
+      return 'message' in command && command.message !== undefined ? [command.message.shard] : [];
+    },
     create: () => new Sessions(),
     apply: (sessions, record) => sessions.apply(record),
     handle(sessions, command, now) {

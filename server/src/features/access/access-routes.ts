@@ -30,7 +30,7 @@ import {
   type UsersJson,
   type VerdictJson,
 } from './access-json.ts';
-import { amqpHint, amqpPermissionsOf, explainAmqp, PERMISSION_ORDER } from './amqp-permissions.ts';
+import { amqpHint, amqpPermissionsOf, explainAmqp, mqttReason, PERMISSION_ORDER } from './amqp-permissions.ts';
 import { mqttResource } from './mqtt-resource.ts';
 import { permissionRoutes } from './permission-routes.ts';
 
@@ -242,7 +242,8 @@ function explain(context: AdminContext, query: Readonly<Record<string, string>>)
   // validated by the rule schema above
   const about =
     resource === 'mqtt-topic' ? mqttResource(context, principal, name) : ({ type: resource, name } as Resource);
-  const { allowed, rule } = access.explain(principal, operation as Operation, about);
+  const verdict = access.explain(principal, operation as Operation, about);
+  const { allowed, rule } = verdict;
   const mqttOnlyRule =
     !allowed &&
     rule === undefined &&
@@ -253,6 +254,7 @@ function explain(context: AdminContext, query: Readonly<Record<string, string>>)
     role: access.roleOf(principal),
     rule: rule ?? null,
     isStoredUser: access.hasUser(user),
+    ...mqttReason(verdict),
     ...(mqttOnlyRule && { mqttOnlyRule }),
   };
 }

@@ -67,6 +67,14 @@ export function explainAmqp(access: Access, query: Readonly<Record<string, strin
   };
 }
 
+/** Names the permission that has decided on an MQTT name, if any. */
+export function mqttReason({ allowed, permission }: AmqpVerdict): Pick<VerdictJson, 'reason'> {
+  if (permission === undefined) return {};
+  const { right, pattern, isForRoutingKeys } = permission;
+  const what = `the ${isForRoutingKeys ? 'topic ' : ''}permission ${right} "${pattern}"`;
+  return { reason: `${what} in MQTT's virtual host ${allowed ? 'matches' : 'does not match'}` };
+}
+
 function reasonOf(
   { allowed, rule, permission, tag }: AmqpVerdict,
   { name, amqp, isForeign }: AmqpResource,

@@ -3,7 +3,7 @@
  * allow, and never reach a topic by its own name.
  */
 import type { Operation, Principal, Resource } from '@robustmq/core';
-import { swapSeparators } from '../../topics/mqtt-names.ts';
+import { filterCovers, swapSeparators } from '../../topics/mqtt-names.ts';
 import { DEFAULT_TENANT } from '../../topics/tenancy.ts';
 import type { AccessStore } from '../access-store.ts';
 import { type AmqpVerdict, decideByPattern, RIGHTS } from './decide.ts';
@@ -11,8 +11,8 @@ import type { AmqpAuthor, AmqpTarget } from './resource.ts';
 import type { UserPermissions } from './user-permissions.ts';
 
 export interface MqttResource extends Extract<Resource, { readonly type: 'mqtt-topic' }> {
-  /** For a delivery, the client's filters that match the name. A topic permission is about the filter. */
-  readonly filters?: (() => readonly string[]) | undefined;
+  /** The client's subscriptions, by filter. A topic permission that matches a filter allows all its names. */
+  readonly filters?: ReadonlyMap<string, unknown> | undefined;
 }
 
 /** Undefined if no permission applies. `principal.amqp` is the exchange that an AMQP client has published to. */
@@ -36,7 +36,9 @@ export function decideMqtt(
     return user.refusingKey(right, { ...exchange, routing });
   };
   const pattern = refusing(resource.name);
-  if (pattern === undefined || resource.filters?.().some((filter) => refusing(filter) === undefined)) return verdict;
+  if (pattern === undefined) return verdict;
+  for (const filter of resource.filters?.keys() ?? [])
+    if (filterCovers(filter, resource.name) && refusing(filter) === undefined) return verdict;
   return { allowed: false, permission: { right, pattern, isForRoutingKeys: true } };
 }
 

@@ -31,9 +31,22 @@ export interface TaggedResource extends Extract<Resource, { readonly type: 'clus
   readonly amqp: { readonly tag: AmqpTag; readonly vhost?: string | undefined };
 }
 
-/** The sender of a delayed message, with the exchange whose permission lets the message into its queue. */
+/** The sender of a delayed message, or the user who declared a dead-letter route. */
 export interface AmqpAuthor extends StoredPrincipal {
+  /** The exchange whose permission lets a message into its queue, or to its MQTT name. */
   readonly amqp?: AmqpTarget;
+  /** Earlier releases ignore this, and so hold the messages of a deleted author. */
+  readonly grant?: Grant;
+}
+
+/** What an author was allowed at the time. */
+export interface Grant {
+  /** Unknown for the authors that an earlier release stored. */
+  readonly generation?: number;
+  /** A RabbitMQ permission allowed the exchange. As there, it is not checked again. */
+  readonly byPermission?: boolean;
+  /** The names in the author's rules for writing. Absent if no rule was needed. */
+  readonly topics?: readonly string[];
 }
 
 export function isAmqpResource(resource: Resource): resource is AmqpResource | TaggedResource {
