@@ -1,5 +1,5 @@
 import { hasWildcard, type TopicMapping } from '@robustmq/broker-common';
-import { leavesMqttName, mayNameTopic } from '@robustmq/broker-common/internal';
+import { type MqttResource, leavesMqttName, mayNameTopic } from '@robustmq/broker-common/internal';
 import type { Resource, StorageAdapter, Topic } from '@robustmq/core';
 
 /** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
@@ -18,9 +18,8 @@ export function isMqttOnly(name: string, mapping: TopicMapping, storage: Storage
 }
 
 /** Also admits users of MQTT's own topics to a name that a topic has left to them. Deliveries need {@link sourceOf}. */
-export function withLeftName(resource: Resource, storage: StorageAdapter): Resource {
-  const isLeft = resource.type === 'mqtt-topic' && leavesMqttName(storage.topic(resource.name));
-  return isLeft ? { ...resource, isMqttOnly: () => true } : resource;
+export function withLeftName(resource: MqttResource, storage: StorageAdapter): MqttResource {
+  return leavesMqttName(storage.topic(resource.name)) ? { ...resource, isMqttOnly: () => true } : resource;
 }
 
 /**
