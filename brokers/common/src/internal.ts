@@ -3,6 +3,8 @@
 export { Semaphore } from '@robustmq/core/internal';
 export { AccessStore, rulesOutdated, userUnknown } from './access/access-store.ts';
 export type { AmqpVerdict } from './access/amqp/decide.ts';
+export { Grants } from './access/amqp/decide-grant.ts';
+export type { MqttResource } from './access/amqp/decide-mqtt.ts';
 export { AmqpPermissions } from './access/amqp/permission-store.ts';
 export type { AmqpAuthor, AmqpResource, AmqpTarget, TaggedResource } from './access/amqp/resource.ts';
 export {
@@ -11,7 +13,7 @@ export {
   type PermissionsRow,
   type TopicPermission,
 } from './access/amqp/user-permissions.ts';
-export { reportAutoCreated } from './access/created-topics.ts';
+export { autoCreateTopic, reportAutoCreated } from './access/created-topics.ts';
 export { identify } from './access/identify.ts';
 export { lruSet } from './access/lru-set.ts';
 export { compileNamePattern, type NamePattern, patternFor } from './access/name-pattern.ts';
@@ -39,7 +41,7 @@ export {
   Bridge,
   type BridgeCopy,
   type MqttEndpoint as MqttEnd,
-  type OnSkipped,
+  type QueueCopies,
 } from './mqtt/bridge.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
@@ -88,7 +90,8 @@ export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
 export { followTopics } from './topics/follow-topics.ts';
 export { intakeRefusal } from './topics/intake-topic.ts';
-export { mayNameTopic } from './topics/mqtt-names.ts';
+export { mayNameTopic, swapSeparators } from './topics/mqtt-names.ts';
+export { createdBy, leavesMqttName, mayReadAndWrite, SEPARATE_QUEUE_PREFIX } from './topics/name-claims.ts';
 export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { isReservedTopic, reserveTopics } from './topics/reserved-topics.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

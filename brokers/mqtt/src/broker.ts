@@ -15,10 +15,12 @@ import {
   topicInTenant,
 } from '@robustmq/broker-common';
 import {
+  Bridge,
   ConnectionGate,
   ConnectionSet,
   GroupProgressStore,
   indexedFeed,
+  type MqttResource,
   reserveTopics,
   TickBudget,
   watchIsolation,
@@ -32,10 +34,10 @@ import {
   MAX_DECOMPRESSED_BYTES,
   Pace,
   type Principal,
-  type Resource,
 } from '@robustmq/core';
 import { hasOtherStores, type RetainedStore, registerPools, wouldAllow } from '@robustmq/core/internal';
 import { withAmqTopic } from './amq-topic.ts';
+import { amqpRefusal } from './amqp-refusal.ts';
 import { Bridges } from './bridges/bridges.ts';
 import { bridgeWarnings } from './bridges/check-settings.ts';
 import { REASON } from './codec/reason-codes.ts';
@@ -49,8 +51,9 @@ import { Retained } from './retained.ts';
 import { RetainedAdmin } from './retained-admin.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
-import { isMqttOnly, storageTopicsFor } from './storage-topics.ts';
+import { isMqttOnly, sourceOf, storageTopicsFor, withLeftName } from './storage-topics.ts';
 import { sysTopics } from './sys-names.ts';
+import { TakeoverRights } from './takeover-rights.ts';
 import { countTraffic } from './traffic.ts';
 import { Wills } from './wills.ts';
 
@@ -153,6 +156,10 @@ export class MqttBroker implements Broker {
     const events = new ClientEvents(ctx, sys);
     const wills = new Wills(publishing, sys);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
+    const takeovers = new TakeoverRights(ctx, mapping, (principal, operation, name) =>
+      wouldAllow(ctx.authorizer, principal, operation, resourceOf(principal, targetName(name))),
+    );
+    const mayReplace = takeovers.mayReplace.bind(takeovers);
     const sessions = new SessionHost({
       storage,
       clock,
@@ -166,6 +173,7 @@ export class MqttBroker implements Broker {
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,
+      mayReplace,
       released: () => events.relayed(TAKEOVER_EVENT_TIMEOUT_MS),
     });
     const queues = Queues.acquire(ctx);
@@ -184,13 +192,25 @@ export class MqttBroker implements Broker {
         node: cluster.node,
         service: `${cluster.broker}.share`,
       });
-    const resourceOf = (principal: Principal, name: string): Resource => ({
+    const strictResourceOf = (principal: Principal, name: string, filters?: ReadonlyMap<string, unknown>): MqttResource => ({
       type: 'mqtt-topic',
+      filters,
       name: topicInTenant(principal, name),
       topics: () => storageTopicsFor(name, mapping, storage),
       isMqttOnly: () => isMqttOnly(name, mapping, storage),
     });
-    this.retained = new RetainedAdmin({ retained, publishing: direct, clock, resourceOf });
+    const resourceOf: typeof strictResourceOf = (...asked) => withLeftName(strictResourceOf(...asked), storage);
+    const mayReadFrom: ConnectionServices['mayReadFrom'] = (principal, name, topic) => {
+      const source = sourceOf(name, topic, mapping, storage);
+      return source === undefined || wouldAllow(ctx.authorizer, principal, 'read', source);
+    };
+    this.retained = new RetainedAdmin({
+      retained,
+      publishing: direct,
+      clock,
+      resourceOf: strictResourceOf,
+      mayReadFrom,
+    });
     // client events show the same addresses and user names as the list of clients, and need the same permission
     const mayReadEvents = (principal: Principal): boolean =>
       wouldAllow(ctx.authorizer, principal, 'describe', { type: 'cluster' });
@@ -217,12 +237,17 @@ export class MqttBroker implements Broker {
       reading: new PublishLimit(ctx.clock, traffic.messages.received, BYTES_PER_TICK),
       readingAcks: new TickBudget(BYTES_PER_TICK),
       traffic,
+      mayReplace,
+      connectionOf: (clientId) => this.#clients.get(clientId),
       attach: (clientId, connection) => this.#attach(clientId, connection),
       detach: (clientId, connection) => {
         if (this.#clients.get(clientId) === connection) this.#clients.delete(clientId);
       },
       identify: (login) => {
         const { authenticator, authorizer } = ctx;
+        // RabbitMQ permissions apply only once the AMQP broker has started
+        const bridge = (login.user ?? login.password ?? login.certificate) && Bridge.of(storage);
+        if (bridge && !bridge.isJoined) return bridge.joined.then(() => this.#services.identify(login));
         // in MQTT 5 a password, such as a token, may come without a name
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login({ ...login, canRetry: true });
@@ -235,16 +260,20 @@ export class MqttBroker implements Broker {
       },
       isValid: (principal) => ctx.authenticator?.isValid?.(principal) ?? true,
       meter: (principal, clientId) => ctx.authenticator?.meter?.(principal, { clientId, protocol: 'mqtt' }),
-      authorize: (principal, operation, written) => {
+      authorize: (principal, operation, written, filters) => {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
         if (operation === 'read' && hidesEvents(principal, name))
           return ctx.authorizer.authorize(principal, 'describe', { type: 'cluster', about: 'client events' });
-        return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name));
+        return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name, filters));
       },
-      mayRead: (principal, name) =>
-        !hidesEvents(principal, name) && wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
+      mayRead: (principal, name, filters) =>
+        !hidesEvents(principal, name) &&
+        wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name, filters)),
+      amqpRefusal: (principal, operation, name) =>
+        amqpRefusal(ctx, principal, operation, resourceOf(principal, targetName(name))),
       mayReadEvents,
       mqttOnly: { publishing: direct, includes: (name) => isMqttOnly(name, mapping, storage) },
+      mayReadFrom,
       newClientId: () => `auto-${ctx.random.uuid()}`,
       hasReturned: this.#bridges.hasReturned,
       closed: (connection) => this.#connections.delete(connection),

@@ -1,15 +1,8 @@
 /** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
 
 import type { Duplex } from 'node:stream';
-import {
-  ANONYMOUS,
-  type ClientLog,
-  type GroupMembership,
-  type Message,
-  type Peer,
-  type ShardOffset,
-} from '@robustmq/broker-common';
-import { holdFilters } from '@robustmq/broker-common/internal';
+import type { ClientLog, GroupMembership, Message, Peer, ShardOffset } from '@robustmq/broker-common';
+import { holdFilters, storedPrincipal } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -17,6 +10,7 @@ import {
   RobustError,
   type Shard,
   type StorageError,
+  type Topic,
 } from '@robustmq/core';
 import { hasOtherStores, STORE_WAITS, settlesWithin } from '@robustmq/core/internal';
 import { BRIDGE_CLIENT_PREFIX } from './bridges/session-id.ts';
@@ -36,6 +30,7 @@ import { publishReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
 import type { ResumedSession } from './session/commands.ts';
+import { CLEAN_SESSION_FILTERS, type Holder, userOf } from './session/holder.ts';
 import { foundSession, PersistentSession } from './session/persistent-session.ts';
 import type {
   FoundSession,
@@ -56,8 +51,11 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
+const CLIENT_ID_TAKEN = "another user has this client id, and this user's permissions do not cover that session";
 
 export interface ConnectionServices extends MqttServices {
+  connectionOf(clientId: string): Connection | undefined;
+  mayReplace(newcomer: Principal, holder: Holder): boolean;
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
   attach(clientId: string, connection: Connection): void;
   detach(clientId: string, connection: Connection): void;
@@ -87,6 +85,8 @@ export class Connection implements SessionPort, TransportOwner {
   /** Set once the CONNECT is accepted. */
   #source: EventSource | undefined;
   #takeover: TakeoverCause | undefined;
+  /** Set while the session is being opened. Never rejects. */
+  #opening: Promise<void> | undefined;
   #ended = false;
 
   constructor(stream: Duplex, services: ConnectionServices, log: ClientLog, peer: Peer) {
@@ -141,22 +141,46 @@ export class Connection implements SessionPort, TransportOwner {
 
   publishDenied(topic: string): void {
     this.#services.traffic.denied.value++;
+    const why = this.#principal && this.#services.amqpRefusal?.(this.#principal, 'write', topic);
     this.#log.warn(
-      { peer: this.#address, topic: topic.slice(0, 200) },
+      { peer: this.#address, topic: topic.slice(0, 200), ...(why && { why }) },
       'dropped a message that its client may not publish',
     );
+    // as RabbitMQ does, because MQTT 3 would acknowledge the message
+    if (why !== undefined && this.session.version !== 5) this.session.kick(REASON.notAuthorized, why);
+  }
+
+  explainSubscription(filter: string): string | undefined {
+    const why = this.#principal && this.#services.amqpRefusal?.(this.#principal, 'read', filter);
+    if (why !== undefined)
+      this.#log.warn(
+        { peer: this.#address, filter: filter.slice(0, 200), why },
+        'a client may not read all that its filter matches',
+      );
+    return why;
   }
 
   authorize(operation: 'read' | 'write', name: string): boolean {
-    return this.#principal !== undefined && this.#services.authorize(this.#principal, operation, name);
+    return (
+      this.#principal !== undefined &&
+      this.#services.authorize(this.#principal, operation, name, this.#filtersOf(operation))
+    );
   }
 
   mayRead(name: string): boolean {
-    return this.#principal !== undefined && this.#services.mayRead(this.#principal, name);
+    return this.#principal !== undefined && this.#services.mayRead(this.#principal, name, this.#filtersOf('read'));
+  }
+
+  #filtersOf(operation: 'read' | 'write'): ReadonlyMap<string, unknown> | undefined {
+    return operation === 'read' ? this.#subscriber.inbox.subscriptions : undefined;
   }
 
   mayReadEvents(): boolean {
     return this.#principal !== undefined && this.#services.mayReadEvents(this.#principal);
+  }
+
+  mayReadFrom(name: string, topic: Topic): boolean {
+    return this.#principal !== undefined && this.#services.mayReadFrom(this.#principal, name, topic);
   }
 
   /** Describes the client for operators. Undefined before its CONNECT. */
@@ -222,6 +246,7 @@ export class Connection implements SessionPort, TransportOwner {
       note: this.session.publisherNote,
       shards: this.#shards,
       retries: this.isBridge,
+      hasReasonCodes: this.session.version === 5,
       after: this.#transport.pipelined,
     };
   }
@@ -240,8 +265,13 @@ export class Connection implements SessionPort, TransportOwner {
     this.onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }
 
-  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
-    this.#transport.block(this.#subscribe(packetId, requests, codes));
+  subscribe(
+    packetId: number,
+    requests: readonly (SubscriptionRequest | undefined)[],
+    codes: readonly number[],
+    reason?: string,
+  ): void {
+    this.#transport.block(this.#subscribe(packetId, requests, codes, reason));
   }
 
   unsubscribe(packetId: number, filters: readonly string[]): void {
@@ -355,10 +385,47 @@ export class Connection implements SessionPort, TransportOwner {
     this.#transport.loggedIn(principal, clientId);
     if (will !== undefined && !this.authorize('write', will.message.topic))
       throw new ConnectRefused(version, REASON.notAuthorized, 5, 'the client may not publish its will');
+    return this.#takeClientId(request, principal);
+  }
+
+  /** @throws ConnectRefused */
+  #takeClientId(request: SessionRequest, principal: Principal): Promise<void> | undefined {
+    if (this.#ended) return undefined;
+    const { clientId } = request;
+    const other = this.isBridge ? undefined : this.#services.connectionOf(clientId);
+    if (other !== undefined && other.#principal !== undefined && userOf(other.#principal) !== userOf(principal)) {
+      // its subscriptions are not known yet, and it may be refused itself
+      if (other.#opening !== undefined) return other.#opening.then(() => this.#takeClientId(request, principal));
+      if (!this.#services.mayReplace(principal, other.#asHolder(other.#principal))) throw this.#clientIdRefusal();
+    }
     this.#services.attach(clientId, this);
-    const earlierWill = this.#services.sessions.cleanups.wait(clientId);
-    if (earlierWill === undefined) return this.#start(request, principal);
-    return earlierWill.then(() => (this.#ended ? undefined : this.#start(request, principal)));
+    const start = (): Promise<void> | undefined => (this.#ended ? undefined : this.#start(request, principal));
+    const opening = this.#services.sessions.cleanups.wait(clientId)?.then(start) ?? start();
+    this.#opening = opening
+      ?.catch((error: unknown) => this.#transport.failed(error))
+      .then(() => {
+        this.#opening = undefined;
+      });
+    return this.#opening;
+  }
+
+  #asHolder(principal: Principal): Holder {
+    return {
+      principal: userOf(principal) === null ? undefined : principal,
+      filters: this.#persistent === undefined ? CLEAN_SESSION_FILTERS : this.#subscriber.filters(),
+      willTopic: this.session.client.will?.message.topic,
+    };
+  }
+
+  #clientIdRefusal(): ConnectRefused {
+    return new ConnectRefused(this.session.version ?? 4, REASON.notAuthorized, 5, CLIENT_ID_TAKEN);
+  }
+
+  #refuseAfterConnack(): void {
+    // events would report the client that keeps the id as disconnected
+    if (this.#source?.number === 0) this.#source = undefined;
+    this.session.client.will = undefined;
+    this.session.kick(REASON.notAuthorized, CLIENT_ID_TAKEN);
   }
 
   #start(request: SessionRequest, principal: Principal): Promise<void> | undefined {
@@ -391,13 +458,19 @@ export class Connection implements SessionPort, TransportOwner {
 
   async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
     const { sessions, storage } = this.#services;
-    // A principal named "anonymous" that logged in with a certificate or a token has a role, and counts as a named
-    // user.
-    const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
+    const user = userOf(principal);
     const isReadmitted = user !== null && this.#services.isDeleted(user);
-    const { found, isStored, way, confirmed } = await sessions
+    const { found, isStored, isRefused, way, confirmed, refused } = await sessions
       .connect(
-        { client: clientId, cleanStart, expiry, user, isReadmitted, will: will && storedWill(will, principal) },
+        {
+          client: clientId,
+          cleanStart,
+          expiry,
+          user,
+          principal: this.isBridge ? undefined : storedPrincipal(principal),
+          isReadmitted,
+          will: will && storedWill(will, principal),
+        },
         (hasWill, cause) => this.takenOver(hasWill, cause),
       )
       .catch((error: unknown) => {
@@ -407,6 +480,8 @@ export class Connection implements SessionPort, TransportOwner {
         const why = isTaken ? 'another connection has taken over the client id' : 'the session cannot be opened now';
         throw new MqttError('MQTT_REFUSED', REASON.serverUnavailable, why);
       });
+    if (isRefused) throw this.#clientIdRefusal();
+    void refused?.then((yes) => yes && this.#refuseAfterConnack());
     // Recheck the stored subscriptions: the access rules may have changed, and any user can resume a session that has
     // no owner.
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };
@@ -467,6 +542,7 @@ export class Connection implements SessionPort, TransportOwner {
     packetId: number,
     requests: readonly (SubscriptionRequest | undefined)[],
     codes: readonly number[],
+    reason: string | undefined,
   ): Promise<void> {
     if (this.#shards !== undefined) {
       const { publishing, clock } = this.#services;
@@ -486,7 +562,7 @@ export class Connection implements SessionPort, TransportOwner {
       this.#holdFeed(filters, this.session.client.expiry);
       await this.#persistent.subscribed(stored, []);
     }
-    onSubscribed(this.session, packetId, answers);
+    onSubscribed(this.session, packetId, answers, reason);
     this.#subscriber.sendRetained();
     const published = this.#source && this.#services.events.subscribed(this.#source, granted);
     if (published !== undefined) await published;

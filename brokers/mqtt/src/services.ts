@@ -1,6 +1,6 @@
 import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
 import type { TickBudget } from '@robustmq/broker-common/internal';
-import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
+import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter, Topic } from '@robustmq/core';
 import type { ClientEvents } from './events/client-events.ts';
 import type { PublishLimit } from './publish-limit.ts';
 import type { PublishPath } from './publishing.ts';
@@ -45,13 +45,23 @@ export interface MqttServices {
   /** Whether a user of this name was deleted, and not created again. */
   isDeleted(user: string): boolean;
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
-  authorize(principal: Principal, operation: 'read' | 'write', name: string): boolean;
+  /** `filters` are the client's subscriptions, if it reads. */
+  authorize(
+    principal: Principal,
+    operation: 'read' | 'write',
+    name: string,
+    filters?: ReadonlyMap<string, unknown>,
+  ): boolean;
   /** Like `authorize`, but without an audit log entry. */
-  mayRead(principal: Principal, name: string): boolean;
+  mayRead(principal: Principal, name: string, filters?: ReadonlyMap<string, unknown>): boolean;
+  /** What a user who relies on RabbitMQ permissions lacks. Undefined for other users, or if nothing. */
+  amqpRefusal?(principal: Principal, operation: 'read' | 'write', name: string): string | undefined;
   mayReadEvents(principal: Principal): boolean;
   /** Whether {@link mayRead} decides for each message, even if its subscription is allowed. */
   readonly checksEachName?: boolean;
   /** For a client that is limited to MQTT's own topics: their names, and a way to publish that bypasses AMQP. */
   readonly mqttOnly: { readonly publishing: PublishPath; includes(name: string): boolean };
+  /** Whether a user who may read the name may also read its messages in this topic. */
+  mayReadFrom(principal: Principal, name: string, topic: Topic): boolean;
   newClientId(): string;
 }

@@ -92,9 +92,9 @@ export class Publishing {
   }
 
   /** Records that the connection uses the queue's instance. */
-  use({ identity, resource }: KnownQueue): InstanceFlow {
+  use({ identity, topicName }: KnownQueue): InstanceFlow {
     const { storage, clock } = this.#client.ctx;
-    const instance = identity.node === undefined ? storage.topic(resource.name)?.settings.engine : undefined;
+    const instance = identity.node === undefined ? storage.topic(topicName)?.settings.engine : undefined;
     let flow = this.#flows.get(instance);
     if (flow === undefined) {
       flow = new InstanceFlow(clock);
@@ -137,17 +137,17 @@ export class Publishing {
 
   /**
    * For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores
-   * it.
+   * it in some of them.
    */
   async prepare(
     message: Message,
     { queues, delay }: Destinations,
-  ): Promise<(sink: PublishSink) => Promise<void> | undefined> {
+  ): Promise<(some: readonly KnownQueue[], sink: PublishSink) => Promise<void> | undefined> {
     for (const queue of queues) {
       const wait = this.#checkSchema(queue, message) ?? this.#budget.turn();
       if (wait !== undefined) await wait;
     }
-    return (sink) => this.#enqueue({ message, queues, delay, checks: undefined }, sink, 0);
+    return (some, sink) => this.#enqueue({ message, queues: some, delay, checks: undefined }, sink, 0);
   }
 
   #runInOrder(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
@@ -254,9 +254,9 @@ export class Publishing {
     return addMqtt === undefined || passed === undefined ? routed : addMqtt(client, routed, passed);
   }
 
-  #checkSchema({ identity, resource, queue }: KnownQueue, message: Message): Promise<void> | undefined {
+  #checkSchema({ identity, topicName, queue }: KnownQueue, message: Message): Promise<void> | undefined {
     const { storage, schemas } = this.#client.ctx;
-    const topic = identity.node === undefined ? storage.topic(resource.name) : undefined;
+    const topic = identity.node === undefined ? storage.topic(topicName) : undefined;
     const stored = topic !== undefined && hasSchema(topic) ? queue.recordOf?.(message, 0) : undefined;
     return topic && stored && schemas?.check(topic, [stored.record], this.#client.principal);
   }

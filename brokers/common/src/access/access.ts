@@ -17,11 +17,14 @@ import { CHANGE_OPERATIONS, SharedServices } from '@robustmq/core/internal';
 import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
 import { AccessStore, type ListedUser, type UserChange } from './access-store.ts';
 import { decideAmqp } from './amqp/decide.ts';
+import { decideByGrant, Grants } from './amqp/decide-grant.ts';
+import { decideMqtt } from './amqp/decide-mqtt.ts';
 import { AmqpPermissions } from './amqp/permission-store.ts';
 import { isAmqpResource } from './amqp/resource.ts';
 import { auditEventOf } from './audit-event.ts';
 import { Logins } from './logins.ts';
 import { PasswordChecks } from './password-checks.ts';
+import { hasMqttRights } from './mqtt-rights.ts';
 import { PasswordRevocations } from './password-revocations.ts';
 import type { UserRow } from './rows.ts';
 import type { Rule, Verdict } from './rules.ts';
@@ -41,6 +44,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     this.#store = new AccessStore(options);
     this.services.set(AccessStore, this.#store);
     this.services.set(AmqpPermissions, this.#store.amqp);
+    this.services.set(Grants, new Grants(this.#store, (principal) => this.#roleOf(principal)));
     this.#logins = new Logins({
       access: options,
       store: this.#store,
@@ -98,10 +102,30 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   /** Like `wouldAllow`, but also returns the deciding rule. */
   explain(principal: Principal, operation: Operation, resource: Resource): Verdict {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
+    const granted =
+      Object.hasOwn(principal, 'grant') &&
+      decideByGrant(this.#store, principal, this.#roleOf(principal), operation, resource);
+    if (granted) return granted;
     if (this.#store.isDeletedPrincipal(principal)) return { allowed: false };
     if (isAmqpResource(resource))
       return decideAmqp(this.#store, principal, this.#roleOf(principal), operation, resource);
-    return this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
+    const verdict = this.#store.ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
+    if (verdict.allowed || verdict.rule !== undefined || resource.type !== 'mqtt-topic') return verdict;
+    return decideMqtt(this.#store, principal, operation, resource) ?? verdict;
+  }
+
+  /** `topics` are MQTT's catch-all topic and those of its mappings. */
+  hasMqttRights(principal: Principal, topics: readonly string[]): boolean {
+    if (this.#store.isDeletedPrincipal(principal)) return false;
+    return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
+  }
+
+  /** @internal The principal's rules about reading and writing topics and MQTT names. */
+  dataRulesOf(principal: Principal): Rule[] {
+    return (['read', 'write'] as const).flatMap((operation) => [
+      ...this.#store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),
+      ...this.#store.ruleBook.rulesFor(principal, operation, 'topic'),
+    ]);
   }
 
   /** Distinguishes a user from the deleted users of the same name. */

@@ -9,6 +9,7 @@ import {
 } from '@robustmq/core';
 import { ALL_INTERNAL_TOPICS, isHeldTopic } from '@robustmq/core/internal';
 import { filterCovers, filtersMeet, mayNameTopic, topicFilterProblem } from '../topics/mqtt-names.ts';
+import { SEPARATE_QUEUE_PREFIX } from '../topics/name-claims.ts';
 import { isHostPattern } from './host-pattern.ts';
 import { RuleList } from './rule-list.ts';
 
@@ -100,6 +101,17 @@ export class RuleBook {
     if (rules?.size === 0) this.#byUser.delete(rule.user);
   }
 
+  /** The rules about one operation and type of resource that apply to the principal. */
+  rulesFor({ name, host }: Principal, operation: Operation, type: Rule['resource']): Rule[] {
+    return [name, '*']
+      .flatMap((user) => this.#byUser.get(user)?.candidates({ type: 'cluster' }) ?? [])
+      .filter(
+        ({ rule, matchesHost }) =>
+          rule.resource === type && [operation, 'all'].includes(rule.operation) && matchesHost(host),
+      )
+      .map(({ rule }) => rule);
+  }
+
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
     if (role === 'admin') return ALLOWED;
     // internal topics hold other topics' payloads, so neither a role nor a wildcard grants read access
@@ -129,6 +141,7 @@ function withCachedTopics(resource: Resource): Resource {
 
 function isDenied(rule: Rule, principal: Principal, operation: Operation, resource: Resource): boolean {
   if (rule.operation !== 'all' && rule.operation !== operation) return false;
+  if (resource.type === 'topic') return rule.resource === 'topic' && deniesTopic(rule.name, resource.name);
   if (resource.type !== 'mqtt-topic')
     return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
   if (rule.resource === 'mqtt-topic') return deniesFilter(rule.name, principal, resource.name);
@@ -136,8 +149,14 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
   return (
     rule.resource === 'topic' &&
     (filtersMeet(rule.name, resource.name) ||
-      (resource.topics?.() ?? []).some((topic) => matchesName(rule.name, topic)))
+      (resource.topics?.() ?? []).some((topic) => deniesTopic(rule.name, topic)))
   );
+}
+
+/** A rule that denies a queue's name also denies the queue's separate topic. */
+function deniesTopic(denied: string, topic: string): boolean {
+  if (matchesName(denied, topic)) return true;
+  return topic.startsWith(SEPARATE_QUEUE_PREFIX) && matchesName(denied, topic.slice(SEPARATE_QUEUE_PREFIX.length));
 }
 
 function deniesFilter(denied: string, principal: Principal, filter: string): boolean {
@@ -177,10 +196,15 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
 }
 
 function allowsName(rule: Rule, name: string): boolean {
-  if (!hasExclusion(rule)) return matchesName(rule.name, name);
-  const at = rule.name.indexOf('*!');
-  const excluded = rule.name.slice(at + 2, -1);
-  if (!name.startsWith(rule.name.slice(0, at))) return false;
+  return rule.resource === 'topic' ? allowsTopicName(rule.name, name) : matchesName(rule.name, name);
+}
+
+/** `pattern` is the name of an allow rule for topics. */
+export function allowsTopicName(pattern: string, name: string): boolean {
+  const at = pattern.indexOf('*!');
+  if (at < 0) return matchesName(pattern, name);
+  const excluded = pattern.slice(at + 2, -1);
+  if (!name.startsWith(pattern.slice(0, at))) return false;
   return excluded.startsWith('*')
     ? !name.includes(excluded.slice(1), at + 2 - excluded.length)
     : !name.startsWith(excluded);

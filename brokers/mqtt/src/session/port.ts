@@ -1,4 +1,5 @@
 import type { GroupMembership, HistoryStart, Message, ShardOffset, Subscription } from '@robustmq/broker-common';
+import type { Topic } from '@robustmq/core';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Outgoing } from '../codec/packet/packet.ts';
 import type { InFlight } from './outbox.ts';
@@ -20,14 +21,23 @@ export interface SessionPort {
   mayRead(name: string): boolean;
   /** Whether the user has the permission that client events need in addition to `read`. */
   mayReadEvents(): boolean;
+  /** Whether a client that may read the name may also read its messages in this topic. */
+  mayReadFrom?(name: string, topic: Topic): boolean;
   /** A message is dropped because the client may not publish it. */
   publishDenied(topic: string): void;
+  /** Logs and returns what the user's RabbitMQ permissions lack for this filter. */
+  explainSubscription?(filter: string): string | undefined;
   /**
    * The result goes to `onStored` if `token` is not 0. With a packet id (QoS 2), message and id are stored together.
    */
   publish(message: Message, token: number, packetId: number): void;
   /** The result goes to `onSubscribed`. `undefined` entries were refused already. */
-  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void;
+  subscribe(
+    packetId: number,
+    requests: readonly (SubscriptionRequest | undefined)[],
+    codes: readonly number[],
+    reason?: string,
+  ): void;
   /** The result goes to `onUnsubscribed`. */
   unsubscribe(packetId: number, filters: readonly string[]): void;
   /**

@@ -5,7 +5,7 @@
  *     none       connect -> connected
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected
  *     away       connect -> connected; the will's delay is over -> away, and the will is published; expired -> none
- *     any        connect with a clean start, or by another user -> the old session is gone
+ *     any        connect with a clean start, or by another user whose rights cover it -> the old session is gone
  *     away       its user is deleted -> none
  */
 import type { Answer, Machine } from '@robustmq/broker-common';
@@ -26,7 +26,10 @@ const MAX_TICK_BYTES = 256 * 1024;
 
 export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, SessionCommand, Answer> {
   return {
-    targetsOf: (command) => ('message' in command && command.message !== undefined ? [command.message.shard] : []),
+    targetsOf(command) {
+      if (command.type === 'receive') return [command.message, ...(command.copies ?? [])].map(({ shard }) => shard);
+      return 'message' in command && command.message !== undefined ? [command.message.shard] : [];
+    },
     create: () => new Sessions(),
     apply: (sessions, record) => sessions.apply(record),
     handle(sessions, command, now) {
@@ -34,7 +37,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
       if (command.type === 'connect')
         connect(
           sessions,
-          { ...command, to: callbacks.afterCleanup(command.client, command.to) },
+          { ...command, to: callbacks.afterCleanup(command.client, command.to, command.principal) },
           now,
           context,
           callbacks,
