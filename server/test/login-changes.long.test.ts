@@ -177,3 +177,33 @@ test("a group's lag omits the topics that the user may not describe", () =>
     await run('acl add deny bob all topic secret');
     expect(await lags()).toEqual([1, 1, 1]);
   }));
+
+test('once logins are required, status lists what has no owner until it is assigned or ended', () =>
+  inFolder(async (folder) => {
+    const start = async (sets) =>
+      startNode(await configIn(folder, ['brokers.amqp.port=0', ...sets]), { logger: silentLogger });
+    let node = await start([]);
+    const run = (line, ...more) => command([...line.split(' '), ...more], { node, env });
+    const use = async () => {
+      const session = { clientId: 'device', clean: false, protocolVersion: 4, password: 'secret' };
+      await (await connect(node, 'admin', session)).endAsync();
+      const connection = await amqp.connect(`amqp://admin:secret@127.0.0.1:${portOf(node, 'amqp')}`);
+      await (await connection.createChannel()).assertQueue('jobs', { deadLetterExchange: 'amq.fanout' });
+      await connection.close();
+      await run('topic alter orders --dead-letter-topic failed');
+    };
+    const listed = async () => (await run('status')).out.match(/(?<=no user: ").*(?=")/g);
+    try {
+      await run('topic create orders');
+      await use();
+      const { id } = JSON.parse((await run('later add orders x --json --cron', '0 0 1 1 *')).out);
+      await node.stop();
+      node = await start(LOGINS);
+      await expect.poll(listed).toEqual(['device', 'orders', 'jobs', id]);
+      await use();
+      await run(`later cancel ${id}`);
+      await expect.poll(listed).toBeNull();
+    } finally {
+      await node.stop();
+    }
+  }));

@@ -1,13 +1,14 @@
 /** The broker for AMQP 0-9-1 and 1.0, built on a node's shards. */
 
 import { checkListeners } from '@robustmq/broker-common';
-import { Bridge } from '@robustmq/broker-common/internal';
+import { AmqpPermissions, Bridge } from '@robustmq/broker-common/internal';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { CORE_VERSION } from '@robustmq/core/internal';
 import { AmqpBroker } from './broker.ts';
 import { openManagement } from './management/routes.ts';
 import { openQueueStore } from './queue/store.ts';
 import { type AmqpSettings, settingsSchema } from './settings.ts';
+import { ownerlessRoutes } from './topology/dead-letter-route.ts';
 import { openVirtualHosts } from './topology/virtual-hosts.ts';
 
 export { AmqpError } from './errors.ts';
@@ -28,6 +29,8 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
     const broker = await AmqpBroker.open(ctx, { ...hosts, open: async (...who) => (await hosts.open(...who)).admit() });
     broker.management = openManagement(ctx, hosts, broker);
     broker.statusWarnings = () => [...hosts.topology.store.unapplied.warnings(), ...hosts.topology.limits.warnings()];
+    const permissions = AmqpPermissions.of(ctx.accessControl);
+    if (permissions) permissions.ownerlessRoutes = () => ownerlessRoutes(hosts.topology);
     return broker;
   },
 });

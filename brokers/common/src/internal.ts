@@ -66,7 +66,7 @@ export { reachableNodes } from './net/reachable-nodes.ts';
 export { TickBudget } from './net/tick-budget.ts';
 export { type Steps, TimeBudget } from './net/time-budget.ts';
 export { loadTlsFiles, type TlsFiles, type TlsWatch } from './net/tls-files.ts';
-export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
+export { deadLetterAuthorAnnotation, hasDeadLetterAuthor } from './queue/dead-letter-author.ts';
 export { firstRecords, mergeByAge, peekShards } from './queue/peek.ts';
 export { type QueueContents, QueueLookup } from './queue/queue-lookup.ts';
 export { unknownQueue } from './queue/queues.ts';

@@ -41,6 +41,8 @@ export interface SessionQuery {
   readonly most: number;
   /** A substring of the client id. */
   readonly search: string;
+  /** Only sessions without a user are needed. */
+  readonly isOwnerless?: boolean;
   /** Return the sessions with the lowest client ids above this one. */
   readonly after?: string | undefined;
 }

@@ -104,9 +104,10 @@ export class ClientContext {
   }
 
   /** Writes the audit log entry for a completed change. */
-  changed(operation: Operation, kind: Kind, name: string, details = ''): void {
+  changed(operation: Operation, kind: Kind, name: string, details = ''): Promise<void> | undefined {
     const about = `AMQP ${describeResource(kind, name, this.vhost)}${details}`;
     this.ctx.authorizer.changed?.(this.principal, operation, this.#resourceOf(kind, name), about);
+    return this.ctx.authorizer.auditSynced?.();
   }
 
   refusal(subject: Subject, name: string): AmqpError {

@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '@robustmq/broker-common';
 import { type AmqpAuthor, Grants, type Steps } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { FieldTable, Message } from '../model/message.ts';
@@ -62,4 +63,18 @@ export function keepsDeadLetters(author: ClientContext, queue: QueueIdentity): b
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {
   return deadLetterRights(queue).every((right) => user.may(...right));
+}
+
+/** Whether the queue has a dead-letter route from an anonymous client, or from a release that stored no author. */
+export function isOwnerless(queue: QueueIdentity): boolean {
+  const { name, role } = queue.deadLetterUser ?? ANONYMOUS;
+  return name === ANONYMOUS.name && role === undefined && !queue.hasPolicyRoute && deadLetterRights(queue).length > 0;
+}
+
+/** Topic names, because `status` hides those that its user may not describe. */
+export function ownerlessRoutes({ catalog }: Topology): string[] {
+  return catalog
+    .hosts()
+    .flatMap(({ queues }) => [...queues.values()].filter(({ identity }) => isOwnerless(identity)))
+    .map(({ identity: { vhost, name } }) => catalog.resourceOf(vhost, 'queue', name).name);
 }

@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '@robustmq/broker-common';
 import { Pace, type Principal } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
@@ -14,7 +15,13 @@ import type {
 import { unappliedExchangeArguments, unappliedQueueArguments } from '../queue/unapplied.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
 import type { ClientContext } from './client-context.ts';
-import { deadLetterUserOf, keepsDeadLetters, maySetUpDeadLetters, routeAuthorOf } from './dead-letter-route.ts';
+import {
+  deadLetterUserOf,
+  isOwnerless,
+  keepsDeadLetters,
+  maySetUpDeadLetters,
+  routeAuthorOf,
+} from './dead-letter-route.ts';
 import {
   changedArguments,
   checkAlternate,
@@ -86,7 +93,7 @@ export class Session implements HostSession {
         client.allow('write', 'exchange', alternate || 'amq.default');
       }
       known = await client.topology.addExchange(client.vhost, declared, routing);
-      client.changed('create', 'exchange', name);
+      await client.changed('create', 'exchange', name);
     }
     checkSameExchange(client.vhost, declared, known);
     client.topology.store.unapplied.report('exchange', known, unappliedExchangeArguments(declared));
@@ -112,7 +119,7 @@ export class Session implements HostSession {
     const known = await this.#findExchange(name);
     if (known === undefined) return;
     await topology.deleteExchange(known, ifUnused);
-    this.#client.changed('delete', 'exchange', name);
+    await this.#client.changed('delete', 'exchange', name);
   }
 
   async declareQueue(given: QueueDeclaration): Promise<QueueCounts & { readonly name: string }> {
@@ -156,7 +163,12 @@ export class Session implements HostSession {
       const user = rights.length > 0 && { deadLetterUser: routeAuthorOf(client, declared.arguments) };
       known = await this.#addQueue({ ...declared, ...choice, ...user }, isUnique);
       const exchange = textOf(effective.arguments.get('x-dead-letter-exchange'));
-      client.changed('create', 'queue', name, exchange === undefined ? '' : ` with dead letters to '${exchange}'`);
+      await client.changed(
+        'create',
+        'queue',
+        name,
+        exchange === undefined ? '' : ` with dead letters to '${exchange}'`,
+      );
     }
     if (known.identity.exclusive !== declared.exclusive) throw queueLockedError(name, client.vhost);
     this.#checkOwner(known);
@@ -206,13 +218,13 @@ export class Session implements HostSession {
       throw new AmqpError('PRECONDITION_FAILED', `${describeResource('queue', name, vhost)} not empty`);
     if (only.ifUnused && counts.consumers > 0) throw inUse('queue', name, vhost);
     await this.#deleteQueue(known);
-    this.#client.changed('delete', 'queue', name, ` with ${counts.messages} messages`);
+    await this.#client.changed('delete', 'queue', name, ` with ${counts.messages} messages`);
     return counts.messages;
   }
 
   async purgeQueue(given: string): Promise<number> {
     const purged = await (await this.queue(given, 'read')).purge();
-    this.#client.changed('alter', 'queue', stripLineBreaks(given), ` purged of ${purged} messages`);
+    await this.#client.changed('alter', 'queue', stripLineBreaks(given), ` purged of ${purged} messages`);
     return purged;
   }
 
@@ -223,7 +235,7 @@ export class Session implements HostSession {
       if (resolved.destination.kind === 'queue') this.#checkOwner(resolved.destination);
       checkBinding(resolved.source.routing, resolved.routingKey, resolved.arguments);
       const outcome = await this.#client.topology.bind(resolved);
-      if (outcome === 'added') this.#auditBinding('bound to', resolved);
+      if (outcome === 'added') await this.#auditBinding('bound to', resolved);
       if (outcome !== 'gone') return;
     }
   }
@@ -238,7 +250,7 @@ export class Session implements HostSession {
       if (topology.catalog.binding(key) === undefined) return;
       this.#checkOwner(destination);
     }
-    if (await topology.unbind(resolved)) this.#auditBinding('unbound from', resolved);
+    if (await topology.unbind(resolved)) await this.#auditBinding('unbound from', resolved);
   }
 
   async queue(given: string, operation: 'describe' | 'read'): Promise<Queue> {
@@ -303,9 +315,9 @@ export class Session implements HostSession {
     await this.#publishing.settled;
   }
 
-  #auditBinding(change: string, { source, destination, routingKey }: ResolvedBinding): void {
+  async #auditBinding(change: string, { source, destination, routingKey }: ResolvedBinding): Promise<void> {
     const details = ` ${change} exchange '${source.name}' with key '${routingKey}'`;
-    this.#client.changed('alter', destination.kind, destination.name, details);
+    await this.#client.changed('alter', destination.kind, destination.name, details);
   }
 
   async #addQueue(declared: NewQueue, isUnique: boolean): Promise<KnownQueue> {
@@ -330,10 +342,18 @@ export class Session implements HostSession {
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
-    if (current === undefined || identity.node !== undefined || keepsDeadLetters(current, identity)) return;
+    const isFree = current
+      ? !keepsDeadLetters(current, identity)
+      : isOwnerless(identity) && client.principal.name !== ANONYMOUS.name;
+    if (!isFree || identity.node !== undefined) return;
     if (!maySetUpDeadLetters(client, identity) || !client.may('create', 'queue', name)) return;
     await client.topology.setDeadLetterUser(identity, routeAuthorOf(client, identity.arguments));
-    client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
+    await client.changed(
+      'alter',
+      'queue',
+      name,
+      `: dead-letter route taken over from '${current?.user ?? ANONYMOUS.name}'`,
+    );
   }
 
   /**

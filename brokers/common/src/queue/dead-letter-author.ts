@@ -14,6 +14,10 @@ export function deadLetterAuthorAnnotation(principal: Principal | undefined): Re
   return { [ANNOTATION]: isAnonymous ? null : JSON.stringify(storedPrincipal(principal)) };
 }
 
+export function hasDeadLetterAuthor(topic: Topic): boolean {
+  return topic.annotations?.[ANNOTATION] !== undefined;
+}
+
 /**
  * @throws NOT_AUTHORIZED if the user who set the topic's `deadLetterTopic` may no longer perform `operation` on
  * `target`

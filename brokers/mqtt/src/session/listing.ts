@@ -10,9 +10,9 @@ const MAX_FILTERS = 20;
 const MAX_FILTER_LENGTH = 256;
 
 /** The first sessions of one shard, in the order of their client ids. */
-export function listSessions(sessions: Sessions, { most, search, after }: SessionQuery): SessionInfo[] {
+export function listSessions(sessions: Sessions, { most, search, after, isOwnerless }: SessionQuery): SessionInfo[] {
   const first = new FirstKeys<true>(most, after);
-  for (const clientId of sessions.kept(search)) first.set(clientId, true);
+  for (const clientId of sessions.kept(search, isOwnerless)) first.set(clientId, true);
   return first.page().flatMap(([clientId]) => {
     const session = sessions.get(clientId);
     return session === undefined ? [] : infoOf(clientId, session, filtersOf(sessions, clientId, session));

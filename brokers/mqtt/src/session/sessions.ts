@@ -160,8 +160,9 @@ export class Sessions {
   }
 
   /** Clients with a persistent session whose id contains `search`. */
-  *kept(search: string): Iterable<string> {
-    for (const [client, row] of this.#rows) if (client.includes(search) && isKept(row)) yield client;
+  *kept(search: string, isOwnerless = false): Iterable<string> {
+    for (const [client, row] of this.#rows)
+      if (client.includes(search) && !(isOwnerless && USER_PATTERN.test(row)) && isKept(row)) yield client;
   }
 
   #schedule(client: string, row: string): void {

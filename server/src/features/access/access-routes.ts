@@ -31,6 +31,7 @@ import {
   type VerdictJson,
 } from './access-json.ts';
 import { amqpHint, amqpPermissionsOf, explainAmqp, mqttReason, PERMISSION_ORDER } from './amqp-permissions.ts';
+import { warnOfMissingOwners } from './missing-owners.ts';
 import { mqttResource } from './mqtt-resource.ts';
 import { permissionRoutes } from './permission-routes.ts';
 
@@ -60,10 +61,11 @@ const QUOTA_ORDER: ListOrder<Quota> = {
   textOf: ({ user = '', clientId = '' }) => `${user}\n${clientId}`,
 };
 
-export const feature: NodeFeature = (app, context, { config }) => {
+export const feature: NodeFeature = (app, context, parts) => {
+  warnOfMissingOwners(context, parts);
   accessRoutes(app, context);
   permissionRoutes(app, context);
-  accessImportRoute(app, context, config);
+  accessImportRoute(app, context, parts.config);
 };
 
 /** Routes for users, access rules and quotas. */

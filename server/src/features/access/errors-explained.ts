@@ -20,6 +20,11 @@ export const ERRORS: Explanations = {
     means: "Any web page can use a WebSocket listener with the client certificate of its visitor's browser.",
     todo: "Set the listener's allowedOrigins.",
   },
+  OWNER_MISSING: {
+    means:
+      'Logins are required, but an anonymous client or the release 015ad3f6 has left a session, dead-letter route or cron message that belongs to no user.',
+    todo: 'To assign it, log in as its owner and resume the session, declare the queue again, or run `robust-server topic alter --dead-letter-topic`. To end it, use `session delete` or `later cancel`, or remove the route.',
+  },
   RULES_OUTDATED: {
     means:
       'The node has been isolated for longer than access.maxRuleAgeMs. It may have missed revocations, so it refuses all clients.',

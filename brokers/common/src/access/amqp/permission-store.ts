@@ -18,6 +18,8 @@ type Update = (row: PermissionsRow) => Partial<PermissionsRow>;
 
 /** This node's copy of the RabbitMQ permissions, which Meta stores in one row per user name. */
 export class AmqpPermissions {
+  /** Set by the AMQP broker: the topics of the queues whose dead-letter route belongs to no user. */
+  ownerlessRoutes: (() => string[]) | undefined;
   /** Set by the AMQP broker, so that a decision about a queue or an exchange can be explained. */
   resourceOf: ((vhost: string, kind: 'queue' | 'exchange', name: string) => AmqpResource) | undefined;
   /** The exchange that is bridged to MQTT. Set by the AMQP broker. */
