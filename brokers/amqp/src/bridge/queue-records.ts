@@ -19,13 +19,13 @@ export function recordsFor(
   const others: KnownQueue[] = [];
   let bytes = 0;
   for (const known of queues) {
-    const { identity, resource, queue } = known;
+    const { identity, topicName, queue } = known;
     const isAppended =
       records.length < MAX_RECORDS &&
       identity.node === undefined &&
       !delay?.msTo(known) &&
       rulesOf(identity).overflow !== 'reject-publish-dlx';
-    const topic = isAppended ? storage.topic(resource.name) : undefined;
+    const topic = isAppended ? storage.topic(topicName) : undefined;
     const stored = topic && queue.recordOf?.(message, 0);
     bytes += stored === undefined ? 0 : sizeOf(stored.record);
     if (topic === undefined || stored === undefined || bytes > MAX_BYTES) others.push(known);
