@@ -98,6 +98,7 @@ test("a shared subscription passes over another topic's messages of the same nam
     await run(node, 'acl add allow service all topic alerts');
     await http(node, 'service')('POST', '/api/v1/topics', { name: 'alerts' });
     const login = (username, id) => Peer.connect(portOf(node, 'mqtt'), username + id, { username, password });
+    expect(await run(node, 'acl explain device read mqtt-topic alerts')).toMatch(/^Allowed/);
     const members = [];
     for (const [user, group] of [
       ['device', 'both'],

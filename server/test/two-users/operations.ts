@@ -49,7 +49,8 @@ export const AMQP = {
     const connection = container.connect({ host: '127.0.0.1', port: user.ports.amqp, reconnect: false, ...login });
     const sender = connection.open_sender(`/queues/${name}`);
     await once(sender, 'sendable');
-    sender.send({ body });
+    // a data section is stored as it is, so that the other protocols read the same text
+    sender.send({ body: rhea.message.data_section(Buffer.from(body)) });
     await once(sender, 'accepted');
     connection.close();
   }),

@@ -1,5 +1,5 @@
 import { type Access, checkRule, type Rule, rulesOf, type UserChange } from '@robustmq/broker-common';
-import { userUnknown } from '@robustmq/broker-common/internal';
+import { leavesMqttName, userUnknown } from '@robustmq/broker-common/internal';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
