@@ -87,7 +87,7 @@ export function Rules({ initialSearch }: ListProps): View {
         table(rules, { ...RULE_COLUMNS, '#': deleteButton }, none, (rule) => JSON.stringify(rule)),
         amqpPermissions.length > 0 && [
           note(
-            'RabbitMQ permissions apply to AMQP only. Change them with the management API. Up to 50 are shown; search to find others.',
+            'RabbitMQ permissions apply to AMQP, and to MQTT with amqpVirtualHost. Change them with the management API. Up to 50 are shown; search to find others.',
           ),
           table(amqpPermissions, PERMISSION_COLUMNS),
         ],

@@ -9,8 +9,8 @@ const SUBSCRIBER = '^(amq\\.topic|mqtt-subscription-.*)$';
 
 /** Patterns, topic patterns, a filter, and whether client `c` of `u` may publish to `d/c/v1.2`, and subscribe. */
 const MQTT_CASES = [
-  [{}, undefined, 'd/#', [true, true]],
-  [{ configure: SUBSCRIBER, write: SUBSCRIBER, read: SUBSCRIBER }, undefined, 'd/+/+', [true, true]],
+  [{}, undefined, 'd/c/#', [true, true]],
+  [{ configure: SUBSCRIBER, write: SUBSCRIBER, read: SUBSCRIBER }, undefined, 'd/c/+', [true, true]],
   [{ configure: '' }, undefined, 'd/c/v1.2', [true, false]],
   [{ write: '^amq\\.topic$' }, undefined, 'd/c/v1.2', [true, false]],
   [{ read: '^amq\\.topic$' }, undefined, 'd/c/v1.2', [true, false]],
@@ -42,21 +42,24 @@ export const LIFE_CYCLE_CASES = {
     const service = await channelOn(node, { user: 'service' });
     await service.assertQueue('up');
     await service.bindQueue('up', 'amq.topic', 'd.#');
+    let clients = 0;
     for (const [patterns, keys = { write: '.*', read: '.*' }, filter, [publishes, subscribes]] of MQTT_CASES) {
       const about = JSON.stringify([patterns, keys]);
       await importUser(node, 'u', patterns, {
         topic_permissions: [{ user: 'u', vhost: '/', exchange: 'amq.topic', ...keys }],
       });
-      const publisher = await deviceOn(node, 'u', 'c', { version: 4 });
-      publisher.send({ cmd: 'publish', topic: 'd/c/v1.2', payload: 'up', qos: 1, messageId: 1 });
+      // RabbitMQ cleans up after a client id asynchronously, so none is used twice
+      const [from, to] = [`c${clients++}`, `c${clients++}`];
+      const publisher = await deviceOn(node, 'u', from, { version: 4 });
+      publisher.send({ cmd: 'publish', topic: `d/${from}/v1.2`, payload: 'up', qos: 1, messageId: 1 });
       const answer = await publisher.next(20_000);
       const copies = (await drainQueue(service, 'up')).filter((text) => text === 'up');
       expect([answer.cmd ?? answer, copies], about).toEqual(publishes ? ['puback', ['up']] : ['closed', []]);
-      const subscriber = await deviceOn(node, 'u', 'c');
-      subscriber.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos: 1 }] });
+      const subscriber = await deviceOn(node, 'u', to);
+      subscriber.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter.replace('c', to), qos: 1 }] });
       expect((await subscriber.next(20_000)).granted, about).toEqual([subscribes ? 1 : 0x87]);
       if (!subscribes) continue;
-      await send(service, 'amq.topic', 'd.c.v1/2', 'down');
+      await send(service, 'amq.topic', `d.${to}.v1/2`, 'down');
       expect(await subscriber.take(1), about).toEqual(['down']);
       await subscriber.leave();
     }

@@ -114,6 +114,15 @@ test.each([
     await admin.bindQueue('a-retry', 'amq.fanout', '');
     await http(node, 'DELETE users/app');
     await http(node, 'PUT users/app', { tags: 'administrator' });
+    // a user who cannot write to a-work must not stop a route that a permission has allowed
+    if (!limit.includes('allow')) {
+      await http(node, 'PUT users/narrow', { tags: '', password: PASSWORD });
+      for (const name of ['a-retry', 'amq.direct']) await run(node, `acl add allow narrow all topic ${name}`);
+      await (await channelOn(node, { user: 'narrow' })).assertQueue('a-retry', {
+        messageTtl: 0,
+        deadLetterExchange: 'amq.direct',
+      });
+    }
     for (const queue of ['other', 'a-work']) {
       await admin.assertQueue(queue);
       await admin.bindQueue(queue, 'amq.direct', queue);

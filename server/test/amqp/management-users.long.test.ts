@@ -39,7 +39,7 @@ test('users, permissions and vhosts read back as written, also after a restart a
       node = await start();
       const owner = { user: 'app', vhost: 'shop' };
       for (const [path, json] of [
-        ['users/app', { name: 'app', tags: ['monitoring', 'mine'], limits: {} }],
+        ['users/app', { name: 'app', tags: ['monitoring', 'mine'], limits: {}, password_hash: 'redacted' }],
         ['permissions/shop/app', { ...owner, ...patterns }],
         ['users/app/permissions', [{ ...owner, ...patterns }]],
         ['vhosts/%2F/permissions', []],

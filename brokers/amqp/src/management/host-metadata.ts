@@ -50,7 +50,7 @@ export async function changeHostMetadata(call: Call, name: string, changes: Host
   call.changed(`describe the vhost ${name} ${JSON.stringify(json)}`);
 }
 
-/** Sets the fields that the virtual host does not have yet, since an import only adds. */
+/** Sets the fields that the virtual host does not have yet. */
 export async function importHostMetadata(call: Call, name: string, item: Json, skip: Skip): Promise<void> {
   const nested = parseObject(item['metadata'], 'metadata');
   const type = nested['default_queue_type'] ?? item['default_queue_type'];

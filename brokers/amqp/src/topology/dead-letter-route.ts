@@ -54,10 +54,15 @@ export function routeAuthorOf({ ctx, topology, vhost, principal }: ClientContext
   return authorOf(ctx, 'route', principal, topology.catalog.resourceOf(vhost, 'exchange', exchange).amqp);
 }
 
-/** Whether the route's author still exists and may use it. Otherwise another user may take it over. */
-export function keepsDeadLetters(author: ClientContext, queue: QueueIdentity): boolean {
-  const isGone = Grants.of(author.ctx.accessControl)?.isAuthorGone(author.principal);
-  return !isGone && maySetUpDeadLetters(author, queue);
+/**
+ * Whether the route stays with its author when `successor` redeclares the queue. That of a deleted author is taken
+ * over, unless the successor's rules could stop dead letters that now pass.
+ */
+export function keepsDeadLetters(author: ClientContext, successor: AmqpAuthor, queue: QueueIdentity): boolean {
+  const isLimited = ({ grant }: AmqpAuthor): boolean => grant?.topics !== undefined && grant.byPermission !== true;
+  if (!maySetUpDeadLetters(author, queue)) return false;
+  const isGone = Grants.of(author.ctx.accessControl)?.isAuthorGone(author.principal) === true;
+  return !isGone || (isLimited(successor) && !isLimited(author.principal));
 }
 
 export function maySetUpDeadLetters(user: ClientContext, queue: QueueIdentity): boolean {

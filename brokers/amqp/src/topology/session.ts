@@ -304,9 +304,11 @@ export class Session implements HostSession {
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
-    if (current === undefined || identity.node !== undefined || keepsDeadLetters(current, identity)) return;
+    if (current === undefined || identity.node !== undefined) return;
+    const successor = routeAuthorOf(client, identity.arguments);
+    if (keepsDeadLetters(current, successor, identity)) return;
     if (!maySetUpDeadLetters(client, identity) || !client.may('create', 'queue', name)) return;
-    await client.topology.setDeadLetterUser(identity, routeAuthorOf(client, identity.arguments));
+    await client.topology.setDeadLetterUser(identity, successor);
     client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
   }
 

@@ -1,6 +1,6 @@
 /**
  * What the AMQP broker adds to the resources that it authorizes. Other protocols add nothing, so RabbitMQ's permissions
- * and tags never apply to them.
+ * and tags never apply to them, except as decide-mqtt.ts says.
  */
 import type { Resource } from '@robustmq/core';
 import type { StoredPrincipal } from '../stored-principal.ts';
