@@ -83,6 +83,13 @@ export const OTHERS = {
     await user.mqtt((client) => client.publishAsync(name, payload, { qos: 1, retain: true }));
     user.retained.set(name, payload);
   }, 'mqtt'),
+  'MQTT clear': {
+    works: 'mqtt',
+    async run(user, name) {
+      await user.mqtt((client) => client.publishAsync(name, '', { qos: 1, retain: true }));
+      user.retained.delete(name);
+    },
+  },
   'MQTT subscribe': {
     works: 'mqtt',
     run: (user, name) => user.mqtt((client) => client.subscribeAsync(name, FROM_BEGINNING)),
@@ -153,7 +160,6 @@ export function receive(user, name, options, owed) {
     return await eventually(
       () => got,
       () => owed.every((payload) => got.includes(payload)),
-      10_000,
     );
   });
 }

@@ -242,7 +242,9 @@ function explain(context: AdminContext, query: Readonly<Record<string, string>>)
   // validated by the rule schema above
   const about =
     resource === 'mqtt-topic' ? mqttResource(context, principal, name) : ({ type: resource, name } as Resource);
-  const verdict = access.explain(principal, operation as Operation, about);
+  const isLeft = about.type === 'mqtt-topic' && operation !== 'delete' && leavesMqttName(context.storage().topic(name));
+  const asked = isLeft ? { ...about, isMqttOnly: () => true } : about;
+  const verdict = access.explain(principal, operation as Operation, asked);
   const { allowed, rule } = verdict;
   const mqttOnlyRule =
     !allowed &&

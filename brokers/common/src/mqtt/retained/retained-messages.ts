@@ -31,6 +31,7 @@ import {
 import { sweepRetained } from './retained-sweep.ts';
 import { childrenOf, type TreeQuery } from './retained-tree.ts';
 
+const SLASH = 0x2f;
 const SWEEP_MS = 60_000;
 const MAX_NAMES = 1_000_000;
 const HEADROOM_FACTOR = 1.1;
@@ -206,14 +207,16 @@ export class RetainedMessages {
     this.#index.close();
   }
 
-  /** Looks the record's name up again if it is also a topic's name. Other names are stored in only one topic. */
+  /** Looks the record's name up again if it is or was a topic's name. Other names are stored in only one topic. */
   #newestReadable(
     { key }: StoredRecord,
     mayReadFrom: NonNullable<LookupScope['mayReadFrom']>,
   ): Promise<StoredRecord | undefined> | undefined {
     const { storage } = this.#options;
-    const name = key === null ? undefined : parseRetainedKey(keyToName(key))?.name;
-    if (name === undefined || storage.topic(name) === undefined) return undefined;
+    if (key === null || key.includes(SLASH)) return undefined;
+    const { name, source: newest = '' } = parseRetainedKey(keyToName(key)) ?? {};
+    const isOfDeletedTopic = storage.topicById(parseSource(newest).topicId) === undefined;
+    if (name === undefined || (storage.topic(name) === undefined && !isOfDeletedTopic)) return undefined;
     return this.#index.newestOf(name, (source) => {
       const topic = storage.topicById(parseSource(source).topicId);
       return topic !== undefined && mayReadFrom(name, topic);

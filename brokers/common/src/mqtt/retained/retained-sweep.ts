@@ -1,3 +1,4 @@
+import { leavesMqttName } from '../../topics/name-claims.ts';
 import type { StorageAdapter } from '@robustmq/core';
 import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
@@ -43,15 +44,21 @@ interface RecordLocation {
  * The obsolete records for the MQTT name in a deletion marker's key. Offsets are looked up first, so that messages
  * published meanwhile are kept.
  */
-async function superseded({ index, deleted }: SweepOptions, key: string): Promise<readonly RecordLocation[]> {
-  const name = parseRetainedKey(key)?.name;
+async function superseded({ storage, index, deleted }: SweepOptions, key: string): Promise<readonly RecordLocation[]> {
+  const { name, source: marked = '' } = parseRetainedKey(key) ?? {};
   if (name === undefined || !deleted.has(key)) return [];
   const indexKeys = index.sourcesOf(name).map((source) => ({ name, source }));
   const locations = locationsOf(index, indexKeys);
   if (locations.length === 1) return locations;
-  const newest = await index.newestOf(name);
+  // a topic that leaves its MQTT name to other users neither replaces their message nor is replaced by it
+  const isApart = (source: string): boolean => {
+    const topic = storage.topicById(parseSource(source).topicId);
+    return topic === undefined || (topic.name === name && leavesMqttName(topic));
+  };
+  const competes = (source: string): boolean => isApart(source) === isApart(marked);
+  const newest = await index.newestOf(name, competes);
   const source = newest?.key && parseRetainedKey(keyToName(newest.key))?.source;
-  return source ? locations.filter(({ about }) => about.source !== source) : [];
+  return source ? locations.filter(({ about }) => about.source !== source && competes(about.source)) : [];
 }
 
 function locationsOf(index: KeyIndex, indexKeys: readonly RecordIdentity[]): RecordLocation[] {
