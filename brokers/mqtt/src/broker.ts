@@ -192,7 +192,11 @@ export class MqttBroker implements Broker {
         node: cluster.node,
         service: `${cluster.broker}.share`,
       });
-    const strictResourceOf = (principal: Principal, name: string, filters?: ReadonlyMap<string, unknown>): MqttResource => ({
+    const strictResourceOf = (
+      principal: Principal,
+      name: string,
+      filters?: ReadonlyMap<string, unknown>,
+    ): MqttResource => ({
       type: 'mqtt-topic',
       filters,
       name: topicInTenant(principal, name),

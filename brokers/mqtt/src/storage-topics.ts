@@ -1,5 +1,5 @@
 import { hasWildcard, type TopicMapping } from '@robustmq/broker-common';
-import { type MqttResource, leavesMqttName, mayNameTopic } from '@robustmq/broker-common/internal';
+import { leavesMqttName, type MqttResource, mayNameTopic } from '@robustmq/broker-common/internal';
 import type { Resource, StorageAdapter, Topic } from '@robustmq/core';
 
 /** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */

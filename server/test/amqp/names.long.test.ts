@@ -119,7 +119,8 @@ test("a shared subscription passes over another topic's messages of the same nam
 
 test("a topic's user neither reads nor removes the retained message of an MQTT name with the same spelling", () =>
   withNode({ sets }, async (node) => {
-    for (const user of ['device', 'service']) await http(node)('PUT', `/api/v1/users/${user}`, { role: 'none', password });
+    for (const user of ['device', 'service'])
+      await http(node)('PUT', `/api/v1/users/${user}`, { role: 'none', password });
     await run(node, 'acl add allow device read,write mqtt-topic # --mqtt-only');
     await run(node, 'acl add allow service all topic alerts');
     const login = (username) => Peer.connect(portOf(node, 'mqtt'), username, { username, password });
@@ -128,7 +129,11 @@ test("a topic's user neither reads nor removes the retained message of an MQTT n
     await retain('device', 'kept');
     await service('POST', '/api/v1/topics', { name: 'alerts' });
     expect(await service('GET', '/api/v1/retained/message?name=alerts')).not.toContain('kept');
-    for (const change of [() => retain('service', ''), () => retain('service', 'newer'), () => service('DELETE', '/api/v1/topics/alerts')]) {
+    for (const change of [
+      () => retain('service', ''),
+      () => retain('service', 'newer'),
+      () => service('DELETE', '/api/v1/topics/alerts'),
+    ]) {
       await change();
       const device = await login('device');
       await device.subscribe('alerts');

@@ -1,6 +1,6 @@
-import { leavesMqttName } from '../../topics/name-claims.ts';
 import type { StorageAdapter } from '@robustmq/core';
 import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
+import { leavesMqttName } from '../../topics/name-claims.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';
 
