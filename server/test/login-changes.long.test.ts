@@ -199,9 +199,9 @@ test('once logins are required, status lists what has no owner until it is assig
       const { id } = JSON.parse((await run('later add orders x --json --cron', '0 0 1 1 *')).out);
       await node.stop();
       node = await start(LOGINS);
-      await expect.poll(listed).toEqual(['device', 'orders', 'jobs', id]);
+      await expect.poll(listed).toEqual(['device', 'orders', 'jobs', `orders ${id}`]);
       await use();
-      await run(`later cancel ${id}`);
+      await run(`later cancel orders ${id}`);
       await expect.poll(listed).toBeNull();
     } finally {
       await node.stop();

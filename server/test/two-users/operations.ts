@@ -49,7 +49,8 @@ export const AMQP = {
     const connection = container.connect({ host: '127.0.0.1', port: user.ports.amqp, reconnect: false, ...login });
     const sender = connection.open_sender(`/queues/${name}`);
     await once(sender, 'sendable');
-    sender.send({ body });
+    // a data section is stored as it is, so that the other protocols read the same text
+    sender.send({ body: rhea.message.data_section(Buffer.from(body)) });
     await once(sender, 'accepted');
     connection.close();
   }),
@@ -82,6 +83,13 @@ export const OTHERS = {
     await user.mqtt((client) => client.publishAsync(name, payload, { qos: 1, retain: true }));
     user.retained.set(name, payload);
   }, 'mqtt'),
+  'MQTT clear': {
+    works: 'mqtt',
+    async run(user, name) {
+      await user.mqtt((client) => client.publishAsync(name, '', { qos: 1, retain: true }));
+      user.retained.delete(name);
+    },
+  },
   'MQTT subscribe': {
     works: 'mqtt',
     run: (user, name) => user.mqtt((client) => client.subscribeAsync(name, FROM_BEGINNING)),
@@ -152,7 +160,6 @@ export function receive(user, name, options, owed) {
     return await eventually(
       () => got,
       () => owed.every((payload) => got.includes(payload)),
-      10_000,
     );
   });
 }

@@ -342,18 +342,14 @@ export class Session implements HostSession {
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
     const current = deadLetterUserOf(client.ctx, client.topology, identity);
-    const isFree = current
-      ? !keepsDeadLetters(current, identity)
-      : isOwnerless(identity) && client.principal.name !== ANONYMOUS.name;
-    if (!isFree || identity.node !== undefined) return;
+    if (identity.node !== undefined) return;
+    if (current === undefined && (!isOwnerless(identity) || client.principal.name === ANONYMOUS.name)) return;
+    const successor = routeAuthorOf(client, identity.arguments);
+    if (current !== undefined && keepsDeadLetters(current, successor, identity)) return;
     if (!maySetUpDeadLetters(client, identity) || !client.may('create', 'queue', name)) return;
-    await client.topology.setDeadLetterUser(identity, routeAuthorOf(client, identity.arguments));
-    await client.changed(
-      'alter',
-      'queue',
-      name,
-      `: dead-letter route taken over from '${current?.user ?? ANONYMOUS.name}'`,
-    );
+    await client.topology.setDeadLetterUser(identity, successor);
+    const former = current?.user ?? ANONYMOUS.name;
+    await client.changed('alter', 'queue', name, `: dead-letter route taken over from '${former}'`);
   }
 
   /**

@@ -1,5 +1,5 @@
 import { type Access, checkRule, type Rule, rulesOf, type UserChange } from '@robustmq/broker-common';
-import { AccessStore, userUnknown } from '@robustmq/broker-common/internal';
+import { AccessStore, leavesMqttName, userUnknown } from '@robustmq/broker-common/internal';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
@@ -251,7 +251,9 @@ function explain(context: AdminContext, query: Readonly<Record<string, string>>)
   // validated by the rule schema above
   const about =
     resource === 'mqtt-topic' ? mqttResource(context, principal, name) : ({ type: resource, name } as Resource);
-  const verdict = access.explain(principal, operation as Operation, about);
+  const isLeft = about.type === 'mqtt-topic' && operation !== 'delete' && leavesMqttName(context.storage().topic(name));
+  const asked = isLeft ? { ...about, isMqttOnly: () => true } : about;
+  const verdict = access.explain(principal, operation as Operation, asked);
   const { allowed, rule } = verdict;
   const mqttOnlyRule =
     !allowed &&
