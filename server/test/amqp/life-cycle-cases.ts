@@ -60,7 +60,7 @@ export const LIFE_CYCLE_CASES = {
       expect((await subscriber.next(20_000)).granted, about).toEqual([subscribes ? 1 : 0x87]);
       if (!subscribes) continue;
       await send(service, 'amq.topic', `d.${to}.v1/2`, 'down');
-      expect(await subscriber.take(1), about).toEqual(['down']);
+      expect(await subscriber.next(20_000), about).toMatchObject({ payload: Buffer.from('down') });
       await subscriber.leave();
     }
   },

@@ -40,8 +40,8 @@ const POLICY_CONCURRENCY = 1;
 const MAX_FAILURES_SHOWN = 10;
 
 /**
- * Imports what it can from a definitions file and reports the rest. As in RabbitMQ, it overwrites users, permissions and
- * policies, and removes nothing.
+ * Imports what it can from a definitions file and reports the rest. As in RabbitMQ, it overwrites users, permissions
+ * and policies, and removes nothing.
  */
 export class Import {
   readonly #call: Call;
