@@ -11,13 +11,13 @@ const SUBSCRIBER = '^(amq\\.topic|mqtt-subscription-.*)$';
 const MQTT_CASES = [
   [{}, undefined, 'd/c/#', [true, true]],
   [{ configure: SUBSCRIBER, write: SUBSCRIBER, read: SUBSCRIBER }, undefined, 'd/c/+', [true, true]],
-  [{ configure: '' }, undefined, 'd/c/v1.2', [true, false]],
-  [{ write: '^amq\\.topic$' }, undefined, 'd/c/v1.2', [true, false]],
-  [{ read: '^amq\\.topic$' }, undefined, 'd/c/v1.2', [true, false]],
-  [{ read: '^mqtt-' }, undefined, 'd/c/v1.2', [true, false]],
-  [{ write: '^mqtt-' }, undefined, 'd/c/v1.2', [false, true]],
-  [{}, { write: '^d\\.{client_id}\\.v1/2$', read: '^d\\.{client_id}\\.' }, 'd/c/#', [true, true]],
-  [{}, { write: '^d\\.{username}\\.', read: '^d\\.{username}\\.' }, 'd/c/v1.2', [false, false]],
+  [{ configure: '' }, undefined, 'd/c/on', [true, false]],
+  [{ write: '^amq\\.topic$' }, undefined, 'd/c/on', [true, false]],
+  [{ read: '^amq\\.topic$' }, undefined, 'd/c/on', [true, false]],
+  [{ read: '^mqtt-' }, undefined, 'd/c/on', [true, false]],
+  [{ write: '^mqtt-' }, undefined, 'd/c/on', [false, true]],
+  [{}, { write: '^d\\.{client_id}\\.v1\\.2$', read: '^d\\.{client_id}\\.' }, 'd/c/#', [true, true]],
+  [{}, { write: '^d\\.{username}\\.', read: '^d\\.{username}\\.' }, 'd/c/on', [false, false]],
   [{}, { write: '', read: '^d\\.\\*\\.#$' }, 'd/+/#', [false, true]],
 ];
 
@@ -59,7 +59,7 @@ export const LIFE_CYCLE_CASES = {
       subscriber.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter.replace('c', to), qos: 1 }] });
       expect((await subscriber.next(20_000)).granted, about).toEqual([subscribes ? 1 : 0x87]);
       if (!subscribes) continue;
-      await send(service, 'amq.topic', `d.${to}.v1/2`, 'down');
+      await send(service, 'amq.topic', `d.${to}.on`, 'down');
       expect(await subscriber.next(20_000), about).toMatchObject({ payload: Buffer.from('down') });
       await subscriber.leave();
     }

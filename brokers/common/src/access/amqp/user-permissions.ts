@@ -50,7 +50,10 @@ export class UserPermissions {
     const expanded = pattern.replaceAll(/\{(username|vhost|client_id)\}/g, (variable, key: string) =>
       escapePattern(values[key] ?? variable),
     );
-    return this.matches(expanded, routing.key) ? undefined : pattern;
+    if (this.matches(expanded, routing.key)) return undefined;
+    // the dots of an MQTT name become slashes here, but stay dots in RabbitMQ, for which the pattern may be written
+    const hasDots = routing.clientId !== undefined && routing.key.includes('/');
+    return hasDots && this.matches(expanded, routing.key.replaceAll('/', '.')) ? undefined : pattern;
   }
 
   matches(pattern: string, name: string): boolean {
