@@ -40,6 +40,7 @@ export {
   type MqttEndpoint as MqttEnd,
   type OnSkipped,
 } from './mqtt/bridge.ts';
+export { GroupClaims } from './mqtt/fanout/group-claims.ts';
 export { GroupProgressStore } from './mqtt/fanout/group-progress.ts';
 export { holdFilters, indexedFeed } from './mqtt/fanout/indexed-feed.ts';
 export { type StartEpochs, subscriptionWants } from './mqtt/fanout/subscription.ts';

@@ -107,15 +107,6 @@ class AmqTopicPublishing implements PublishPath {
     return this.#track(this.#cross(copy, message, sender, from, token));
   }
 
-  async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
-    const copy = this.#prepareCopy(will, principal, undefined);
-    if (copy === undefined) return this.#publishing.publishWill(will, principal);
-    // a non-zero token requests an answer, even with QoS 0
-    await new Promise<void>((resolve) => {
-      void this.#track(this.#cross(copy, will, { principal }, { published: () => resolve() }, 1));
-    });
-  }
-
   /**
    * Stores the AMQP copy and prepares the MQTT record. The copy must be stored first, because once the packet id is
    * stored with the record, a repeated PUBLISH is ignored.

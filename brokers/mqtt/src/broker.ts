@@ -17,6 +17,7 @@ import {
 import {
   ConnectionGate,
   ConnectionSet,
+  GroupClaims,
   GroupProgressStore,
   indexedFeed,
   reserveTopics,
@@ -212,6 +213,7 @@ export class MqttBroker implements Broker {
       publishing,
       storage,
       shared: this.#clusterGroups ?? groups,
+      claims: progress && new GroupClaims(progress, ctx),
       queues,
       retained,
       sys,
@@ -334,6 +336,7 @@ export class MqttBroker implements Broker {
     this.#bridges.close();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
+    this.#services.claims?.close();
     await Promise.all(this.#listeners.map((listener) => listener.close?.()));
     await Promise.all([this.#closeGroups(), this.#services.sessions.close()]);
     await this.#services.events.close();

@@ -30,6 +30,7 @@ import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
 import type { ResumedSession } from './session/commands.ts';
 import { CLEAN_SESSION_FILTERS, type Holder, userOf } from './session/holder.ts';
+import type { InFlight } from './session/outbox.ts';
 import { foundSession, PersistentSession } from './session/persistent-session.ts';
 import type {
   FoundSession,
@@ -42,7 +43,8 @@ import type {
 import { maySubscribe } from './session/read-rights.ts';
 import type { Positions } from './session/records.ts';
 import { FAILURE, Session } from './session/session.ts';
-import type { TakeoverCause } from './session/session-channel.ts';
+import type { ConnectRequest, TakeoverCause } from './session/session-channel.ts';
+import { claimShared } from './session/shared-claim.ts';
 import { storedWill, willMessage } from './session/will.ts';
 import { Subscriber } from './subscriber.ts';
 import { SysTopics } from './sys-topics.ts';
@@ -50,6 +52,8 @@ import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
+/** How long a CONNACK waits for the session's subscriptions, which stall during a failover. */
+const RESTORE_TIMEOUT_MS = 3000;
 const CLIENT_ID_TAKEN = "another user has this client id, and this user's permissions do not cover that session";
 
 export interface ConnectionServices extends MqttServices {
@@ -75,7 +79,7 @@ export class Connection implements SessionPort, TransportOwner {
   readonly #subscriber: Subscriber;
   /** Set if the session outlives this connection. */
   #persistent: PersistentSession | undefined;
-  /** Set in a cluster if the session ends with this connection. */
+  /** Set if the session ends with this connection. On a single node, only if it has a will. */
   #clean: CleanSession | undefined;
   /** Set once the persistent session has received a QoS 2 message. */
   #qos2: Qos2Receiver | undefined;
@@ -260,6 +264,10 @@ export class Connection implements SessionPort, TransportOwner {
     else this.#persistent.remember(change, then);
   }
 
+  claim(flight: InFlight, then: (isGranted: boolean) => void): void {
+    claimShared(this.#services.claims, this.session, this.#persistent, flight, then);
+  }
+
   reject(group: GroupMembership, place: ShardOffset, then: () => void): void {
     this.#subscriber.reject(group, place, then);
   }
@@ -278,15 +286,16 @@ export class Connection implements SessionPort, TransportOwner {
     if (isGraceful) this.#log.debug(fields, 'an MQTT client has left');
     else this.#log.ended(fields, 'an MQTT connection has ended');
     const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
-    this.#persistent?.leave(end, this.session.unsentSharedIds());
+    this.#persistent?.leave(end, this.#services.claims ? [] : this.session.unsentSharedIds());
     this.#holdFeed(this.#subscriber.inbox.subscriptions.keys(), end.expiry);
     this.#subscriber.leave(awayMs);
     if (this.#source) this.#services.events.disconnected(this.#source, disconnectReason(end, this.#takeover));
     this.#qos2?.close();
     this.#services.detach(this.session.clientId, this);
-    if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
-      sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
-    this.#clean?.leave();
+    const hasWill = will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic);
+    const published = hasWill ? wills.publish(willMessage(will, clock), this.#principal) : undefined;
+    this.#clean?.leave(published);
+    if (published !== undefined) sessions.cleanups.add(this.session.clientId, published);
     this.#transport.end();
   }
 
@@ -304,6 +313,7 @@ export class Connection implements SessionPort, TransportOwner {
   /** Closes the connection because its session now belongs to another one, or is being deleted. */
   takenOver(hasWill: boolean, cause: TakeoverCause = 'takenover'): void {
     this.#takeover = cause;
+    this.#clean?.takenOver();
     if (!hasWill) this.session.client.will = undefined;
     if (cause === 'kicked') this.session.kick(REASON.administrativeAction, 'an operator has deleted the session');
     else this.session.kick(REASON.sessionTakenOver, 'another connection uses this client id');
@@ -400,6 +410,7 @@ export class Connection implements SessionPort, TransportOwner {
   #start(request: SessionRequest, principal: Principal): Promise<void> | undefined {
     // if no session has ever been stored, there is none to resume or end
     if (request.expiry > 0 || this.#services.sessions.isUsed) return this.#open(request, principal);
+    this.#keepWill(request, principal);
     this.#accept(undefined, principal);
     this.#announce();
     return undefined;
@@ -425,23 +436,32 @@ export class Connection implements SessionPort, TransportOwner {
     if (this.#source) this.#services.events.connected(this.#source);
   }
 
-  async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
-    const { sessions, storage } = this.#services;
+  #connectRequest({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): ConnectRequest {
     const user = userOf(principal);
-    const isReadmitted = user !== null && this.#services.isDeleted(user);
+    return {
+      client: clientId,
+      cleanStart,
+      expiry,
+      user,
+      principal: this.isBridge ? undefined : storedPrincipal(principal),
+      isReadmitted: user !== null && this.#services.isDeleted(user),
+      will: will && storedWill(will, principal),
+    };
+  }
+
+  /** For a clean session on a single node. */
+  #keepWill(request: SessionRequest, principal: Principal): void {
+    if (request.will === undefined || this.#ended) return;
+    const { sessions: host, clock } = this.#services;
+    const way = host.keepWill(this.#connectRequest(request, principal));
+    this.#clean = new CleanSession({ host, clock, way, client: request.clientId, failed: () => {} });
+  }
+
+  async #open(request: SessionRequest, principal: Principal): Promise<void> {
+    const { clientId, expiry } = request;
+    const { sessions, storage, clock } = this.#services;
     const { found, isStored, isRefused, way, confirmed, refused } = await sessions
-      .connect(
-        {
-          client: clientId,
-          cleanStart,
-          expiry,
-          user,
-          principal: this.isBridge ? undefined : storedPrincipal(principal),
-          isReadmitted,
-          will: will && storedWill(will, principal),
-        },
-        (hasWill, cause) => this.takenOver(hasWill, cause),
-      )
+      .connect(this.#connectRequest(request, principal), (hasWill, cause) => this.takenOver(hasWill, cause))
       .catch((error: unknown) => {
         this.#log.warn({ peer: this.#address, err: error }, 'a session cannot be opened now');
         // This closes the connection without a CONNACK. The cause will pass, but MQTT.js never retries after a refusal.
@@ -466,14 +486,20 @@ export class Connection implements SessionPort, TransportOwner {
       this.#persistent = new PersistentSession({ ...own, currentPositions: standing });
       if (this.#ended) this.#persistent.leave({ expiry, will: undefined, why: '', isGraceful: false });
     } else if (sessions.isCluster) {
-      this.#clean = new CleanSession(own);
+      this.#clean = new CleanSession({ ...own, clock });
       if (this.#ended) this.#clean.leave();
-    }
+    } else this.#keepWill(request, principal);
     const resumed = this.opened(left);
+    // a QoS 0 message that is published after the CONNACK must find the subscriptions active
+    const restored = resumed === undefined || this.#ended ? undefined : this.#subscriber.restore(resumed);
+    if (restored !== undefined) await settlesWithin(clock, RESTORE_TIMEOUT_MS, restored);
     this.#accept(found && foundSession(found, storage), principal);
     this.#holdFeed(resumed?.filters.map(({ filter }) => filter) ?? [], expiry);
     if (resumed === undefined) this.#subscriber.resumeFrom = undefined;
-    else if (!this.#ended) await this.#subscriber.resume(resumed);
+    else {
+      await restored;
+      if (!this.#ended) this.#subscriber.resume(resumed);
+    }
     await confirmed;
     this.#announce();
   }

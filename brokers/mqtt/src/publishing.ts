@@ -37,7 +37,7 @@ export interface Sender {
 const MAX_PIPELINED_MESSAGES = 4096;
 
 /** The interface that connections publish through: {@link Publishing}, or the AMQP bridge that wraps it. */
-export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' | 'prepare' | 'settled' | 'drain'> {
+export interface PublishPath extends Pick<Publishing, 'publish' | 'prepare' | 'settled' | 'drain'> {
   readonly reachesAmqp?: boolean;
 }
 
@@ -95,13 +95,6 @@ export class Publishing {
     sender.mayPipeline = this.#waiting.size < MAX_PIPELINED_MESSAGES;
     if (isChecked) return this.#sendChecked(message, sender, from, token);
     return this.#sendWhenRouted(Promise.resolve(route), message, sender, from, token);
-  }
-
-  /** Resolves when the will is stored or refused. */
-  async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
-    const shards = new Set<Shard>();
-    await this.publish(will, { principal, shards }, NULL_SINK, will.qos);
-    await this.settled(shards);
   }
 
   /** Resolves when the messages that are queued for these shards are stored or refused. */
@@ -284,8 +277,6 @@ export function asStorageError(error: unknown, name: string): StorageError {
     outcome: 'none' as const,
   });
 }
-
-const NULL_SINK: PublishSink = { published: () => {} };
 
 /**
  * An upper bound for the record's size in a batch, with its headers. The batch header is included, so that one record

@@ -1,5 +1,5 @@
 import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
-import type { TickBudget } from '@robustmq/broker-common/internal';
+import type { GroupClaims, TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
 import type { ClientEvents } from './events/client-events.ts';
 import type { PublishLimit } from './publish-limit.ts';
@@ -21,6 +21,8 @@ export interface MqttServices {
   readonly publishing: PublishPath;
   readonly wills: Wills;
   readonly shared: SharedGroups | ClusterGroups;
+  /** Undefined without Meta. */
+  readonly claims: GroupClaims | undefined;
   readonly queues: Queues;
   readonly retained: Pick<Retained, 'find' | 'at' | 'isUsed' | 'hasRoomFor'>;
   readonly sys: SysTopics;

@@ -111,7 +111,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   *readable(): IterableIterator<string> {
     for (const filter of [...this.inbox.subscriptions.keys(), ...this.#sys.keys()])
       if (!this.#readCheck.isRestricted(filter)) yield filter;
-    if (this.#readCheck.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
+    if (this.#readCheck.checksEachName && this.#session.connected)
+      yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
     for (const { subscription } of this.#shared.values()) yield subscription.filter;
   }
 
@@ -255,8 +256,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     return this.#services.feed.unsubscribe(this.inbox, filter);
   }
 
-  /** Restores the client's previous session. Resolves when its subscriptions are active. */
-  async resume(resumeFrom: ResumedSession): Promise<void> {
+  /** Resolves when the subscriptions of the previous session are active. Nothing is sent until {@link resume}. */
+  async restore(resumeFrom: ResumedSession): Promise<void> {
     const { feed, storage, sys } = this.#services;
     this.#isResuming = true;
     const own: Subscription[] = [];
@@ -288,6 +289,10 @@ export class Subscriber implements DeliverySink, GroupMember {
       (shard) => next.get(shard),
       ({ filter }) => this.#starts.get(filter),
     );
+  }
+
+  /** Starts sending, after {@link restore} and the CONNACK. */
+  resume(resumeFrom: ResumedSession): void {
     if (resumeFrom.retainedOwed !== undefined) this.#retainedSender().resume(resumeFrom, this.inbox.subscriptions);
     this.sendRetained();
     this.resumeFrom = undefined;

@@ -1,5 +1,5 @@
 import type { Message, Publish } from '@robustmq/broker-common';
-import type { Principal } from '@robustmq/core';
+import type { Principal, StorageError } from '@robustmq/core';
 import { isServerOnly } from './handlers/publish.ts';
 import type { PublishPath, Sender } from './publishing.ts';
 import { SysTopics } from './sys-topics.ts';
@@ -14,9 +14,17 @@ export class Wills {
     this.#sys = sys;
   }
 
-  /** Publishes the will of a session that ends with its connection. Resolves when the will is stored or refused. */
-  async publish(will: Message, author: Principal | undefined): Promise<void> {
-    if (!this.#handleReservedName(will)) await this.#publishing.publishWill(will, author);
+  /**
+   * Publishes the will of a session that ends with its connection. Never rejects.
+   * @returns false if storage is unavailable, and true if the will is stored or refused for good
+   */
+  async publish(will: Message, principal: Principal | undefined): Promise<boolean> {
+    if (this.#handleReservedName(will)) return true;
+    const error = await new Promise<StorageError | undefined>((resolve) => {
+      // a non-zero token requests an answer, even with QoS 0
+      void this.#publishing.publish(will, { principal }, { published: (_, refusal) => resolve(refusal) }, 1);
+    });
+    return error === undefined || !(error.retryable || error.code === 'CLOSED');
   }
 
   /**

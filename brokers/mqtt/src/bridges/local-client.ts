@@ -173,7 +173,7 @@ export class LocalClient extends Connection {
   async reserve(held: HeldMessage, shard: Shard | undefined): Promise<number> {
     const flight = this.session.outbox.reserve(held.message.qos === 2 ? 2 : 1, shard, held.offset);
     this.retried.set(flight.packetId, held);
-    if (flight.qos === 2) await new Promise<void>((resolve) => this.session.sending(flight, resolve));
+    if (flight.qos === 2) await new Promise((resolve) => this.session.sending(flight, resolve));
     return flight.packetId;
   }
 

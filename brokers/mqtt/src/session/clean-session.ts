@@ -1,4 +1,5 @@
-import type { RobustError } from '@robustmq/core';
+import type { Clock, RobustError } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { RELEASE_MS } from './gateway.ts';
 import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { ConnectedSession, SessionHost } from './session-host.ts';
@@ -11,15 +12,19 @@ const WILL_WAIT_MS = 0.75 * RELEASE_MS;
 
 export interface CleanSessionOptions {
   readonly host: SessionHost;
+  readonly clock: Clock;
   readonly way: SessionChannel;
   readonly client: string;
   /** Called when another connection has taken the client id. */
   failed(failure: RobustError): void;
 }
 
-/** Represents, on the client's node of a cluster, a session that ends with its connection. */
+/** Represents, on the client's node, a session that ends with its connection. */
 export class CleanSession implements ConnectedSession {
   readonly #options: CleanSessionOptions;
+  #isWillLate = false;
+  #isTakenOver = false;
+  #hasLeft = false;
 
   constructor(options: CleanSessionOptions) {
     this.#options = options;
@@ -33,17 +38,36 @@ export class CleanSession implements ConnectedSession {
   }
 
   /**
-   * Notifies the owner of the session's shard only once the will is stored, so that the client's next connection waits
-   * for the will on any node.
+   * Notifies the owner of the session's shard only once the will's outcome is known. The client's next connection then
+   * waits for the will on any node, and the owner takes over a will that is not `published`.
    */
-  leave(): void {
-    const { host, way, client } = this.#options;
+  leave(published?: Promise<boolean>): void {
+    const { host, way, clock } = this.#options;
     host.unregister(this);
-    const nothing = { expiry: 0, hasWill: false, next: [], sent: [] };
-    const leave = (): void =>
-      way.run({ type: 'leave', client, connection: way.connection, ...nothing, to: IGNORE_REPLY });
-    const stored = host.cleanups.wait(client, WILL_WAIT_MS);
-    if (stored === undefined) leave();
-    else void stored.then(leave);
+    if (published === undefined) {
+      this.#notifyOwner(false);
+      return;
+    }
+    void published.then((isDone) => this.#notifyOwner(!isDone));
+    void settlesWithin(clock, WILL_WAIT_MS, published).then((isInTime) => {
+      if (isInTime) return;
+      this.#isWillLate = true;
+      way.abandon?.();
+      if (this.#isTakenOver) this.#notifyOwner(false);
+    });
+  }
+
+  /** The client has connected again, possibly after this connection ended. */
+  takenOver(): void {
+    this.#isTakenOver = true;
+    if (this.#isWillLate) this.#notifyOwner(false);
+  }
+
+  #notifyOwner(hasWill: boolean): void {
+    if (this.#hasLeft) return;
+    this.#hasLeft = true;
+    const { way, client } = this.#options;
+    const nothing = { expiry: 0, next: [], sent: [] };
+    way.run({ type: 'leave', client, connection: way.connection, hasWill, ...nothing, to: IGNORE_REPLY });
   }
 }

@@ -40,6 +40,8 @@ export interface ConnectCommand extends Command {
    * precedes them.
    */
   readonly waitsUntil?: number;
+  /** On a single node: store the session for the sake of its will, although it ends with its connection. */
+  readonly keepsWill?: true;
   readonly to: Reply<ConnectAnswer>;
 }
 

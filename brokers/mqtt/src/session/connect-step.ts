@@ -51,15 +51,18 @@ export function connect(
   // a session that ends publishes its will at once; one that is resumed in time cancels it [MQTT-3.1.2-8, 3.1.3-9]
   const wasConnected = known?.due === null && !isRepeated;
   const { will: lastWill, willAt = wasConnected ? now + WILL_GRACE_MS : undefined } = known ?? {};
-  if (lastWill !== undefined && !isIn && willAt !== undefined && (previousSessionEnds || willAt <= now))
+  // on a single node, a clean session's stored will is only for a client that does not return
+  const isCancelled = isIn || (!isCluster && known?.isBrief === true);
+  if (lastWill !== undefined && !isCancelled && willAt !== undefined && (previousSessionEnds || willAt <= now))
     storeDueWill(sessions, { client, will: lastWill }, now, context, callbacks);
   if (known !== undefined && cleanStart) remove(sessions, client, context, callbacks);
   const isStored = expiry > 0 || left !== undefined;
-  if (isStored || isCluster) {
+  const isRegistered = isCluster || command.keepsWill === true;
+  if (isStored || isRegistered) {
     sessions.connections.set(client, connection);
     context.put(client, {
       due: null,
-      ...(isCluster && {
+      ...(isRegistered && {
         by: connection,
         ...(left === undefined && { isNew: true }),
         ...(!isStored && { isBrief: true }),

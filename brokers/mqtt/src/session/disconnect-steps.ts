@@ -31,7 +31,10 @@ export function leave(
   sessions.connections.delete(client);
   context.answer(to, undefined);
   if (known === undefined) return;
-  // a clean session's will was already published by its node, and a deleted user's will is dropped
+  // a clean session still has its will only if its node could not publish it
+  if (known.isBrief && hasWill && known.will !== undefined)
+    storeDueWill(sessions, { client, will: known.will }, now, context, callbacks);
+  // a deleted user's will is dropped
   if (known.isBrief || belongsToDeletedUser(known, callbacks)) {
     remove(sessions, client, context, callbacks);
     return;

@@ -246,6 +246,10 @@ export class Gateway {
         if (isDone) gone();
         return isDone;
       },
+      abandon: () => {
+        local.isOver = true;
+        local.withdraw();
+      },
       run: (command) => {
         if (command.type === 'receive') {
           receiving ??= new ReceivingLanes(this.#lanes);

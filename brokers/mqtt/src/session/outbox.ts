@@ -33,6 +33,10 @@ export interface InFlight {
   readonly shard: Shard | undefined;
   readonly offset: number;
   readonly group: GroupMembership | undefined;
+  /** For a group's QoS 2 message that another member may be sending too: the group's id. */
+  unclaimedIn?: string | undefined;
+  /** In a persistent session: identifies the claim, so that it can be repeated. */
+  claimToken?: string | undefined;
   /** For a retained message: its name. */
   readonly retained: string | undefined;
   /** Where the retained message is stored, since another message may replace it under that name. */
@@ -55,8 +59,9 @@ export interface OutboxPort {
   deliver(outbound: Outbound, packetId: number, isRepeated: boolean): boolean;
   /**
    * Calls `then` once the packet id of a QoS 2 message is stored, because a client detects a duplicate by its id alone.
+   * `isGranted` is false if the message's group has delivered it already.
    */
-  sending(flight: InFlight, then: () => void): void;
+  sending(flight: InFlight, then: (isGranted: boolean) => void): void;
 }
 
 interface Queued {
@@ -254,12 +259,13 @@ export class Outbox {
       return;
     }
     this.#storing++;
+    if (group !== undefined) flight.unclaimedIn = group.id;
     let isAsync = false;
-    this.#port.sending(flight, () => {
+    this.#port.sending(flight, (isGranted) => {
       if (this.#inFlight.get(packetId) !== flight) return; // the connection has ended meanwhile
       this.#storing--;
       flight.state = 'sent';
-      if (!this.#port.deliver(outbound, packetId, isRepeated)) this.done(packetId);
+      if (!isGranted || !this.#port.deliver(outbound, packetId, isRepeated)) this.done(packetId);
       if (isAsync) this.pump();
     });
     isAsync = true;

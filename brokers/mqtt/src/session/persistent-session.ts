@@ -25,6 +25,9 @@ export class PersistentSession implements ConnectedSession {
   readonly #options: PersistentSessionOptions;
   /** A checkpoint of its positions is being written. */
   #isCheckpointing = false;
+  /** A retained QoS 2 message was sent, and the stored positions may not say so. */
+  #hasRetainedProgress = false;
+  #claims = 0;
 
   constructor(options: PersistentSessionOptions) {
     this.#options = options;
@@ -48,8 +51,22 @@ export class PersistentSession implements ConnectedSession {
   }
 
   remember(change: SessionChange, then: () => void): void {
-    if (change.type !== 'sending') this.#change(change, then);
-    else this.#change({ type: 'sending', packetId: change.flight.packetId, flight: storedFlight(change.flight) }, then);
+    if ('flight' in change) {
+      const { flight, type } = change;
+      if (flight.group !== undefined) flight.claimToken ??= `${this.#options.way.connection}.${++this.#claims}`;
+      this.#hasRetainedProgress ||= flight.retained !== undefined;
+      this.#change(
+        { type: 'sending', packetId: flight.packetId, flight: storedFlight(flight, type === 'claimed') },
+        then,
+      );
+      return;
+    }
+    // once a retained message is no longer in flight, only the positions say that it was sent
+    if (change.type === 'forgotten' && this.#hasRetainedProgress) {
+      this.#hasRetainedProgress = false;
+      this.#change({ type: 'stand', ...this.#options.currentPositions() }, () => {});
+    }
+    this.#change(change, then);
   }
 
   /**
@@ -150,8 +167,13 @@ export function foundSession(left: ResumedSession, storage: StorageAdapter): Fou
     inFlight: [
       ...left.sent.map(({ packetId, ...source }) => flightOf(packetId, 1, source)),
       ...left.flights.map(({ packetId, flight }) => {
-        const { released = false } = flight;
-        return { ...flightOf(packetId, 2, flight), state: released ? ('released' as const) : ('sent' as const) };
+        const { released = false, unclaimedIn, claimToken } = flight;
+        return {
+          ...flightOf(packetId, 2, flight),
+          unclaimedIn,
+          claimToken,
+          state: released ? ('released' as const) : ('sent' as const),
+        };
       }),
     ],
   };
@@ -178,8 +200,12 @@ export function storedFilter(
   };
 }
 
-function storedFlight(flight: InFlight): StoredFlight {
-  return { ...sourceOf(flight), ...(flight.group && { isShared: true }) };
+function storedFlight(flight: InFlight, isClaimed: boolean): StoredFlight {
+  if (isClaimed) return { ...sourceOf(flight), isShared: true };
+  return {
+    ...sourceOf(flight),
+    ...(flight.group && { isShared: true, unclaimedIn: flight.unclaimedIn, claimToken: flight.claimToken }),
+  };
 }
 
 function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {

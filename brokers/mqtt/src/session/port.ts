@@ -35,6 +35,8 @@ export interface SessionPort {
    * connection.
    */
   remember(change: SessionChange, then: () => void): void;
+  /** Asks whether a group's QoS 2 message is this client's to send. If not, the stored session forgets it. */
+  claim?(flight: InFlight, then: (isGranted: boolean) => void): void;
   /** A message has expired while it waited for the client. */
   messageExpired?(): void;
   /** The client refuses a message of a group. Calls `then` when its dead letter is durable, or none is needed. */
@@ -71,7 +73,7 @@ export interface FoundSession {
 
 /** QoS 2 steps that must be stored before the client is notified of them. */
 export type SessionChange =
-  | { readonly type: 'sending'; readonly flight: InFlight }
+  | { readonly type: 'sending' | 'claimed'; readonly flight: InFlight }
   | { readonly type: 'released' | 'done' | 'forgotten'; readonly packetId: number };
 
 export interface SubscriptionRequest {

@@ -90,7 +90,7 @@ export interface StoredSession extends Positions {
   readonly by?: string;
   /** Set if the session was created by the connection in `by`. */
   readonly isNew?: true;
-  /** The session ends with its connection. It is stored only so that all nodes know of the client. */
+  /** The session ends with its connection. It is stored only for its will, and so that all nodes know of it. */
   readonly isBrief?: true;
   /**
    * The user who owns it. A session of an anonymous client, or from an earlier release, has none and can be resumed by
@@ -121,6 +121,9 @@ export interface StoredFlight extends StoredSource {
   readonly released?: true;
   /** It comes from a shared subscription, and so says nothing about the position of the client's own. */
   readonly isShared?: true;
+  /** The id of its group, until the session knows that no other member sends it (shared-claim.ts). */
+  readonly unclaimedIn?: string | undefined;
+  readonly claimToken?: string | undefined;
 }
 
 /** Picks only the position fields. Spread over a stored session, the result also clears those that no longer apply. */

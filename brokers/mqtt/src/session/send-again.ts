@@ -114,6 +114,12 @@ async function sendAgain(
   /** Shards on a node that is down, or on a store that is late. */
   const unavailable = new Set<Shard | undefined>();
   const unread = new Set<InFlight>();
+  const refused = new Set<InFlight>();
+  const claim = async (flight: InFlight): Promise<void> => {
+    if (!(await new Promise((resolve) => session.claim(flight, resolve)))) refused.add(flight);
+  };
+  const unclaimed = flights.filter(({ unclaimedIn, state }) => unclaimedIn !== undefined && state === 'sent');
+  if (unclaimed.length > 0) await Promise.all(unclaimed.map(claim));
   for (const flight of flights) {
     const { packetId } = flight;
     const release = (): void => {
@@ -121,6 +127,10 @@ async function sendAgain(
     };
     if (flight.state === 'released') {
       release();
+      continue;
+    }
+    if (refused.has(flight)) {
+      outbox.done(packetId);
       continue;
     }
     unread.add(flight);

@@ -15,5 +15,7 @@ export interface SessionCallbacks extends WillCallbacks {
   /** Delays the response to a CONNECT until the client's will is published and its old session has left its groups. */
   afterCleanup(client: string, to: Reply<ConnectAnswer>, principal: Principal | undefined): Reply<ConnectAnswer>;
   mayReplace(newcomer: Principal, holder: Holder): boolean;
+  /** On a single node: whether this process made the connection, which will then report its own end. */
+  isOwnConnection?(connection: string): boolean;
   isDeleted(user: string): boolean;
 }

@@ -7,6 +7,8 @@ export interface SessionChannel {
   readonly connection: string;
   /** In a cluster the command waits until an owner accepts it. @throws as {@link Coordinator.run} on a single node */
   run(command: ClientCommand): void;
+  /** The connection has ended, but leaves later. If it does not have its client id yet, it must not take it. */
+  abandon?(): void;
 }
 
 /**

@@ -20,6 +20,7 @@ import {
   type SessionInfo,
   type SessionQuery,
   type StorageAdapter,
+  StorageError,
   sleep,
   type Timer,
 } from '@robustmq/core';
@@ -27,6 +28,7 @@ import { Backoff, type SessionDetails } from '@robustmq/core/internal';
 import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
+import { formatConnectionId, gatewayOf, newGatewayId } from './connection-id.ts';
 import { Gateway } from './gateway.ts';
 import type { Holder } from './holder.ts';
 import type { ConnectRequest, OpenedSession, SessionChannel, TakeoverCallback } from './session-channel.ts';
@@ -34,6 +36,7 @@ import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
 import { willMessage, willOf } from './will.ts';
+import { WillChannel } from './will-channel.ts';
 
 const WILL_RETRY_MS = 1000;
 const MAX_WILL_RETRY_MS = 10_000;
@@ -79,7 +82,7 @@ type SessionCoordinator = Coordinator<Sessions, SessionCommand, Answer>;
 
 /**
  * Hosts persistent sessions and, in a cluster, the registrations of all clients. A single node creates their topic only
- * when the first persistent session is opened.
+ * when the first persistent session is opened, or the first will is set.
  */
 export class SessionHost {
   readonly cleanups: Cleanups;
@@ -89,16 +92,24 @@ export class SessionHost {
   /** All clients connected to this node. Tracked only in a cluster. */
   readonly #connected = new Set<ConnectedSession>();
   readonly #host: CoordinatorHost<Sessions, SessionCommand, Answer>;
-  /** The state of each shard, for metrics. The coordinator discards it when the shard moves. */
+  /** The state of each shard. The coordinator discards it when the shard moves. */
   readonly #states = new Map<number, WeakRef<Sessions>>();
   #gateway: Gateway | undefined;
+  /** On a single node: the prefix of connection ids, which must differ after a restart. */
+  readonly #processId: string;
+  /** Settle when the wills of ended connections are deleted. */
+  readonly #leaving: Cleanups;
   #connections = 0;
   #timer: Timer | undefined;
   #isClosed = false;
+  /** Closing has stopped waiting for commands. */
+  #isStopped = false;
 
   constructor(options: SessionHostOptions) {
     this.#options = options;
     this.cleanups = new Cleanups(options.clock);
+    this.#leaving = new Cleanups(options.clock);
+    this.#processId = newGatewayId(0, options.random);
     this.#host = this.#createHost();
     options.metrics.gauge('robust_mqtt_sessions', 'Persistent sessions in the shards that this node owns', () => {
       const shards = this.#host.coordinator?.shards() ?? [];
@@ -124,14 +135,33 @@ export class SessionHost {
     const coordinator = await this.#host.open();
     if (this.#gateway !== undefined) return this.#gateway.connect(request, takenOver);
     const { client } = request;
-    const connection = `${++this.#connections}`;
+    const connection = formatConnectionId(this.#processId, ++this.#connections);
     const way: SessionChannel = { connection, run: (command) => coordinator.run(client, command) };
+    if (request.expiry === 0 && this.#hasNoRow(coordinator, client)) {
+      // nothing changes, so the client need not wait for the writes of others
+      this.cleanups.returned(client, request.principal);
+      return { isStored: false, found: undefined, way };
+    }
     const answer = await this.#host.request<ConnectAnswer>(
       client,
       (to) => ({ ...request, type: 'connect', connection, to }),
       LOAD_TIMEOUT_MS,
     );
     return { ...answer, way };
+  }
+
+  /** On a single node: stores the will of a session that ends with its connection. */
+  keepWill(request: ConnectRequest): SessionChannel {
+    const { clock, logger } = this.#options;
+    return new WillChannel(formatConnectionId(this.#processId, ++this.#connections), request, {
+      clock,
+      logger,
+      leaving: this.#leaving,
+      request: async (client, command) => {
+        if (this.#isStopped) throw new StorageError('CLOSED', 'the broker has stopped');
+        return this.#host.request(client, command, LOAD_TIMEOUT_MS);
+      },
+    });
   }
 
   /** Lists the sessions in the shards that this node owns. @throws as {@link connect} */
@@ -218,7 +248,17 @@ export class SessionHost {
     this.#isClosed = true;
     this.#timer?.cancel();
     await this.cleanups.waitForAll();
+    await this.#leaving.waitForAll();
+    this.#isStopped = true;
     await this.#host.close(async () => this.#gateway?.close());
+  }
+
+  #hasNoRow(coordinator: SessionCoordinator, client: string): boolean {
+    const shard = coordinator.shardOf(client);
+    const sessions = this.#states.get(shard)?.deref();
+    if (sessions === undefined || sessions.get(client) !== undefined) return false;
+    // after a failed write, the last state may lack a session whose removal was not stored
+    return !sessions.hasEverKept || coordinator.loading(shard, 0) === undefined;
   }
 
   #scheduleCheckpoints(): Timer {
@@ -245,6 +285,7 @@ export class SessionHost {
       restored: cluster && (() => this.#gateway?.restored()),
       afterCleanup: (client, to, principal) => this.#afterCleanup(client, to, principal),
       mayReplace,
+      isOwnConnection: (connection) => gatewayOf(connection) === this.#processId,
       isDeleted,
     });
     const loaded: typeof machine.loaded = (sessions, now, log) => {
@@ -323,8 +364,12 @@ export class SessionHost {
     const { clock, logger } = this.#options;
     const { client } = due;
     const backoff = new Backoff(WILL_RETRY_MS, MAX_WILL_RETRY_MS);
+    const attempt = async (): Promise<RobustError | undefined> => {
+      const prepared = await this.#prepareWill(due);
+      return prepared instanceof RobustError ? prepared : this.#runWill(due, prepared);
+    };
     try {
-      let refusal = await this.#runWill(due, await this.#prepareWill(due));
+      let refusal = await attempt();
       while (refusal?.retryable === true) {
         await sleep({ clock }, backoff.next());
         if (this.#isClosed) return;
@@ -333,7 +378,7 @@ export class SessionHost {
           await this.#runWill(due, undefined);
           break;
         }
-        refusal = await this.#runWill(due, await this.#prepareWill(due));
+        refusal = await attempt();
       }
       if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
     } catch (err) {
@@ -357,8 +402,8 @@ export class SessionHost {
     });
   }
 
-  /** Converts a due will to the message to append. Returns `undefined` if there is nothing to store. */
-  async #prepareWill({ client, will }: DueWill): Promise<Publish | undefined> {
+  /** @returns the message to append, a retryable error, or `undefined` if there is nothing to store */
+  async #prepareWill({ client, will }: DueWill): Promise<Publish | RobustError | undefined> {
     const { wills, logger, clock } = this.#options;
     if (will.author !== undefined && !wills.mayPublish(will.author, will.topic)) {
       logger.info({ client, user: will.author.name }, 'dropped a will that its user may no longer publish');
@@ -369,6 +414,7 @@ export class SessionHost {
       return await wills.prepare(willMessage(willOf(will), clock), { principal: will.author, note });
     } catch (err) {
       if (this.#isClosed) throw err;
+      if (err instanceof RobustError && err.retryable) return err;
       logger.warn({ client, err }, 'a will was refused');
       return undefined;
     }

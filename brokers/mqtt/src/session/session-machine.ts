@@ -60,8 +60,8 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
     loaded(sessions, now) {
       sessions.scan(now);
       for (const client of sessions.connectedAtEnd()) {
-        const by = callbacks.restored && sessions.get(client)?.by;
-        if (by === undefined) sessions.wake(client, now);
+        const by = sessions.get(client)?.by;
+        if (by === undefined || !(callbacks.restored || callbacks.isOwnConnection?.(by))) sessions.wake(client, now);
         else sessions.connections.set(client, by);
       }
       wakeSessionsOfDeletedUsers(sessions, now, callbacks);

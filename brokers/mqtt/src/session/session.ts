@@ -248,8 +248,18 @@ export class Session implements DeliverySink, OutboxPort {
   }
 
   /** Called by the outbox. */
-  sending(flight: InFlight, then: () => void): void {
-    this.port.remember({ type: 'sending', flight }, then);
+  sending(flight: InFlight, then: (isGranted: boolean) => void): void {
+    this.port.remember({ type: 'sending', flight }, () => this.claim(flight, then));
+  }
+
+  claim(flight: InFlight, then: (isGranted: boolean) => void): void {
+    if (flight.unclaimedIn === undefined || this.port.claim === undefined) then(true);
+    else
+      this.port.claim(flight, (isGranted) => {
+        then(isGranted);
+        // no acknowledgement will ask for more messages
+        if (!isGranted && this.connected) this.pump();
+      });
   }
 
   /** Called by the outbox. */

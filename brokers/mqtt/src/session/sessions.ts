@@ -43,6 +43,8 @@ export class Sessions {
   readonly receiving: Map<string, Map<number, ReceiveCommand['to'][]>> = new Map();
   /** Not stored: rows of due wills whose transaction is running. */
   readonly publishingWills: Set<string> = new Set();
+  /** Whether the records have included a persistent session. */
+  hasEverKept = false;
   readonly #due = new DueTimes<string>();
   /** The bytes of each row, one character per byte. */
   readonly #rows = new Map<string, string>();
@@ -73,6 +75,7 @@ export class Sessions {
       const row = Buffer.from(read.value.buffer, read.value.byteOffset, read.value.length).toString('latin1');
       this.#rows.set(client, row);
       if (isKept(row)) this.#keptCount++;
+      this.hasEverKept ||= this.#keptCount > 0;
       this.#schedule(client, row);
       return;
     }

@@ -7,6 +7,7 @@ import {
   type Clock,
   type Logger,
   type Meta,
+  type MetaEntry,
   type Random,
   rowCodec,
   type Shard,
@@ -24,6 +25,7 @@ const MIN_LIFETIME_MS = 7 * 86_400_000;
 /** Limit on a row's consumed ranges, and on its held ranges. It keeps the row below Meta's size limit. */
 const MAX_RANGES = 5000;
 const MAX_HOLDERS = 1000;
+const MAX_CLAIM_TOKENS = 5000;
 const MAX_ATTEMPTS = 5;
 
 export interface GroupProgress {
@@ -56,10 +58,10 @@ interface Row {
   readonly expiresAt: number;
 }
 
-// only `#write` below writes these rows
+// only this file writes these rows
 const codec = rowCodec<Row>('g', 1, (json) => json as unknown as Row);
 
-/** No method rejects. */
+/** No method rejects, unless it says so. */
 export class GroupProgressStore {
   readonly #options: GroupProgressOptions;
   /** The last pending write of each group. */
@@ -105,6 +107,27 @@ export class GroupProgressStore {
     await settlesWithin(this.#options.clock, TIMEOUT_MS, Promise.all(pending));
   }
 
+  /** @internal Reads the row of group-claims.ts. `replace` returns false if it has changed since. Both may reject. */
+  async readClaims(id: string): Promise<{
+    readonly progress: GroupProgress;
+    readonly claimed: GroupProgress;
+    replace(claimed: GroupProgress): Promise<boolean>;
+  }> {
+    const { meta, clock, random } = this.#options;
+    const key = `${PREFIX}${digestOf(id)}.claims`;
+    const [found, progress] = await Promise.all([meta.get(key), meta.get(PREFIX + digestOf(id))]);
+    const replace = async ({ consumed, holders }: GroupProgress): Promise<boolean> => {
+      const value = codec.encode({
+        consumed: pack(consumed, MAX_RANGES),
+        holders: holders.slice(-MAX_CLAIM_TOKENS).map(({ receipt }) => ({ receipt, held: {} })),
+        expiresAt: clock.wall() + MIN_LIFETIME_MS,
+      });
+      const guards = [{ key, revision: found?.revision ?? 0 }];
+      return (await meta.commit({ id: random.uuid(), guards, puts: [{ key, value }] })).ok;
+    };
+    return { progress: this.#decode(progress), claimed: this.#decode(found), replace };
+  }
+
   async deleteExpired(): Promise<void> {
     const { meta, clock, random, logger } = this.#options;
     try {
@@ -119,7 +142,11 @@ export class GroupProgressStore {
   async #read(id: string): Promise<GroupProgress | undefined> {
     await this.#writing.get(id);
     const found = await this.#options.meta.get(PREFIX + digestOf(id));
-    if (found === undefined) return undefined;
+    return found && this.#decode(found);
+  }
+
+  #decode(found: MetaEntry | undefined): GroupProgress {
+    if (found === undefined) return { consumed: [], holders: [] };
     const { consumed, holders } = codec.decode(found.value, found.key);
     return {
       consumed: this.#unpack(consumed),
