@@ -24,7 +24,7 @@ export const TOO_SLOW_FOR_CI: readonly string[] = [
   'brokers/kafka/test/groups/{churn,consumer-failover,consumer-handlers,consumer-protocol}',
   'brokers/kafka/test/mirror/cluster',
   'brokers/kafka/test/produce/check-records',
-  'brokers/mqtt/test/{events,failed-store,pending-messages}',
+  'brokers/mqtt/test/{clean-wills,events,failed-store,pending-messages}',
   'brokers/mqtt/test/bridges/refusals',
   'brokers/rocketmq/test/signatures',
   'brokers/rocketmq/test/model/crash',

@@ -100,13 +100,13 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return decideMqtt(this.#store, principal, operation, resource) ?? verdict;
   }
 
-  /** @internal `topics` are MQTT's catch-all topic and those of its mappings. */
+  /** `topics` are MQTT's catch-all topic and those of its mappings. */
   hasMqttRights(principal: Principal, topics: readonly string[]): boolean {
     if (this.#store.isDeletedPrincipal(principal)) return false;
     return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
   }
 
-  /** @internal The principal's rules about reading and writing topics and MQTT names. */
+  /** The principal's rules about reading and writing topics and MQTT names. */
   dataRulesOf(principal: Principal): Rule[] {
     return (['read', 'write'] as const).flatMap((operation) => [
       ...this.#store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),

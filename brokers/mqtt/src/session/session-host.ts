@@ -36,7 +36,7 @@ import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
 import { willMessage, willOf } from './will.ts';
-import { WillChannel } from './will-channel.ts';
+import { WillBatches, WillChannel } from './will-channel.ts';
 
 const WILL_RETRY_MS = 1000;
 const MAX_WILL_RETRY_MS = 10_000;
@@ -99,6 +99,7 @@ export class SessionHost {
   readonly #processId: string;
   /** Settle when the wills of ended connections are deleted. */
   readonly #leaving: Cleanups;
+  readonly #willBatches: WillBatches;
   #connections = 0;
   #timer: Timer | undefined;
   #isClosed = false;
@@ -108,6 +109,7 @@ export class SessionHost {
   constructor(options: SessionHostOptions) {
     this.#options = options;
     this.cleanups = new Cleanups(options.clock);
+    this.#willBatches = new WillBatches(options.clock);
     this.#leaving = new Cleanups(options.clock);
     this.#processId = newGatewayId(0, options.random);
     this.#host = this.#createHost();
@@ -156,6 +158,7 @@ export class SessionHost {
     return new WillChannel(formatConnectionId(this.#processId, ++this.#connections), request, {
       clock,
       logger,
+      batches: this.#willBatches,
       leaving: this.#leaving,
       request: async (client, command) => {
         if (this.#isStopped) throw new StorageError('CLOSED', 'the broker has stopped');

@@ -1,15 +1,20 @@
 import type { Reply } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
-import { type Clock, isStorageError, type Logger, StorageError } from '@robustmq/core';
+import { type Clock, isStorageError, type Logger, RobustError, StorageError, sleep } from '@robustmq/core';
 import type { Cleanups } from './cleanups.ts';
 import type { ClientCommand, ConnectAnswer } from './commands.ts';
 import type { ConnectRequest, SessionChannel } from './session-channel.ts';
+
+const BATCH_MS = 100;
+/** This many wills per `BATCH_MS` are stored without waiting for others. */
+const MAX_UNBATCHED = 8;
 
 export interface WillChannelOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** A stopping node waits for these, or its next start would publish the wills again. */
   readonly leaving: Cleanups;
+  readonly batches: WillBatches;
   /** Builds and runs the command once the client's shard is loaded. */
   request<A>(client: string, command: (to: Reply<A>) => ClientCommand): Promise<A>;
 }
@@ -25,7 +30,7 @@ export class WillChannel implements SessionChannel {
   constructor(connection: string, request: ConnectRequest, options: WillChannelOptions) {
     this.connection = connection;
     this.#options = options;
-    this.#registered = this.#retry(() => this.#register(request));
+    this.#registered = options.batches.next().then(() => this.#retry(() => this.#register(request)));
   }
 
   abandon(): void {
@@ -55,7 +60,7 @@ export class WillChannel implements SessionChannel {
         return { ...request, type: 'connect', connection: this.connection, keepsWill: true, to };
       });
     } catch (error) {
-      if (isStorageError(error, 'COORDINATOR_LOADING')) this.#mayBeStored = before;
+      if (error instanceof RobustError && error.code === 'COORDINATOR_LOADING') this.#mayBeStored = before;
       throw error;
     }
   }
@@ -70,5 +75,25 @@ export class WillChannel implements SessionChannel {
     return retryUntil(clock, Number.POSITIVE_INFINITY, unlessReplaced).catch((err) =>
       logger.debug({ err }, 'cannot update the stored will of a clean session'),
     );
+  }
+}
+
+/** When many clients connect at once, their wills share writes. */
+export class WillBatches {
+  readonly #clock: Clock;
+  #batch: Promise<void> | undefined;
+  #count = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves when the next will is to be stored. */
+  async next(): Promise<void> {
+    this.#batch ??= sleep({ clock: this.#clock }, BATCH_MS).then(() => {
+      this.#batch = undefined;
+      this.#count = 0;
+    });
+    if (++this.#count > MAX_UNBATCHED) await this.#batch;
   }
 }
