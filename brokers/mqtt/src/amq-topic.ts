@@ -124,15 +124,6 @@ class AmqTopicPublishing implements PublishPath {
     return this.#track(this.#cross(copy, message, sender, from, token));
   }
 
-  async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
-    const copy = this.#prepareCopy(will, principal, undefined);
-    if (copy === undefined) return this.#publishing.publishWill(will, principal);
-    // a non-zero token requests an answer, even with QoS 0
-    await new Promise<void>((resolve) => {
-      void this.#track(this.#cross(copy, will, { principal }, { published: () => resolve() }, 1));
-    });
-  }
-
   async prepare(message: Message, sender: Sender): Promise<Publish> {
     return (await this.#track(this.#prepare(message, sender, false))).publish;
   }

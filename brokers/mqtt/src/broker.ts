@@ -18,6 +18,7 @@ import {
   Bridge,
   ConnectionGate,
   ConnectionSet,
+  GroupClaims,
   GroupProgressStore,
   indexedFeed,
   type MqttResource,
@@ -230,6 +231,7 @@ export class MqttBroker implements Broker {
       publishing,
       storage,
       shared: this.#clusterGroups ?? groups,
+      claims: progress && new GroupClaims(progress, ctx),
       queues,
       retained,
       sys,
@@ -359,6 +361,7 @@ export class MqttBroker implements Broker {
     this.#bridges.close();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
+    this.#services.claims?.close();
     await Promise.all(this.#listeners.map((listener) => listener.close?.()));
     await Promise.all([this.#closeGroups(), this.#services.sessions.close()]);
     await this.#services.events.close();

@@ -120,7 +120,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return hasMqttRights(this.#store, principal, this.#roleOf(principal), topics);
   }
 
-  /** @internal The principal's rules about reading and writing topics and MQTT names. */
+  /** The principal's rules about reading and writing topics and MQTT names. */
   dataRulesOf(principal: Principal): Rule[] {
     return (['read', 'write'] as const).flatMap((operation) => [
       ...this.#store.ruleBook.rulesFor(principal, operation, 'mqtt-topic'),
