@@ -69,7 +69,8 @@ async function playAll(
       await faulted;
     };
     const prefix = `d${(plays++).toString(36).padStart(5, '0')}`;
-    const broker = { prefix, isOriginal: target.isOriginal, port: target.port, httpPort: target.httpPort, interrupt };
+    const { isOriginal, port, httpPort, remotingPort } = target;
+    const broker = { prefix, isOriginal, port, httpPort, remotingPort, interrupt };
     try {
       return await inTime('the scenario to end', protocol.play(steps, broker));
     } catch (error) {

@@ -1,7 +1,7 @@
 /** What each protocol's folder provides to the differential runner. See README.md. */
 import type { SeededRandom } from '@robustmq/core/testing';
 
-export type ProtocolName = 'mqtt' | 'amqp' | 'kafka';
+export type ProtocolName = 'mqtt' | 'amqp' | 'kafka' | 'rocketmq';
 
 export interface Protocol<Step> {
   readonly name: ProtocolName;
@@ -29,6 +29,7 @@ export interface Protocol<Step> {
 export interface OriginalBroker {
   readonly port: number;
   readonly managementPort?: number;
+  readonly remotingPort?: number;
   stop(): Promise<void>;
 }
 
@@ -45,6 +46,8 @@ export interface Broker {
   port(): number;
   /** Likewise for the HTTP API. */
   httpPort?(): number | undefined;
+  /** Likewise for RocketMQ's name server. */
+  remotingPort?(): number | undefined;
   /** Resolves after the run's fault has happened, or at once in a run without a fault. */
   interrupt(): Promise<void>;
 }

@@ -12,7 +12,7 @@ const FAULTS = ['restart', 'kill', 'failover'];
 
 const { values: flags } = parseArgs({
   options: {
-    protocols: { type: 'string', default: 'mqtt,amqp,kafka' },
+    protocols: { type: 'string', default: 'mqtt,amqp,kafka,rocketmq' },
     modes: { type: 'string', default: ['original', ...FAULTS].join() },
     scenarios: { type: 'string', default: '200' },
     seed: { type: 'string', default: String(defaultSeed) },

@@ -11,6 +11,7 @@ export interface Target {
   readonly isOriginal: boolean;
   port(): number;
   httpPort(): number | undefined;
+  remotingPort(): number | undefined;
   stop(): Promise<void>;
 }
 
@@ -27,6 +28,7 @@ export async function startOriginal(protocol: Protocol<unknown>, version?: strin
     isOriginal: true,
     port: () => broker.port,
     httpPort: () => broker.managementPort,
+    remotingPort: () => broker.remotingPort,
     stop: () => broker.stop(),
   };
 }
@@ -34,15 +36,23 @@ export async function startOriginal(protocol: Protocol<unknown>, version?: strin
 /** One node, whose fault is a clean restart or a kill -9 and a start. */
 export async function startNode({ name, sets }: Protocol<unknown>, ending: 'stop' | 'kill'): Promise<FaultTarget> {
   const folder = await mkdtemp(join(tmpdir(), `robust-differential-${name}-`));
-  const [kafka, mqtt, amqp, admin] = await freePorts(4);
-  const ports = { kafka, mqtt, amqp, admin };
-  const options = { data: join(folder, 'data'), logFile: join(folder, 'log'), ports, sets, amqp: name === 'amqp' };
+  const [kafka, mqtt, amqp, admin, rocketmq, remoting] = await freePorts(6);
+  const ports = { kafka, mqtt, amqp, admin, rocketmq, remoting };
+  const options = {
+    data: join(folder, 'data'),
+    logFile: join(folder, 'log'),
+    ports,
+    sets,
+    amqp: name === 'amqp',
+    rocketmq: name === 'rocketmq',
+  };
   let node = new ServerProcess(options);
   await node.ready();
   return {
     isOriginal: false,
     port: () => ports[name],
     httpPort: () => admin,
+    remotingPort: () => remoting,
     async fault() {
       await node[ending]();
       node = new ServerProcess(options);
@@ -60,7 +70,7 @@ export async function startNode({ name, sets }: Protocol<unknown>, ending: 'stop
 export async function startCluster({ name, sets }: Protocol<unknown>): Promise<FaultTarget> {
   const folder = await mkdtemp(join(tmpdir(), `robust-differential-${name}-`));
   const onJournal = ['engines.journal.use=journal', 'defaults.engine=journal', ...sets];
-  const nodes = new ClusterNodes({ folder, sets: onJournal, amqp: name === 'amqp' });
+  const nodes = new ClusterNodes({ folder, sets: onJournal, amqp: name === 'amqp', rocketmq: name === 'rocketmq' });
   await nodes.begin();
   let [down, faults, connections] = [0, 0, 0];
   const nextNode = (): number => {
@@ -71,6 +81,7 @@ export async function startCluster({ name, sets }: Protocol<unknown>): Promise<F
     isOriginal: false,
     port: () => nodes.portsOf(nextNode())[name],
     httpPort: () => nodes.portsOf(nextNode()).admin,
+    remotingPort: () => nodes.portsOf(nextNode()).remoting,
     async fault() {
       down = nodes.ids[faults++ % nodes.ids.length];
       await nodes.node(down).kill();

@@ -282,8 +282,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   differential: {
     what: 'generated scenarios give the same results as on the original brokers, also under faults',
-    needs: ['commands mosquitto', 'rabbitmq', 'rabbitmq-4', 'kafka'],
-    inputs: [...NODE, ...amqp, 'test/differential'],
+    needs: ['commands mosquitto', 'rabbitmq', 'rabbitmq-4', 'kafka', 'rocketmq-apache'],
+    inputs: [...NODE, ...amqp, ...rocketmq, 'test/differential'],
     run: 'node test/differential/run.ts',
   },
   qpid: {

@@ -62,7 +62,7 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
     useEndpointPortFromRequest: true,
     enableTopicMessageTypeCheck: false,
     minInvisibleTimeMillsForRecv: 1000,
-    grpcClientConsumerMinLongPollingTimeoutMillis: 500,
+    grpcClientConsumerMinLongPollingTimeoutMillis: 100,
   };
   await writeFile(join(home, 'proxy.json'), JSON.stringify(proxy));
   const args = [

@@ -126,7 +126,7 @@ export class Queues {
         queue,
         ask: this.#ask,
         counters: this.#counters,
-        look: (some) => this.#status(queue, some, options.defaults),
+        look: (some) => this.#status(queue, some, options.defaults, options.startsIn),
         lateReads: () => this.#lateReadsOf(queue),
       },
       [...shards.slice(first), ...shards.slice(0, first)],
@@ -315,7 +315,12 @@ export class Queues {
     return reads;
   }
 
-  async #status(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {
+  async #status(
+    queue: string,
+    shards: readonly Shard[],
+    defaults?: ReceiveOptions['defaults'],
+    startsIn?: ReceiveOptions['startsIn'],
+  ): Promise<Outlook> {
     const { storage, clock } = this.#options;
     const sources = shards.map(sourceOf);
     const outlook = await this.#ask(queue, 'look', { sources });
@@ -323,7 +328,7 @@ export class Queues {
       const own = (await this.#ask(queue, 'describe', {}))?.own ?? {};
       const changes = Object.fromEntries(Object.entries(defaults).filter(([name]) => !(name in own)));
       if ((await this.#ask(queue, 'alter', { changes })) === 'full') throw tooManyQueues();
-      return await this.#status(queue, shards);
+      return await this.#status(queue, shards, undefined, startsIn);
     }
     const unread = new Map(
       shards.flatMap(({ topic }, at) => (outlook.windows[at] === null ? [[topic.id, topic]] : [])),
@@ -340,7 +345,12 @@ export class Queues {
       return (await description)?.own.from === 'latest' ? offsets.lastStable : restored;
     };
     for (const topic of unread.values()) {
-      const starts = await new Pace(clock).map(storage.shards(topic), startOf, MAX_CONCURRENT_LOOKUPS);
+      const given = await startsIn?.(topic);
+      const start = async (shard: Shard): Promise<number> => {
+        const offset = given?.get(shard.index);
+        return offset === undefined ? await startOf(shard) : Math.min(offset, (await shard.offsets()).lastStable);
+      };
+      const starts = await new Pace(clock).map(storage.shards(topic), start, MAX_CONCURRENT_LOOKUPS);
       if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooManyQueues();
     }
     return await this.#ask(queue, 'look', { sources });

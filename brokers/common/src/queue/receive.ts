@@ -61,6 +61,8 @@ export interface ReceiveOptions {
    * set explicitly.
    */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
+  /** @internal Start offsets by shard, for a topic that the queue has not read yet. They override `from`. */
+  readonly startsIn?: (topic: Shard['topic']) => Promise<ReadonlyMap<number, number>>;
   readonly signal?: AbortSignal;
   /**
    * @internal Awaited before messages are read and taken, with a name for the engine instances involved. The function

@@ -11,6 +11,10 @@ export interface QueueSettings {
   readonly from: 'latest' | 'earliest';
   /** Overrides the topic's setting. Only brokers may set it, because it allows writing to any topic. */
   readonly deadLetterTopic?: string;
+  /** The retry delays that RocketMQ's push consumers are told to use. The queue only stores them. */
+  readonly retryPolicy?:
+    | { readonly delaysMs: readonly number[] }
+    | { readonly initialMs: number; readonly maxMs: number; readonly multiplier: number };
 }
 
 /** Changes to a queue's settings. `null` resets a setting to its default. */

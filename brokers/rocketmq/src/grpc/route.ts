@@ -21,6 +21,7 @@ export async function queryRoute(
   request: Decoded<'QueryRouteRequest'>,
 ): Promise<Encodable<'QueryRouteResponse'>> {
   const { queues } = await context.model.route(context.caller, request.topic?.name ?? '', { create: true });
+  warnOfNamespace(context, request.topic?.resourceNamespace ?? '');
   const queue = queueFor(context, request);
   return { status: OK, messageQueues: Array.from({ length: queues }, (_, id) => ({ ...queue, id })) };
 }
@@ -36,6 +37,16 @@ export async function queryAssignment(
   await context.model.group(context.caller, request.group?.name ?? '');
   await context.model.route(context.caller, request.topic?.name ?? '');
   return { status: OK, assignments: [{ messageQueue: { ...queueFor(context, request), id: ALL_QUEUES } }] };
+}
+
+/** Apache's proxy ignores namespaces too. Separating them now would hide the topics that such clients already use. */
+function warnOfNamespace({ session, connection }: CallContext, namespace: string): void {
+  if (namespace === '' || session.isNamespaceReported) return;
+  session.isNamespaceReported = true;
+  connection.log.warn(
+    { clientId: session.clientId, namespace: namespace.slice(0, MAX_HOST_LENGTH) },
+    'a RocketMQ client uses a namespace, but all namespaces share their topics and groups: use different names',
+  );
 }
 
 /**

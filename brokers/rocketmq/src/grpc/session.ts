@@ -20,6 +20,7 @@ export class Session {
   readonly leases: Leases;
   /** The caller of the latest request. */
   caller: Caller;
+  isNamespaceReported = false;
   readonly #services: Services;
   readonly #unregister: () => void;
   readonly #calls = new Set<(how: EndReason) => void>();

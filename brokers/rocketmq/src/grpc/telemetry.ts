@@ -3,10 +3,12 @@
  * filled in. Producers also receive transaction checks here.
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import type { Membership, RetryPolicy } from '../model/port.ts';
 import type { AdmittedRequest, CallContext } from './admission.ts';
 import { type Decoded, decode, type Encodable, encode, toProtoTime } from './codec.ts';
 import { filterOf } from './consume.ts';
 import { MIN_BATCH } from './leases.ts';
+import { memberOf } from './member.ts';
 import { wireMessage } from './message.ts';
 import { Language } from './messages.ts';
 import { GrpcRefusal, OK, statusOf } from './status.ts';
@@ -21,13 +23,11 @@ const SEND_BACKOFF: Encodable<'RetryPolicy'> = {
   exponentialBackoff: { initial: toProtoTime(10), max: toProtoTime(1000), multiplier: 2 },
 };
 /** RocketMQ's delay levels. */
-const RETRY_BACKOFF = {
-  next: [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map((seconds) => ({
-    seconds,
-  })),
+const DEFAULT_RETRY_POLICY: RetryPolicy = {
+  delaysMs: [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map(
+    (seconds) => 1000 * seconds,
+  ),
 };
-/** The Node.js client does not support a list of delays. Given one, it abandons a FIFO message at the first failure. */
-const NODE_RETRY_BACKOFF = { initial: toProtoTime(1000), max: toProtoTime(7_200_000), multiplier: 2 };
 /**
  * The maximum batch size of a push consumer; `Leases.nextBatch` chooses the actual size. Not used for FIFO, where a
  * client processes each batch on one thread.
@@ -56,6 +56,7 @@ class Telemetry {
   #topics: ReadonlySet<string> = new Set();
   #stopChecks: (() => void) | undefined;
   #leaveSession: (() => void) | undefined;
+  #membership: Membership | undefined;
   #hasEnded = false;
 
   constructor(call: Call) {
@@ -68,7 +69,7 @@ class Telemetry {
   async #handleCommand({ context, bytes }: AdmittedRequest): Promise<void> {
     const call = this.#call.pause();
     // let a departing client end the stream itself, because the Node.js client would otherwise open another
-    this.#leaveSession ??= context.session.whenEnded((how) => (how === 'left' ? this.#endChecks() : this.#end()));
+    this.#leaveSession ??= context.session.whenEnded((how) => (how === 'left' ? this.#unregister() : this.#end()));
     try {
       if (bytes.length > MAX_SETTINGS_BYTES)
         throw new GrpcRefusal(
@@ -79,6 +80,7 @@ class Telemetry {
       if (settings === null) return void call.resume();
       const answer = { status: OK, settings: await completeSettings(context, settings) };
       if (settings.publishing !== null) this.#registerProducer(context, settings.publishing);
+      if (settings.subscription !== null) await this.#registerConsumer(context, settings);
       this.#write(answer, () => call.resume());
     } catch (error) {
       const { log } = context.connection;
@@ -112,11 +114,23 @@ class Telemetry {
     });
   }
 
+  async #registerConsumer(context: CallContext, settings: Decoded<'Settings'>): Promise<void> {
+    const group = settings.subscription?.group?.name ?? '';
+    // only operators see this list, so a consumer that it refuses may still start
+    const joined = await context.model
+      .addReceiver(context.caller, group, memberOf(context, settings))
+      .catch(() => undefined);
+    this.#membership?.leave();
+    this.#membership = joined;
+    if (this.#hasEnded) this.#unregister();
+  }
+
   #write(command: Encodable<'TelemetryCommand'>, written?: () => void): void {
     if (!this.#hasEnded) this.#call.write(encode('TelemetryCommand', command), written);
   }
 
-  #endChecks(): void {
+  #unregister(): void {
+    this.#membership?.leave();
     this.#stopChecks?.();
     this.#stopChecks = undefined;
   }
@@ -125,7 +139,7 @@ class Telemetry {
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#endChecks();
+    this.#unregister();
     this.#leaveSession?.();
     this.#call.end();
   }
@@ -145,7 +159,7 @@ async function completeSettings(
     };
   if (subscription === null)
     throw new GrpcRefusal('BAD_REQUEST', 'settings must be those of a producer or of a consumer');
-  const { fifo, maxRetries } = await model.group(caller, subscription.group?.name ?? '');
+  const { fifo, maxRetries, retryPolicy } = await model.group(caller, subscription.group?.name ?? '');
   for (const { expression } of subscription.subscriptions) {
     const filter = filterOf(expression);
     if (filter !== undefined) model.checkFilter(filter);
@@ -154,9 +168,7 @@ async function completeSettings(
     ...common,
     backoffPolicy: {
       maxAttempts: maxRetries + 1,
-      ...(settings.userAgent?.language === Language.NODE_JS
-        ? { exponentialBackoff: NODE_RETRY_BACKOFF }
-        : { customizedBackoff: RETRY_BACKOFF }),
+      ...backoffOf(retryPolicy ?? DEFAULT_RETRY_POLICY, settings.userAgent?.language === Language.NODE_JS),
     },
     subscription: {
       ...subscription,
@@ -165,4 +177,15 @@ async function completeSettings(
       longPollingTimeout: toProtoTime(PUSH_POLL_MS),
     },
   };
+}
+
+function backoffOf(policy: RetryPolicy, isNodeClient: boolean): Encodable<'RetryPolicy'> {
+  if (!('delaysMs' in policy)) {
+    const { initialMs, maxMs, multiplier } = policy;
+    return { exponentialBackoff: { initial: toProtoTime(initialMs), max: toProtoTime(maxMs), multiplier } };
+  }
+  const { delaysMs } = policy;
+  if (!isNodeClient) return { customizedBackoff: { next: delaysMs.map(toProtoTime) } };
+  // The Node.js client does not support a list of delays. Given one, it abandons a FIFO message at the first failure.
+  return backoffOf({ initialMs: delaysMs[0] ?? 0, maxMs: Math.max(...delaysMs), multiplier: 2 }, true);
 }

@@ -19,8 +19,8 @@ import {
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
-import { checkGroup, groupOfRetryTopic, topicNameOf } from './names.ts';
-import type { Caller, Credentials } from './port.ts';
+import { checkGroup, groupOfRetryTopic, topicNameOf, toTopicName } from './names.ts';
+import type { Caller, Credentials, StoredMessage } from './port.ts';
 
 const PROTOCOL = 'rocketmq';
 /**
@@ -84,6 +84,21 @@ export class Callers {
 
   mayAccessTopic(caller: Caller, operation: Operation, topic: string): boolean {
     return this.may(caller, ...permissionFor(operation, topic));
+  }
+
+  /**
+   * For a message of a topic that the caller may read. A retry also needs `read` on its original topic, or on the retry
+   * topic itself.
+   */
+  maySee(caller: Caller, { topic, originalTopic }: StoredMessage): boolean {
+    if (originalTopic === undefined || groupOfRetryTopic(topic) === undefined) return true;
+    const names = [toTopicName(originalTopic), toTopicName(topic)];
+    return names.some((name) => name === undefined || this.may(caller, 'read', { type: 'topic', name }));
+  }
+
+  /** @throws FORBIDDEN unless {@link maySee} allows the message */
+  requireVisible(caller: Caller, message: StoredMessage): void {
+    if (!this.maySee(caller, message)) this.requireTopic(caller, 'read', topicNameOf(message.topic));
   }
 
   /** @throws TOPIC_INVALID */
@@ -163,7 +178,7 @@ function passwordIn(accessKey: string, token: string): Pick<Login, 'user' | 'pas
   return user + password === '' ? {} : { user, password };
 }
 
-/** Clients read their group's retry topic implicitly, so permission on the group is enough for that. */
+/** Clients read their group's retry topic implicitly, so the group's permission opens it. See also `maySee`. */
 function permissionFor(operation: Operation, topic: string): [Operation, Resource & { readonly name: string }] {
   const name = topicNameOf(topic);
   const group = groupOfRetryTopic(topic);

@@ -7,21 +7,14 @@ import { retryUntil } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
-import { whenLoaded } from './loading.ts';
 import type { Members } from './members.ts';
-import { rocketNameOf } from './names.ts';
-import type { Caller, GroupSettings, Queue } from './port.ts';
+import type { Caller, GroupChanges, GroupSettings, Queue } from './port.ts';
 import { type ShardRef, STATE_TOPIC } from './state/commands.ts';
 
 /** RocketMQ's default. */
 export const DEFAULT_MAX_RETRIES = 16;
 /** The maximum number of queue locks per request, because a request's records are written in one step. */
 const MAX_LOCKS = 1024;
-/**
- * How long to wait for a group's offsets to load, since a consumer cannot start without them. Clients time out sooner
- * than this and retry.
- */
-const OFFSETS_WAIT_MS = 30_000;
 
 export class Groups {
   readonly #parts: ModelDependencies;
@@ -41,11 +34,12 @@ export class Groups {
     return settingsIn((await this.#withRetries(() => this.#parts.queues.describe(group)))?.settings);
   }
 
-  async set(caller: Caller, group: string, { fifo, maxRetries }: Partial<GroupSettings>): Promise<GroupSettings> {
+  async set(caller: Caller, group: string, { fifo, maxRetries, retryPolicy }: GroupChanges): Promise<GroupSettings> {
     this.#parts.callers.requireGroup(caller, 'alter-configs', group);
     const changes = {
       ...(fifo !== undefined && { order: fifo ? ('key' as const) : ('none' as const) }),
       ...(maxRetries !== undefined && { maxDeliveries: Math.min(maxRetries + 1, MAX_DELIVERIES) }),
+      ...(retryPolicy !== undefined && { retryPolicy }),
     };
     const settings = settingsIn(await this.#withRetries(() => this.#parts.queues.alter(group, changes)));
     this.#parts.callers.changed(
@@ -57,13 +51,17 @@ export class Groups {
     return settings;
   }
 
-  async delete(caller: Caller, group: string): Promise<void> {
+  async delete(caller: Caller, group: string, keepsPositions = false): Promise<void> {
     const { callers, queues, ask } = this.#parts;
     callers.requireGroup(caller, 'delete', group);
-    await this.#withRetries(() => queues.delete(group)).catch((error: unknown) => {
+    await this.#withRetries(async () => {
+      const isKept = keepsPositions && ((await queues.describe(group))?.positions.length ?? 0) > 0;
+      if (isKept) await queues.alter(group, { order: null, maxDeliveries: DEFAULT_MAX_RETRIES + 1, retryPolicy: null });
+      else await queues.delete(group);
+    }).catch((error: unknown) => {
       if (!(error instanceof RobustError && error.code === 'QUEUE_UNKNOWN')) throw error;
     });
-    for (let isDone = !this.#hasStateTopic; !isDone; ) isDone = await ask(group, 'forget', { group });
+    for (let isDone = keepsPositions || !this.#hasStateTopic; !isDone; ) isDone = await ask(group, 'forget', { group });
     callers.changed(caller, 'delete', { type: 'group', name: group }, 'deleteSubGroup');
   }
 
@@ -76,44 +74,6 @@ export class Groups {
       ...shards.map((shard) => ask(shard, 'groups', {})),
     ]);
     return [...new Set(lists.flat())].filter((name) => callers.may(caller, 'describe', { type: 'group', name })).sort();
-  }
-
-  async commit(caller: Caller, group: string, queue: Queue, offset: number): Promise<void> {
-    const { callers, topics, ask } = this.#parts;
-    callers.requireGroup(caller, 'read', group);
-    const { topic, index } = topics.requireShard(caller, 'read', queue);
-    if (!Number.isSafeInteger(offset) || offset < 0)
-      throw new RocketError('BAD_REQUEST', `${offset} is not a valid offset`);
-    if (!(await ask(group, 'commit', { group, topicId: topic.id, shard: index, offset })))
-      throw new RocketError('BUSY', 'the limit of stored offsets is reached: delete unused groups');
-  }
-
-  async reset(caller: Caller, group: string, offsets: readonly (readonly [Queue, number])[]): Promise<void> {
-    await Promise.all(offsets.map(([queue, offset]) => this.commit(caller, group, queue, offset)));
-    const about = `resetOffset ${offsets.map(([{ topic, queue }, offset]) => `${topic}/${queue}=${offset}`).join(' ')}`;
-    this.#parts.callers.changed(caller, 'alter', { type: 'group', name: group }, about);
-  }
-
-  async offsets(
-    caller: Caller,
-    group: string,
-    name?: string,
-    queue?: number,
-  ): Promise<readonly (Queue & { offset: number })[]> {
-    const { ctx, callers, topics, ask } = this.#parts;
-    callers.requireGroup(caller, 'describe', group);
-    // An empty answer would make a consumer ignore its committed offsets and start elsewhere. So a topic unknown to
-    // this node is an error, and the state machine is queried even if it looks unused.
-    const topicId = name === undefined ? undefined : topics.require(caller, 'describe', name).id;
-    const wait = { clock: ctx.clock, giveUpAt: ctx.clock.monotonic() + OFFSETS_WAIT_MS };
-    const all = await whenLoaded(wait, () => ask(group, 'offsets', { group, topicId, shard: queue }));
-    return all.flatMap(({ topicId: id, shard, offset }) => {
-      const stored = ctx.storage.topicById(id);
-      const topic = name ?? (stored && rocketNameOf(stored.name));
-      return topic !== undefined && callers.mayAccessTopic(caller, 'describe', topic)
-        ? { topic, queue: shard, offset }
-        : [];
-    });
   }
 
   async lock(
@@ -168,5 +128,9 @@ export class Groups {
 }
 
 function settingsIn(queue: QueueSettings | undefined): GroupSettings {
-  return { fifo: queue?.order === 'key', maxRetries: (queue?.maxDeliveries ?? DEFAULT_MAX_RETRIES + 1) - 1 };
+  return {
+    fifo: queue?.order === 'key',
+    maxRetries: (queue?.maxDeliveries ?? DEFAULT_MAX_RETRIES + 1) - 1,
+    ...(queue?.retryPolicy && { retryPolicy: queue.retryPolicy }),
+  };
 }

@@ -88,7 +88,7 @@ export class Lookup {
       );
     sent.value += found.length;
     await callers.throttle(caller, { bytesOut: foundBytes, messagesOut: found.length });
-    return found.map(({ message }) => message);
+    return found.map(({ message }) => message).filter((message) => callers.maySee(caller, message));
   }
 }
 

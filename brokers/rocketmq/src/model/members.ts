@@ -1,5 +1,5 @@
 /**
- * Tracks consumers that rebalance queues on the client side. Each node knows its own and queries the others, so nothing
+ * Tracks the connected consumers of one protocol, by group. Each node knows its own and queries the others, so nothing
  * is stored and no member outlives its node.
  */
 import { RocketError } from '../errors.ts';
@@ -23,12 +23,13 @@ export class Members {
   readonly #groups: NodeService<object, readonly string[]>;
   readonly #changed: NodeService<{ readonly group: string }, null>;
 
-  constructor(parts: ModelDependencies) {
+  /** `prefix` starts the names of the services between nodes. */
+  constructor(parts: ModelDependencies, prefix = '') {
     this.#parts = parts;
     const { others } = parts;
-    this.#members = others.serve('members', ({ group }) => this.#localMembers(group));
-    this.#groups = others.serve('groups', () => [...this.#byGroup.keys()]);
-    this.#changed = others.serve('changed', ({ group }) => this.#notifyLocal(group));
+    this.#members = others.serve(`${prefix}members`, ({ group }) => this.#localMembers(group));
+    this.#groups = others.serve(`${prefix}groups`, () => [...this.#byGroup.keys()]);
+    this.#changed = others.serve(`${prefix}changed`, ({ group }) => this.#notifyLocal(group));
   }
 
   async join(caller: Caller, group: string, member: Member, changed: () => void): Promise<Membership> {

@@ -7,6 +7,7 @@ import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { Filters } from './filter.ts';
+import { GroupPositions } from './group-positions.ts';
 import { Groups } from './groups.ts';
 import { KeyIndex } from './key-index.ts';
 import { Lookup } from './lookup.ts';
@@ -63,10 +64,12 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   };
   const transactions: Transactions = new Transactions(parts);
   const members = new Members(parts);
+  const receivers = new Members(parts, 'grpc.');
+  const positions = new GroupPositions(parts);
   const groups = new Groups(parts, members);
   const pulling = new PullService(parts);
   const lookup = new Lookup(parts);
-  const receiving = new ReceiveService(parts);
+  const receiving = new ReceiveService(parts, positions);
   const sending = new SendService(parts, transactions, groups, pulling);
   const stop = new AbortController();
   void openWhenUsed({
@@ -102,19 +105,22 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     checkFilter: (filter) => void parts.filters.of(filter),
     pull: (...request) => pulling.pull(...request).catch(refuse),
     bounds: (...request) => pulling.bounds(...request).catch(refuse),
+    countFrom: (...request) => pulling.countFrom(...request).catch(refuse),
     offsetAt: (...request) => pulling.offsetAt(...request).catch(refuse),
     find: (...request) => pulling.find(...request).catch(refuse),
     lookUp: (...request) => lookup.find(...request).catch(refuse),
     sendBack: (...request) => sending.sendBack(...request).catch(refuse),
-    commitOffset: (...request) => groups.commit(...request).catch(refuse),
-    resetOffsets: (...request) => groups.reset(...request).catch(refuse),
-    offsets: (...request) => groups.offsets(...request).catch(refuse),
+    commitOffset: (...request) => positions.commit(...request).catch(refuse),
+    resetOffsets: (...request) => positions.reset(...request).catch(refuse),
+    offsets: (...request) => positions.list(...request).catch(refuse),
     group: (...request) => groups.settings(...request).catch(refuse),
     setGroup: (...request) => groups.set(...request).catch(refuse),
     deleteGroup: (...request) => groups.delete(...request).catch(refuse),
     groups: (caller) => groups.list(caller).catch(refuse),
     join: (...request) => members.join(...request).catch(refuse),
     members: (...request) => members.list(...request).catch(refuse),
+    addReceiver: (...request) => receivers.join(...request, () => {}).catch(refuse),
+    receivers: (...request) => receivers.list(...request).catch(refuse),
     lock: (...request) => groups.lock(...request).catch(refuse),
     unlock: (...request) => groups.unlock(...request).catch(refuse),
     async close() {

@@ -55,7 +55,8 @@ export function quoted(text: string): string {
   return JSON.stringify(text.slice(0, 300));
 }
 
-function toTopicName(name: string): string | undefined {
+/** Undefined if the name is invalid. */
+export function toTopicName(name: string): string | undefined {
   if (name.length > 249) return undefined;
   if (PLAIN_NAME_PATTERN.test(name)) return name;
   const stored = name.replaceAll('%', '.').replaceAll('|', '.-.');

@@ -3,7 +3,7 @@
  * wall-clock milliseconds. Any node accepts any call. Each call checks the caller's permissions, resolves once its
  * effect is durable, and throws only {@link RocketError}.
  */
-import type { Peer } from '@robustmq/broker-common';
+import type { Peer, QueueSettings } from '@robustmq/broker-common';
 import type { Principal } from '@robustmq/core';
 
 export interface Model {
@@ -55,6 +55,8 @@ export interface Model {
 
   pull(caller: Caller, request: PullRequest): Promise<PullResult>;
   bounds(caller: Caller, queue: Queue): Promise<CountedBounds>;
+  /** The number of messages from an offset on. Beyond a bounded read, markers count as messages. */
+  countFrom(caller: Caller, queue: Queue, offset: number): Promise<number>;
   /** The offset of the first message stored at or after `time`, or else the end offset. */
   offsetAt(caller: Caller, queue: Queue, time: number): Promise<number>;
   /**
@@ -71,24 +73,19 @@ export interface Model {
   sendBack(caller: Caller, request: SendBackRequest): Promise<void>;
 
   commitOffset(caller: Caller, group: string, queue: Queue, offset: number): Promise<void>;
-  /** Commits offsets in one topic for an operator, with an audit entry. */
+  /** Moves the consumers of both protocols in one topic, for an operator and with an audit entry. */
   resetOffsets(caller: Caller, group: string, offsets: readonly (readonly [Queue, number])[]): Promise<void>;
   /**
    * Returns the offsets in existing topics that the caller may see, or only in `topic` if given. With `queue`, the
    * topic's other queues may be left out.
    */
-  offsets(
-    caller: Caller,
-    group: string,
-    topic?: string,
-    queue?: number,
-  ): Promise<readonly (Queue & { readonly offset: number })[]>;
+  offsets(caller: Caller, group: string, topic?: string, queue?: number): Promise<readonly GroupPosition[]>;
 
   /** Any group name can be used. A group that was never configured has the default settings. */
   group(caller: Caller, group: string): Promise<GroupSettings>;
-  setGroup(caller: Caller, group: string, changes: Partial<GroupSettings>): Promise<GroupSettings>;
-  /** Also deletes the group's offsets and delivery state. */
-  deleteGroup(caller: Caller, group: string): Promise<void>;
+  setGroup(caller: Caller, group: string, changes: GroupChanges): Promise<GroupSettings>;
+  /** Also deletes the group's offsets and delivery state, unless `keepsPositions` is set. */
+  deleteGroup(caller: Caller, group: string, keepsPositions?: boolean): Promise<void>;
   /** Lists the groups that have settings, offsets or members. */
   groups(caller: Caller): Promise<readonly string[]>;
 
@@ -99,6 +96,9 @@ export interface Model {
   join(caller: Caller, group: string, member: Member, changed: () => void): Promise<Membership>;
   /** The members on all nodes, sorted by client id. */
   members(caller: Caller, group: string): Promise<readonly Member[]>;
+  /** Like `join` and `members`, for gRPC consumers. Operators see them, but they take no part in rebalancing. */
+  addReceiver(caller: Caller, group: string, member: Member): Promise<Membership>;
+  receivers(caller: Caller, group: string): Promise<readonly Member[]>;
   /**
    * Locks queues for a minute, or until `unlock`. If `signal` reports a disconnect, other clients may take the newly
    * acquired locks.
@@ -297,6 +297,21 @@ export interface GroupSettings {
   readonly fifo: boolean;
   /** The number of redeliveries before a message is dead-lettered. */
   readonly maxRetries: number;
+  readonly retryPolicy?: RetryPolicy;
+}
+
+export type RetryPolicy = NonNullable<QueueSettings['retryPolicy']>;
+
+export interface GroupChanges extends Partial<Omit<GroupSettings, 'retryPolicy'>> {
+  /** Null restores the default. */
+  readonly retryPolicy?: RetryPolicy | null;
+}
+
+export interface GroupPosition extends Queue {
+  /** The group has finished every message below this offset. */
+  readonly offset: number;
+  /** Set if gRPC consumers have read further: up to `next`, with this many messages left to acknowledge. */
+  readonly delivered?: { readonly next: number; readonly unfinished: number };
 }
 
 export interface Member {

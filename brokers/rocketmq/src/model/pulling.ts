@@ -3,12 +3,14 @@
  * records.
  */
 
-import { Semaphore } from '@robustmq/broker-common/internal';
+import { batchesIn } from '@robustmq/broker-common';
+import { readSkippingTrimmed, Semaphore } from '@robustmq/broker-common/internal';
 import {
   deletionTime,
   expiresAt,
   isStorageError,
   lagFrom,
+  nextOffset,
   type Shard,
   type ShardOffsets,
   type StoredRecord,
@@ -28,6 +30,7 @@ const MAX_BYTES = 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** A read returns whole batches, which are often far larger than `READ_BYTES`. */
 const BYTES_PER_READ = 2 * 1024 * 1024;
+const MAX_COUNT_READS = 4;
 
 export class PullService {
   readonly #parts: ModelDependencies;
@@ -69,9 +72,14 @@ export class PullService {
     // a permission may have been revoked during the wait
     callers.requireGroup(caller, 'read', request.group);
     callers.requireTopic(caller, 'read', request.topic);
-    sent.value += records.length;
-    await callers.throttle(caller, { bytesOut: bytes, messagesOut: records.length });
-    return { ...bounds, status: 'found', messages: records.map((one) => toStored(one, shard, request.topic)), next };
+    const messages = records.map((one) => toStored(one, shard, request.topic));
+    // stop at a retry that the caller may not read, because skipping it would lose it for the whole group
+    const hiddenAt = messages.findIndex((message) => !callers.maySee(caller, message));
+    const [hidden] = hiddenAt < 0 ? [] : messages.splice(hiddenAt);
+    if (hidden !== undefined && hiddenAt === 0) callers.requireVisible(caller, hidden);
+    sent.value += messages.length;
+    await callers.throttle(caller, { bytesOut: bytes, messagesOut: messages.length });
+    return { ...bounds, status: 'found', messages, next: hidden?.offset ?? next };
   }
 
   async bounds(caller: Caller, queue: Queue): Promise<CountedBounds> {
@@ -79,6 +87,18 @@ export class PullService {
     const offsets = await shard.offsets();
     const count = lagFrom(0, { ...offsets, committed: offsets.lastStable });
     return { ...boundsOf(offsets), count, restoredStart: startAfterRestore(shard, offsets) };
+  }
+
+  async countFrom(caller: Caller, queue: Queue, from: number): Promise<number> {
+    const shard = this.#parts.topics.requireShard(caller, 'describe', queue);
+    const offsets = await shard.offsets();
+    let [count, next] = [0, from];
+    for (let reads = 0; reads < MAX_COUNT_READS && next < offsets.lastStable; reads++) {
+      const read = await readSkippingTrimmed(shard, next, { maxBytes: READ_BYTES, isolation: 'stable' });
+      for (const { header } of batchesIn(read, next)) count += Math.min(header.recordCount, nextOffset(header) - next);
+      next = read.next;
+    }
+    return count + lagFrom(next, { ...offsets, committed: offsets.lastStable });
   }
 
   async offsetAt(caller: Caller, queue: Queue, time: number): Promise<number> {
@@ -100,7 +120,7 @@ export class PullService {
     locator: bigint,
     group?: string,
   ): Promise<{ readonly shard: Shard; readonly record: StoredRecord; readonly name: string }> {
-    const { topics } = this.#parts;
+    const { callers, topics } = this.#parts;
     const { isRetry, queue, offset } = parseLocator(locator);
     const name = isRetry && group !== undefined ? retryTopicOf(group) : requestedTopic;
     const topic = topics.require(caller, 'read', name);
@@ -109,8 +129,10 @@ export class PullService {
     const found =
       read && (await read.reading.take(this.#parts.ctx.clock, { max: 1, maxBytes: 1, matches: () => true }));
     const record = found?.records[0];
-    if (shard !== undefined && record?.offset === offset) return { shard, record, name };
-    throw new RocketError('MESSAGE_NOT_FOUND', `${name} has no message at offset ${offset} of queue ${queue}`);
+    if (shard === undefined || record?.offset !== offset)
+      throw new RocketError('MESSAGE_NOT_FOUND', `${name} has no message at offset ${offset} of queue ${queue}`);
+    callers.requireVisible(caller, toStored(record, shard, name));
+    return { shard, record, name };
   }
 
   /** A pull that waits for new messages holds nothing meanwhile, so only reads of stored ones are limited. */

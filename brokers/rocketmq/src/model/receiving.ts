@@ -7,9 +7,10 @@ import { retryUntil } from '@robustmq/broker-common/internal';
 import { Pace, type Topic } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
+import type { GroupPositions } from './group-positions.ts';
 import { DEFAULT_MAX_RETRIES } from './groups.ts';
 import { isLoading, whenLoaded } from './loading.ts';
-import { deadLetterTopicOf, topicNameOf } from './names.ts';
+import { deadLetterTopicOf, groupOfRetryTopic, topicNameOf } from './names.ts';
 import type { Caller, Delivery, ReceiveRequest } from './port.ts';
 import { toStored } from './record.ts';
 
@@ -20,9 +21,11 @@ const HANDLE_PATTERN = /^([0-9a-f]{32})-(\d{1,5})-(\d{1,15})$/;
 
 export class ReceiveService {
   readonly #parts: ModelDependencies;
+  readonly #positions: GroupPositions;
 
-  constructor(parts: ModelDependencies) {
+  constructor(parts: ModelDependencies, positions: GroupPositions) {
     this.#parts = parts;
+    this.#positions = positions;
   }
 
   async receive(caller: Caller, request: ReceiveRequest): Promise<readonly Delivery[]> {
@@ -41,6 +44,7 @@ export class ReceiveService {
       visibilityMs: Math.ceil(request.invisibleMs),
       matches: filters.of(request.filter),
       beforeRead: request.beforeRead,
+      startsIn: () => this.#positions.committed(group, topic),
       ...(signal && { signal }),
       defaults: {
         from: 'earliest' as const,
@@ -109,7 +113,8 @@ export class ReceiveService {
 
   #requireReadableTopic(caller: Caller, group: string, name: string): Topic {
     this.#parts.callers.requireGroup(caller, 'read', group);
-    return this.#parts.topics.require(caller, 'read', name);
+    // Permission on a group is not enough here for its retry topic, whose messages cannot be checked before delivery.
+    return this.#parts.topics.require(caller, 'read', groupOfRetryTopic(name) === undefined ? name : topicNameOf(name));
   }
 
   /**

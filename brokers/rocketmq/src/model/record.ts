@@ -9,7 +9,7 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import { groupOfRetryTopic, quoted, rocketNameOf } from './names.ts';
+import { groupOfRetryTopic, quoted, rocketNameOf, toTopicName } from './names.ts';
 import type { Message, StoredMessage } from './port.ts';
 
 /** RocketMQ's name for the tag, which SQL filters also use. */
@@ -31,6 +31,7 @@ const DELAY_LEVEL = `${HEADER_PREFIX}delay-level`;
 const PRODUCER_GROUP = `${HEADER_PREFIX}producer-group`;
 const ORIGINAL_TOPIC = `${HEADER_PREFIX}topic`;
 const DEAD_TOPIC = 'robust.dead.topic';
+const REPLACED_IN_RETRY = [ID, RETRIES, DELIVER_AT, DELAY_LEVEL, ORIGINAL_TOPIC];
 const USER_PREFIX = 'robust.user.';
 
 const MESSAGE_ID_PATTERN = /^[\x21-\x7e]{1,128}$/;
@@ -93,7 +94,7 @@ export function toStored(record: StoredRecord, shard: Shard, topic: string): Sto
   const key = record.key === null ? undefined : utf8Text(record.key);
   if (record.key !== null && key === undefined) properties.set('robust.key.base64', base64(record.key));
   const id = own.get(ID);
-  const original = own.get(ORIGINAL_TOPIC) ?? properties.get(DEAD_TOPIC);
+  const original = originalTopicOf(own.get(ORIGINAL_TOPIC), properties, topic);
   return {
     id: id !== undefined && isMessageId(id) ? id : idAt(shard, offset),
     body: record.value ?? NO_BODY,
@@ -150,13 +151,12 @@ export function copyForRetry(
   topic: string,
   delayLevel?: number,
 ): StoredRecord {
-  const headers = record.headers.filter(({ key }) => ![ID, RETRIES, DELIVER_AT, DELAY_LEVEL].includes(key));
+  const headers = record.headers.filter(({ key }) => !REPLACED_IN_RETRY.includes(key));
   if (delayLevel !== undefined) headers.push(header(DELAY_LEVEL, delayLevel));
   headers.push(header(ID, message.id), header(RETRIES, (message.retries ?? 0) + 1));
-  const first = headers.findLast(({ key }) => key === ORIGINAL_TOPIC);
   // a consumer of dead letters must see their retries under the topic that it has subscribed to
-  if (first === undefined || groupOfRetryTopic(message.topic) === undefined)
-    headers.push(header(ORIGINAL_TOPIC, topic));
+  const original = isRetryTopic(message.topic) ? message.originalTopic : undefined;
+  headers.push(header(ORIGINAL_TOPIC, (original && toTopicName(original)) ?? topic));
   return { ...record, headers };
 }
 
@@ -190,6 +190,21 @@ export function parseLocator(locator: bigint): { isRetry: boolean; queue: number
 export function offsetInId(shard: Shard, id: string): number | undefined {
   const offset = Number.parseInt(id.slice(-12), 16);
   return offset >= 0 && idAt(shard, offset) === id ? offset : undefined;
+}
+
+/** A client that sends a failed message to the retry topic itself names the original topic in a property. */
+function originalTopicOf(
+  stored: string | undefined,
+  properties: Map<string, string>,
+  topic: string,
+): string | undefined {
+  const source = stored ?? properties.get(DEAD_TOPIC);
+  const claimed = properties.get('RETRY_TOPIC');
+  return claimed && isRetryTopic(source ?? topic) ? claimed : source;
+}
+
+function isRetryTopic(name: string): boolean {
+  return groupOfRetryTopic(rocketNameOf(name)) !== undefined;
 }
 
 /** A deterministic id for a record that another protocol wrote. */

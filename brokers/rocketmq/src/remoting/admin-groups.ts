@@ -4,7 +4,7 @@ import { queuesIn } from './admin-topics.ts';
 import { ignoreRefusals, malformed, Request, Status } from './codes.ts';
 import type { Command } from './frame.ts';
 import { storedBefore } from './pull.ts';
-import { metadataOf } from './registrations.ts';
+import { type ConsumerMetadata, metadataOf } from './registrations.ts';
 import {
   type Client,
   EMPTY_SUCCESS,
@@ -16,21 +16,27 @@ import {
   type Response,
   text,
 } from './request.ts';
+import { retryPolicyIn, wireRetryPolicy } from './retry-policy.ts';
 
 export const groupAdmin: Handlers = {
   [Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]: async (request, caller, { model }) => {
     const body = jsonIn(request);
-    const { consumeEnable, consumeMessageOrderly, retryMaxTimes } = body;
+    const { consumeEnable, consumeMessageOrderly, retryMaxTimes, groupRetryPolicy, retryQueueNums = 1 } = body;
     if (consumeEnable === false) throw malformed('consumeEnable must be true: use access rules to stop a group');
+    if (body.notifyConsumerIdsChangedEnable === false) throw malformed('notifyConsumerIdsChanged must be true');
+    if (retryQueueNums !== 1)
+      throw malformed('retryQueueNums must be 1: use updateTopic to add queues to a retry topic');
     await model.setGroup(caller, text(body, 'groupName'), {
       ...(typeof consumeMessageOrderly === 'boolean' && { fifo: consumeMessageOrderly }),
       ...(typeof retryMaxTimes === 'number' && { maxRetries: retryMaxTimes }),
+      ...(groupRetryPolicy !== undefined && { retryPolicy: retryPolicyIn(groupRetryPolicy) }),
     });
     return EMPTY_SUCCESS;
   },
 
   [Request.DELETE_SUBSCRIPTIONGROUP]: async ({ fields }, caller, { model }) => {
-    await model.deleteGroup(caller, text(fields, 'groupName'));
+    // version 4 calls the field removeOffset
+    await model.deleteGroup(caller, text(fields, 'groupName'), (fields.cleanOffset ?? fields.removeOffset) === 'false');
     return EMPTY_SUCCESS;
   },
 
@@ -47,7 +53,7 @@ export const groupAdmin: Handlers = {
   },
 
   [Request.GET_CONSUMER_CONNECTION_LIST]: async ({ fields }, caller, { model }) => {
-    const members = (await model.members(caller, text(fields, 'consumerGroup'))).map(metadataOf);
+    const members = await consumersOf(model, caller, text(fields, 'consumerGroup'));
     const [first] = members;
     if (first === undefined) return { status: Status.CONSUMER_NOT_ONLINE, remark: 'the group has no consumer' };
     const { consumeType, messageModel, consumeFromWhere } = first;
@@ -85,13 +91,24 @@ export const groupAdmin: Handlers = {
   [Request.INVOKE_BROKER_TO_RESET_OFFSET]: resetOffsets,
 };
 
-function configOf(groupName: string, { fifo, maxRetries }: GroupSettings): object {
-  return { groupName, consumeEnable: true, consumeMessageOrderly: fifo, retryMaxTimes: maxRetries, retryQueueNums: 1 };
+function configOf(groupName: string, { fifo, maxRetries, retryPolicy }: GroupSettings): object {
+  return {
+    groupName,
+    consumeEnable: true,
+    consumeMessageOrderly: fifo,
+    retryMaxTimes: maxRetries,
+    retryQueueNums: 1,
+    groupRetryPolicy: wireRetryPolicy(retryPolicy),
+  };
+}
+
+async function consumersOf(model: Model, caller: Caller, group: string): Promise<ConsumerMetadata[]> {
+  return [...(await model.members(caller, group)), ...(await model.receivers(caller, group))].map(metadataOf);
 }
 
 /** The topics in which the group has offsets or to which a member subscribes. */
 async function topicsOf(model: Model, caller: Caller, group: string): Promise<string[]> {
-  const subscriptions = (await model.members(caller, group)).flatMap((member) => metadataOf(member).subscriptions);
+  const subscriptions = (await consumersOf(model, caller, group)).flatMap((each) => each.subscriptions);
   return [...new Set([...(await model.offsets(caller, group)), ...subscriptions].map(({ topic }) => topic))];
 }
 
@@ -99,17 +116,21 @@ async function consumeStats({ fields }: Command, caller: Caller, client: Client)
   const { model } = client;
   const group = text(fields, 'consumerGroup');
   const rows: [Queue, object][] = [];
-  for (const topic of fields.topic ? [fields.topic] : await topicsOf(model, caller, group)) {
+  const named = fields.topicList || fields.topic;
+  for (const topic of named ? new Set(named.split(';')) : await topicsOf(model, caller, group)) {
     const route = await model
       .route(caller, topic)
       .catch(ignoreRefusals('TOPIC_NOT_FOUND', 'TOPIC_INVALID', 'FORBIDDEN'));
     if (route === undefined) continue;
-    const offsets = new Map((await model.offsets(caller, group, topic)).map(({ queue, offset }) => [queue, offset]));
+    const positions = new Map((await model.offsets(caller, group, topic)).map((each) => [each.queue, each]));
     for (const queue of queuesIn(route)) {
-      const consumerOffset = offsets.get(queue.queue) ?? 0;
-      const { max } = await model.bounds(caller, queue);
+      const { offset = 0, delivered } = positions.get(queue.queue) ?? {};
+      const pullOffset = delivered?.next ?? offset;
+      // tools subtract these offsets from each other, so the differences must be numbers of messages
+      const consumerOffset = pullOffset - (delivered?.unfinished ?? 0);
+      const brokerOffset = pullOffset + (await model.countFrom(caller, queue, pullOffset));
       const lastTimestamp = await storedBefore(client, caller, queue, consumerOffset);
-      rows.push([queue, { brokerOffset: max, consumerOffset, pullOffset: consumerOffset, lastTimestamp }]);
+      rows.push([queue, { brokerOffset, consumerOffset, pullOffset, lastTimestamp }]);
     }
   }
   return { body: offsetTable(rows) };

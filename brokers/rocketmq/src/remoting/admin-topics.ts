@@ -13,8 +13,14 @@ export const topicAdmin: Handlers = {
   [Request.UPDATE_AND_CREATE_TOPIC]: async ({ fields }, caller, { model }) => {
     if ((integer(fields, 'perm', READ_WRITE) & READ_WRITE) !== READ_WRITE)
       throw malformed('perm must be 6: use access rules to keep clients from reading or writing a topic');
-    const queues = Math.max(integer(fields, 'readQueueNums'), integer(fields, 'writeQueueNums'));
-    await model.setTopic(caller, text(fields, 'topic'), queues);
+    // every topic accepts all message types
+    if (fields.attributes?.split(',').some((each) => each.startsWith('+') && !each.startsWith('+message.type=')))
+      throw malformed('message.type is the only topic attribute: use robust-server topic set for other settings');
+    const topic = text(fields, 'topic');
+    const [read, write] = [integer(fields, 'readQueueNums'), integer(fields, 'writeQueueNums')];
+    if (write < read && (await model.route(caller, topic).catch(ignoreRefusals('TOPIC_NOT_FOUND')))?.queues === read)
+      throw malformed(`writeQueueNums must be ${read}: producers write to all queues of a topic`);
+    await model.setTopic(caller, topic, Math.max(read, write));
     return EMPTY_SUCCESS;
   },
 

@@ -50,8 +50,10 @@ export const groupHandlers: Handlers = {
     return json({ consumerIdList: [...new Set(members.map(({ clientId }) => clientId))] });
   },
 
-  [Request.LOCK_BATCH_MQ]: async (request, caller, { model, signal }) => {
-    const held = await model.lock(caller, ...lockIn(request), signal);
+  [Request.LOCK_BATCH_MQ]: async (request, caller, { model, signal, registrations }) => {
+    const [group, clientId, queues] = lockIn(request);
+    const held = await model.lock(caller, group, clientId, queues, signal);
+    if (held.length > 0) registrations.markOrderly(group);
     return json({ lockOKMQSet: held.map(messageQueue) });
   },
 

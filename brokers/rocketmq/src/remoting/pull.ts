@@ -32,9 +32,10 @@ const MAX_PULL_BYTES = 1_048_576;
 const MAX_PULL_MESSAGES = 1024;
 /**
  * RocketMQ starts a new group at offset 0, whatever its consumers request, if the queue's first message is likely to be
- * in memory. Here that applies to queues of up to this many messages.
+ * in memory. Here that applies to queues of up to this many messages, of which none is older than a day.
  */
 const YOUNG_QUEUE_MESSAGES = 1_000_000;
+const YOUNG_QUEUE_MS = 86_400_000;
 
 const STATUS = {
   found: Status.SUCCESS,
@@ -52,7 +53,8 @@ export const pullHandlers: Handlers = {
     return EMPTY_SUCCESS;
   },
 
-  [Request.QUERY_CONSUMER_OFFSET]: async ({ fields }, caller, { model, commits, registrations }) => {
+  [Request.QUERY_CONSUMER_OFFSET]: async ({ fields }, caller, client) => {
+    const { model, commits, registrations } = client;
     const [group, queue] = [text(fields, 'consumerGroup'), queueIn(fields)];
     // a consumer rebalances as soon as it has joined, while its heartbeat is still creating the retry topic
     if (queue.topic === RETRY_PREFIX + group) await registrations.ensureRetryTopic(caller, group);
@@ -62,7 +64,8 @@ export const pullHandlers: Handlers = {
     if (committed !== undefined) return offset(committed.offset);
     if (fields.setZeroIfNotFound !== 'false') {
       const bounds = await model.bounds(caller, queue).catch(ignoreRefusals('TOPIC_NOT_FOUND', 'QUEUE_NOT_FOUND'));
-      if (bounds?.min === 0 && bounds.max > 0 && bounds.count <= YOUNG_QUEUE_MESSAGES) return offset(0);
+      const isSmall = bounds?.min === 0 && bounds.max > 0 && bounds.count <= YOUNG_QUEUE_MESSAGES;
+      if (isSmall && (await isNewTo(client, caller, group, queue))) return offset(0);
       if (bounds?.restoredStart !== undefined && !registrations.startsAtTime(group))
         return offset(bounds.restoredStart);
     }
@@ -120,6 +123,15 @@ export const pullHandlers: Handlers = {
     return EMPTY_SUCCESS;
   },
 };
+
+/** Whether the queue is young, or was added for a group that already existed and must not miss its messages. */
+async function isNewTo({ ctx, model }: Client, caller: Caller, group: string, queue: Queue): Promise<boolean> {
+  return (
+    queue.topic === RETRY_PREFIX + group ||
+    (await model.offsetAt(caller, queue, ctx.clock.wall() - YOUNG_QUEUE_MS)) === 0 ||
+    (await model.offsets(caller, group, queue.topic)).length > 0
+  );
+}
 
 async function pull({ fields, language }: Command, caller: Caller, client: Client): Promise<Response> {
   const group = text(fields, 'consumerGroup');

@@ -39,7 +39,7 @@ export interface RegisteredClient extends ClientConnection {
 }
 
 export function metadataOf({ about }: Member): ConsumerMetadata {
-  return JSON.parse(about) as ConsumerMetadata; // written by `addConsumer`
+  return JSON.parse(about) as ConsumerMetadata; // written by `addConsumer`, or for a gRPC consumer
 }
 
 export function filterOf(type: string | undefined, expression: string | undefined): Filter | undefined {
@@ -64,6 +64,7 @@ export class Registrations {
   readonly #client: ClientConnection;
   readonly #consumers = new Map<string, Consumer>();
   readonly #producers = new Set<string>();
+  readonly #orderly = new Set<string>();
   #checkRegistration: { readonly caller: Caller; readonly end: () => void } | undefined;
 
   constructor(client: ClientConnection) {
@@ -87,6 +88,15 @@ export class Registrations {
 
   startsAtTime(group: string): boolean {
     return this.#consumers.get(group)?.consumeFromWhere === 'CONSUME_FROM_TIMESTAMP';
+  }
+
+  /** Records that the client locks queues for the group, as only orderly consumers do. */
+  markOrderly(group: string): void {
+    if (this.#orderly.size < MAX_GROUPS) this.#orderly.add(group);
+  }
+
+  isOrderly(group: string): boolean {
+    return this.#orderly.has(group);
   }
 
   isProducerOf(group: string): boolean {
@@ -131,6 +141,7 @@ export class Registrations {
   async removeConsumer(group: string): Promise<void> {
     const consumer = this.#consumers.get(group);
     this.#consumers.delete(group);
+    this.#orderly.delete(group);
     await this.#client.commits.settled();
     await leave(consumer);
   }

@@ -1,3 +1,5 @@
+import { hash } from 'node:crypto';
+import { ANONYMOUS } from '@robustmq/broker-common';
 import { lruSet } from '@robustmq/broker-common/internal';
 import type { Caller, OutgoingMessage } from '../model/port.ts';
 import { Request } from './codes.ts';
@@ -8,6 +10,7 @@ import type { RegisteredClient } from './registrations.ts';
 /** The maximum number of requests per connection that await a reply. Above it, the oldest is dropped. */
 const MAX_OPEN_REQUESTS = 10_000;
 const MAX_ID_LENGTH = 255;
+const USER_SUFFIX = /#user-[0-9a-f]{32}$/;
 
 export interface ReplyAddress {
   readonly clientId: string;
@@ -26,28 +29,37 @@ interface Requester {
   readonly client: RegisteredClient;
   readonly clientId: string;
   /** By correlation id. */
-  readonly open: Map<string, { readonly caller: Caller; readonly topic: string }>;
+  readonly open: Map<string, { readonly caller: Caller; readonly topic: string; readonly sequence: number }>;
 }
 
 /** A request and its reply carry the same two properties. */
 export function replyAddressOf({ properties }: OutgoingMessage): ReplyAddress | undefined {
   const clientId = properties.get('REPLY_TO_CLIENT');
   const correlationId = properties.get('CORRELATION_ID');
-  if (!clientId || !correlationId || Math.max(clientId.length, correlationId.length) > MAX_ID_LENGTH) return undefined;
-  return { clientId, correlationId };
+  if (!clientId || !correlationId) return undefined;
+  const length = Math.max(clientId.replace(USER_SUFFIX, '').length, correlationId.length);
+  return length > MAX_ID_LENGTH ? undefined : { clientId, correlationId };
+}
+
+/** Adds the user to a request's reply address. Repliers copy the address, so no other user can claim their reply. */
+export function withRequester(request: OutgoingMessage, caller: Caller): OutgoingMessage {
+  const address = `${request.properties.get('REPLY_TO_CLIENT')}${suffixOf(caller)}`;
+  return { ...request, properties: new Map(request.properties).set('REPLY_TO_CLIENT', address) };
 }
 
 /**
  * This node's connections that have sent request-reply messages. Anyone can claim a client id, so a reply goes only to
- * a connection that sent the matching request.
+ * a connection that sent the matching request, as the user that the reply's address names.
  */
 export class Requesters {
   readonly #byClient = new Map<RegisteredClient, Requester>();
   readonly #byId = new Map<string, Set<Requester>>();
+  #sequence = 0;
 
-  add(client: RegisteredClient, caller: Caller, topic: string, { clientId, correlationId }: ReplyAddress): void {
+  /** @returns whether the client now waits for a reply */
+  add(client: RegisteredClient, caller: Caller, topic: string, { clientId, correlationId }: ReplyAddress): boolean {
     // a client that forwards another's request does not wait for the reply
-    if ((client.registrations.info?.clientId ?? clientId) !== clientId) return;
+    if ((client.registrations.info?.clientId ?? clientId) !== clientId || USER_SUFFIX.test(clientId)) return false;
     let requester = this.#byClient.get(client);
     if (requester?.clientId !== clientId) {
       this.delete(client);
@@ -55,7 +67,8 @@ export class Requesters {
       this.#byClient.set(client, requester);
       this.#byId.set(clientId, (this.#byId.get(clientId) ?? new Set<Requester>()).add(requester));
     }
-    lruSet(requester.open, correlationId, { caller, topic }, MAX_OPEN_REQUESTS);
+    lruSet(requester.open, correlationId, { caller, topic, sequence: this.#sequence++ }, MAX_OPEN_REQUESTS);
+    return true;
   }
 
   delete(client: RegisteredClient): void {
@@ -69,9 +82,16 @@ export class Requesters {
 
   /** @returns an outcome for each connection with the reply's client id */
   deliver({ clientId, correlationId, fields, body }: Reply): ReplyOutcome[] {
-    return [...(this.#byId.get(clientId) ?? [])].map(({ client, open }) => {
+    const requesters = [...(this.#byId.get(clientId.replace(USER_SUFFIX, '')) ?? [])];
+    const [first] = requesters
+      .flatMap(({ open }) => open.get(correlationId) ?? [])
+      .sort((a, b) => a.sequence - b.sequence);
+    // if the address names no user, the first to claim it is the requester
+    const user = USER_SUFFIX.exec(clientId)?.[0] ?? (first && suffixOf(first.caller));
+    return requesters.map(({ client, open }) => {
       const request = open.get(correlationId);
       if (request === undefined) return 'late';
+      if (suffixOf(request.caller) !== user) return 'refused';
       if (client.isBehind || !client.model.maySend(request.caller, request.topic)) return 'refused';
       open.delete(correlationId);
       const storeHost = addressOf(client.peer.endpoint);
@@ -79,4 +99,8 @@ export class Requesters {
       return 'delivered';
     });
   }
+}
+
+function suffixOf({ principal: { name } }: Caller): string {
+  return name === ANONYMOUS.name ? '' : `#user-${hash('sha256', name).slice(0, 32)}`;
 }

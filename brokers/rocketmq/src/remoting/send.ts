@@ -1,12 +1,13 @@
 /** Producer requests: storing messages, forwarding replies and ending transactions. */
 import { mapPaced } from '../model/map-paced.ts';
+import { groupOfRetryTopic } from '../model/names.ts';
 import type { Caller, OutgoingMessage, SendResult } from '../model/port.ts';
 import { RemotingRefusal, Request, Status, SysFlag } from './codes.ts';
 import type { Command } from './frame.ts';
 import { addressOf, REPLY_TOPIC } from './names.ts';
 import { type Envelope, property, toOutgoing } from './properties.ts';
 import { type Client, EMPTY_SUCCESS, type Handlers, integer, optionalInteger, type Response, text } from './request.ts';
-import { replyAddressOf } from './requesters.ts';
+import { replyAddressOf, withRequester } from './requesters.ts';
 
 export const sending: Handlers = {
   [Request.SEND_MESSAGE]: send,
@@ -60,7 +61,7 @@ function send({ code, fields, body }: Command, caller: Caller, client: Client): 
     bornAt: optionalInteger(fields, names.bornAt),
     bornHost: client.peer.host,
     retries: optionalInteger(fields, names.retries) || undefined,
-    maxRetries: optionalInteger(fields, names.max),
+    maxRetries: retryLimitOf(client, topic, optionalInteger(fields, names.max)),
     compression: compressionOf(integer(fields, names.sysFlag, 0)),
     producerGroup: fields[names.group],
     nowMs: Math.floor(client.ctx.clock.wall()),
@@ -72,14 +73,26 @@ function send({ code, fields, body }: Command, caller: Caller, client: Client): 
   const producerGroup = message.transaction?.producerGroup;
   if (producerGroup !== undefined) client.registrations.addProducer(caller, producerGroup);
   const address = replyAddressOf(message);
-  if (address !== undefined && client.model.maySend(caller, topic))
+  const isRequest =
+    address !== undefined &&
+    client.model.maySend(caller, topic) &&
     client.cluster.requesters.add(client, caller, topic, address);
-  return client.model.send(caller, topic, [message]).then((sent) =>
+  return client.model.send(caller, topic, [isRequest ? withRequester(message, caller) : message]).then((sent) =>
     receipt(
       sent,
       sent.map(({ locator }) => client.storeHost.offsetId(locator)),
     ),
   );
+}
+
+/**
+ * A consumer that sends a message to its retry topic has already counted the coming retry. An orderly consumer does so
+ * only when it gives up.
+ */
+function retryLimitOf({ registrations }: Client, topic: string, requested: number | undefined): number | undefined {
+  const group = groupOfRetryTopic(topic);
+  if (group !== undefined && registrations.isOrderly(group)) return 0;
+  return requested === undefined || requested < 0 ? undefined : requested + 1;
 }
 
 async function sendBatch(

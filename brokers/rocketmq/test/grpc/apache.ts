@@ -2,20 +2,12 @@
  * Apache's protos, and a generic gRPC client built from them, which can send requests that RocketMQ's own clients would
  * not.
  */
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { credentials, loadPackageDefinition, Metadata } from '@grpc/grpc-js';
+import { credentials, Metadata } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
+import { MessagingService } from '../../../../test/support/rocketmq-protos.ts';
 
-const require = createRequire(import.meta.url);
-export const PROTOS = join(dirname(require.resolve('rocketmq-client-nodejs/package.json')), 'proto');
-export const SERVICE = 'apache/rocketmq/v2/service.proto';
-
-/** The loader that grpc-js depends on. */
-const { loadSync } = createRequire(require.resolve('@grpc/grpc-js'))('@grpc/proto-loader');
-const definition = loadSync(SERVICE, { includeDirs: [PROTOS], longs: Number, enums: String });
-export const { MessagingService } = loadPackageDefinition(definition).apache.rocketmq.v2;
+export { MessagingService, PROTOS, SERVICE } from '../../../../test/support/rocketmq-protos.ts';
 
 export function rawClient(port, headers = {}, security = credentials.createInsecure()) {
   const client = new MessagingService(`127.0.0.1:${port}`, security, {
