@@ -14,7 +14,7 @@ interface Commands {
   alter: [{ readonly changes: QueueChanges }, QueueSettings | 'full'];
   /** Sets the queue's start offsets in a topic, unless they are already set. */
   begin: [{ readonly topicId: string; readonly starts: readonly number[] }, 'done' | 'full'];
-  look: [{ readonly sources: readonly Source[] }, Outlook];
+  look: [{ readonly sources: readonly Source[]; readonly consumer?: string | undefined }, Outlook];
   take: [TakeRequest, { readonly taken: readonly Taken[]; readonly expired: number }];
   /** Applies a consumer's outcomes to its messages. Returns the offsets that the consumer does not hold. */
   settle: [Source & { readonly consumer: string; readonly settlements: readonly Settlement[] }, readonly number[]];
@@ -105,6 +105,8 @@ export interface WindowOutlook {
   readonly next: number;
   /** Some messages are unfinished, and may become available later. */
   readonly isBusy: boolean;
+  /** @internal Read from `next` first, and from `wanted` if that yields nothing. */
+  readonly prefersNew?: boolean;
 }
 
 export interface Resumed {
@@ -159,7 +161,9 @@ export interface QueueFigures {
   readonly totals: QueueTotals;
   readonly shards: readonly (Source & {
     readonly next: number;
-    /** The messages below `next` that are available for delivery. */
+    /** @internal The number of messages below `next` that are available for delivery. */
+    readonly available: number;
+    /** The first messages below `next` that are available for delivery. */
     readonly waiting: Resumed['unfinished'];
     /** The other unfinished messages below `next`. */
     readonly held: number;

@@ -25,6 +25,15 @@ export function answer<A>(
   return { records, out: [answerTo(to, value)] };
 }
 
+/** For a step that may change more pages than fit in one batch. Each page is valid without the others. */
+export function answerDivisibly<A>(
+  command: { readonly to: Reply<A> },
+  value: NoInfer<A>,
+  records?: readonly StateRecord[],
+): Step<Answer> {
+  return { ...answer(command, value, records), isDivisible: true };
+}
+
 export function alter(state: QueueState, command: CommandOf<'alter'>): Step<Answer> {
   if (isFull(state, command.queue)) return answer(command, 'full');
   const merged = { ...state.queues.get(command.queue)?.own, ...command.changes };
@@ -87,9 +96,10 @@ export function reset(state: QueueState, command: CommandOf<'reset'>, now: numbe
   if (queue?.starts.has(command.topicId) !== true) return answer(command, 'unknown');
   if (queue.members(now).size > 0) return answer(command, 'active');
   const window = queue.window(command);
-  for (const { offset } of window.entries()) window.remove(offset);
+  window.removeAll(window.entries());
   window.next = command.offset;
-  return answer(command, 'done', window.changes());
+  // the position is stored first, so that a crash during a rewind loses no unfinished message
+  return answerDivisibly(command, 'done', window.changes().reverse());
 }
 
 export function deleteQueue(state: QueueState, command: CommandOf<'delete'>, now: number): Step<Answer> {
@@ -148,25 +158,17 @@ function parseSourceKey(key: string): Source {
 }
 
 function deletionRecords(window: QueueWindow): StateRecord[] {
-  // a dispatcher's window may be too large for one step
-  for (const { offset } of window.entries().slice(0, WINDOW_SIZE)) window.remove(offset);
+  // a window may be too large for one step
+  window.removeAll(window.entries().slice(-WINDOW_SIZE));
   if (window.size > 0) return window.changes();
   return [...window.changes(), nextRecord(window.queue.id, window.source, null)];
 }
 
 function positionOf(queue: Queue, source: Source): QueuePosition {
   const window = queue.find(source);
-  const entries = window?.entries() ?? [];
-  const inState = (wanted: string): number => entries.filter(({ state }) => state === wanted).length;
+  const { taken = 0, available = 0, dying = 0 } = window?.counts ?? {};
   const next = window?.next ?? queue.startOf(source);
-  return {
-    ...source,
-    floor: window?.floor ?? next,
-    next,
-    taken: inState('taken'),
-    available: inState('available'),
-    dying: inState('dying'),
-  };
+  return { ...source, floor: window?.floor ?? next, next, taken, available, dying };
 }
 
 export function isFull(state: QueueState, id: string): boolean {

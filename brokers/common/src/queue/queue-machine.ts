@@ -8,9 +8,11 @@ import type { Machine, Publish, StateRecord, Step } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
 import type { CommandOf, DeadLetterRecord, Outlook, PendingDeadLetters, QueueCommand } from './commands.ts';
+import type { EntryBudget } from './entry-budget.ts';
 import {
   alter,
   answer,
+  answerDivisibly,
   begin,
   deleteQueue,
   describe,
@@ -39,6 +41,7 @@ const TICK_RECORDS = 100;
 export interface QueueEnvironment {
   /** Receives the messages that need a dead letter, and responds with the command `bury`. */
   readonly host: Reply<PendingDeadLetters>;
+  readonly budget: EntryBudget;
   shardAt(source: Source): Shard | undefined;
 }
 
@@ -58,7 +61,7 @@ export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCo
         window.expire(now);
         records.push(...window.changes());
         state.touch(window);
-        const dying = window.deadLetterAt <= now ? window.dying().slice(0, DEAD_LETTERS_PER_REQUEST) : [];
+        const dying = window.deadLetterAt <= now ? window.dying(DEAD_LETTERS_PER_REQUEST) : [];
         if (dying.length === 0) continue;
         window.deadLetterAt = now + DEAD_LETTER_RETRY_MS;
         const messages = dying.map(({ offset, deliveries, reason = 'rejected' }) => ({ offset, deliveries, reason }));
@@ -67,7 +70,11 @@ export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCo
       }
       return { records, out };
     },
-    owed: () => [],
+    loaded: (state) => void env.budget.states.add(state),
+    owed(state) {
+      env.budget.states.delete(state);
+      return [];
+    },
   };
 }
 
@@ -80,16 +87,16 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
   const queue = state.queues.get(command.queue);
   switch (command.type) {
     case 'look':
-      return answer(command, statusOf(state, command));
+      return answer(command, statusOf(state, command, env.budget));
     case 'take': {
       if (queue?.starts.has(command.topicId) !== true) return answer(command, { taken: [], expired: 0 });
       const window = queue.window(command);
       const until = now + (command.visibilityMs ?? queue.settings.visibilityMs);
-      const result = window.take(command.stretch, { ...command, until });
+      const result = window.take(command.stretch, { ...command, until, spare: env.budget.spareFor(queue) });
       queue.counters.delivered += result.taken.length;
       for (const { deliveries } of result.taken) if (deliveries > 1) queue.counters.redelivered++;
       queue.counters.dropped += result.expired;
-      return answer(command, result, window.changes());
+      return answerDivisibly(command, result, window.changes());
     }
     case 'settle': {
       const window = queue?.find(command);
@@ -100,7 +107,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
         if (outcome === 'accept') window.queue.counters.acknowledged++;
         return false;
       });
-      return answer(
+      return answerDivisibly(
         command,
         notHeld.map(({ offset }) => offset),
         window?.changes(),
@@ -109,7 +116,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
     case 'release': {
       const window = queue?.find(command);
       window?.releaseAll(command.consumer);
-      return answer(command, null, window?.changes());
+      return answerDivisibly(command, null, window?.changes());
     }
     case 'count': {
       if (isFull(state, command.queue)) return answer(command, 'full');
@@ -166,13 +173,16 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
   }
 }
 
-function statusOf(state: QueueState, { queue: id, sources }: CommandOf<'look'>): Outlook {
+function statusOf(state: QueueState, { queue: id, sources, consumer }: CommandOf<'look'>, budget: EntryBudget): Outlook {
   const queue = state.queues.get(id);
+  const spare = queue === undefined ? 0 : budget.spareFor(queue);
   const windows = sources.map((source) => {
     if (queue?.starts.has(source.topicId) !== true) return null;
     const window = queue.find(source);
     const next = window?.next ?? queue.startOf(source);
-    return { wanted: window === undefined ? next : (window.wanted() ?? null), next, isBusy: (window?.size ?? 0) > 0 };
+    if (window === undefined) return { wanted: next, next, isBusy: false };
+    const wanted = window.wanted(spare, consumer) ?? null;
+    return { wanted, next, isBusy: window.size > 0, ...(wanted !== null && window.prefersNew(spare) && { prefersNew: true }) };
   });
   return { settings: queue?.settings ?? DEFAULT_QUEUE_SETTINGS, windows };
 }

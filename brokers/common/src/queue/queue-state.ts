@@ -3,10 +3,11 @@
 import { DueTimes } from '../state/due-times.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
+import type { Entry } from './entries.ts';
 import { type DispatcherEpoch, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
 import { newQueueCounters, type QueueCounters } from './totals.ts';
-import { type BacklogCount, Window } from './window.ts';
+import { type BacklogCount, WINDOW_SIZE, Window } from './window.ts';
 
 /** A consumer that sends heartbeats. Not stored, because the next heartbeat restores it. */
 export interface Member {
@@ -81,8 +82,13 @@ export class QueueWindow extends Window {
   }
 
   /** Pending dead letters that are not being written yet. */
-  dying(): ReturnType<Window['entries']> {
-    return this.entries('dying').filter(({ offset }) => !this.publishing.has(offset));
+  dying(limit: number): Entry[] {
+    const found: Entry[] = [];
+    for (const offset of this.dyingOffsets) {
+      const entry = this.publishing.has(offset) ? undefined : this.get(offset);
+      if (entry !== undefined && found.push(entry) === limit) break;
+    }
+    return found.sort((a, b) => a.offset - b.offset);
   }
 
   /** The records for the changes since the last call. */
@@ -103,6 +109,8 @@ export class QueueState {
   /** Dead letters that are being retried. Not stored. */
   readonly retrying: Set<string> = new Set();
   readonly due: DueTimes<QueueWindow> = new DueTimes();
+  /** The windows that use the shared budget. Dispatchers have limits of their own. */
+  readonly large: Set<QueueWindow> = new Set();
   /** Windows whose due time may be out of date. */
   readonly #touched = new Set<QueueWindow>();
 
@@ -140,6 +148,8 @@ export class QueueState {
         window.storedNext = record.next ?? undefined;
         window.next = record.next ?? queue.startOf(record.source);
       }
+      if (window.size > WINDOW_SIZE && queue.id.startsWith('queue:')) this.large.add(window);
+      else this.large.delete(window);
       if (window.size > 0 || window.storedNext !== undefined) this.touch(window);
       else this.#forget(window);
     }
@@ -153,7 +163,7 @@ export class QueueState {
   /** The earliest due time of any window. */
   next(): number {
     for (const window of this.#touched) {
-      const at = Math.min(window.due, window.dying().length > 0 ? window.deadLetterAt : Number.POSITIVE_INFINITY);
+      const at = Math.min(window.due, window.dying(1).length > 0 ? window.deadLetterAt : Number.POSITIVE_INFINITY);
       if (at === Number.POSITIVE_INFINITY) this.due.delete(window);
       else this.due.set(window, at);
     }

@@ -21,6 +21,7 @@ import {
 import { deadLetterTopicOf } from './dead-letter.ts';
 import { DeadLetters, type DeadLettersOptions } from './dead-letters.ts';
 import { DispatchedQueue } from './dispatched.ts';
+import { EntryBudget } from './entry-budget.ts';
 import { queueMachine } from './queue-machine.ts';
 import type { Member } from './queue-state.ts';
 import { type Receipt, type ReceiveOptions, type Receiver, receive, sourceOf } from './receive.ts';
@@ -93,6 +94,7 @@ export class Queues {
     this.deadLetters = new DeadLetters({ ...options, ask: this.#ask });
     const machine = queueMachine({
       host: { answered: (dying) => void this.deadLetters.write(dying), failed() {} },
+      budget: new EntryBudget(),
       shardAt: (source) => this.shardAt(source),
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
@@ -118,6 +120,7 @@ export class Queues {
    */
   async receive(name: string, shards: readonly Shard[], options: ReceiveOptions): Promise<Receipt> {
     const queue = queueId(name);
+    const consumer = digest(options.consumer);
     // rotate the first shard, so that a busy one cannot starve the others
     const first = Math.floor(((this.#receiveCount++ * GOLDEN_RATIO) % 1) * shards.length);
     return await receive(
@@ -126,11 +129,11 @@ export class Queues {
         queue,
         ask: this.#ask,
         counters: this.#counters,
-        look: (some) => this.#status(queue, some, options.defaults),
+        look: (some) => this.#status(queue, some, { ...options, consumer }),
         lateReads: () => this.#lateReadsOf(queue),
       },
       [...shards.slice(first), ...shards.slice(0, first)],
-      { ...options, consumer: digest(options.consumer) },
+      { ...options, consumer },
     );
   }
 
@@ -315,10 +318,10 @@ export class Queues {
     return reads;
   }
 
-  async #status(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {
+  async #status(queue: string, shards: readonly Shard[], { defaults, consumer }: Partial<ReceiveOptions> = {}): Promise<Outlook> {
     const { storage, clock } = this.#options;
     const sources = shards.map(sourceOf);
-    const outlook = await this.#ask(queue, 'look', { sources });
+    const outlook = await this.#ask(queue, 'look', { sources, consumer });
     if (defaults !== undefined && outlook.settings.deadLetterTopic === undefined) {
       const own = (await this.#ask(queue, 'describe', {}))?.own ?? {};
       const changes = Object.fromEntries(Object.entries(defaults).filter(([name]) => !(name in own)));

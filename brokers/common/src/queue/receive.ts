@@ -104,15 +104,17 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
   const { signal } = options;
   const began = clock.monotonic();
   const pace = new Pace(clock);
-  for (;;) {
+  for (let isFirstRound = true; ; isFirstRound = false) {
     const { settings, windows } = await receiver.look(shards);
     const received: Received[] = [];
     const failed: Receipt['failed'][number][] = [];
     const left = { max: options.max, maxBytes: options.maxBytes };
     const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
+    const skipsRetries = isFirstRound && windows.some((window) => window?.prefersNew);
     const wanted = shards.flatMap((shard, at) => {
-      const from = windows[at]?.wanted ?? null;
+      const window = windows[at];
+      const from = skipsRetries && window?.prefersNew ? window.next : (window?.wanted ?? null);
       return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
     });
     const { positions, isMixed } = await withInstances(clock, wanted);
@@ -141,6 +143,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       }
     }
     if (received.length === 0) release?.();
+    if (skipsRetries && received.length + failed.length === 0) continue;
     const passedMs = clock.monotonic() - began;
     // an empty result would claim that the skipped shards have no messages
     const leftMs =

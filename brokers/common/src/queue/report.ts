@@ -2,8 +2,11 @@
 import type { Step } from '../state/machine.ts';
 import type { Answer } from '../state/reply.ts';
 import { type CommandOf, partsOf, type QueueFigures } from './commands.ts';
-import { answer, sourcesOf } from './manage.ts';
+import { answer, answerDivisibly, sourcesOf } from './manage.ts';
 import type { Queue, QueueState } from './queue-state.ts';
+
+/** More than a peek can ask for. */
+const MAX_LISTED = 2000;
 
 /** The answer is computed while it is iterated, so that the caller can yield to the event loop between queues. */
 export function figures(state: QueueState, command: CommandOf<'figures'>, now: number): Step<Answer> {
@@ -22,9 +25,9 @@ export function purge(state: QueueState, command: CommandOf<'purge'>): Step<Answ
   const window = queue.window(command);
   const available = window.entries('available');
   const { next } = window;
-  for (const { offset } of available) window.remove(offset);
+  window.removeAll(available);
   window.next = Math.max(next, command.end);
-  return answer(command, { removed: available.length, next }, window.changes());
+  return answerDivisibly(command, { removed: available.length, next }, window.changes());
 }
 
 function isShared({ id, own }: Queue): boolean {
@@ -32,7 +35,7 @@ function isShared({ id, own }: Queue): boolean {
 }
 
 function isDispatchedWithDeadLetters({ id, windows }: Queue): boolean {
-  return partsOf(id).kind === 'amqp' && [...windows.values()].some((window) => window.entries('dying').length > 0);
+  return partsOf(id).kind === 'amqp' && [...windows.values()].some((window) => window.counts.dying > 0);
 }
 
 function figuresOf(queue: Queue, now: number): QueueFigures {
@@ -43,9 +46,10 @@ function figuresOf(queue: Queue, now: number): QueueFigures {
     totals: { ...queue.counters },
     shards: sourcesOf(queue).map((source) => {
       const window = queue.find(source);
-      const waiting = window?.entries('available').map(({ offset, deliveries }) => [offset, deliveries] as const) ?? [];
+      const waiting = window?.entries('available', MAX_LISTED).map(({ offset, deliveries }) => [offset, deliveries] as const) ?? [];
       const next = window?.next ?? queue.startOf(source);
-      return { ...source, next, waiting, held: (window?.size ?? 0) - waiting.length };
+      const available = window?.counts.available ?? 0;
+      return { ...source, next, available, waiting, held: (window?.size ?? 0) - available };
     }),
   };
 }

@@ -35,7 +35,7 @@ export class ShareSource implements QueueSource {
         name: queue.name,
         resource: { type: 'group', name: queue.name },
         topicIds: [...new Set(shards.map(({ topicId }) => topicId))],
-        ready: shards.reduce((sum, { waiting }) => sum + waiting.length, 0),
+        ready: shards.reduce((sum, { available }) => sum + available, 0),
         unread: shards.map(({ topicId, shard, next, waiting }) => ({
           topicId,
           shard,
@@ -97,7 +97,7 @@ export class ShareSource implements QueueSource {
     return [...new Set(shards.map(({ topicId }) => topicId))].flatMap((topicId) =>
       Array.from(
         { length: this.#options.storage.topicById(topicId)?.shards ?? 0 },
-        (_, shard) => known.get(`${topicId}/${shard}`) ?? { topicId, shard, next: 0, waiting: [], held: 0 },
+        (_, shard) => known.get(`${topicId}/${shard}`) ?? { topicId, shard, next: 0, available: 0, waiting: [], held: 0 },
       ),
     );
   }

@@ -9,32 +9,18 @@
  * blocks no other.
  */
 
-/** Entries are stored in pages of this many offsets. */
-export const PAGE = 64;
+import { type DeadReason, Entries, type Entry, pageOf } from './entries.ts';
 
-/** Maximum entries in a window. When it is full, no new message is delivered until one is done. */
+export type { DeadReason } from './entries.ts';
+
+/**
+ * The most messages of a window that one consumer can hold. A window always has room for this many entries; further
+ * ones come out of a budget that the node's queues share.
+ */
 export const WINDOW_SIZE = 2000;
 
-/** Why a message has become a dead letter. */
-export type DeadReason = 'rejected' | 'released' | 'timed-out' | 'consumer-gone';
-
-export interface Entry {
-  readonly offset: number;
-  /** `counted` and `dead` are for consumers that keep their own position; see {@link Window.count}. */
-  readonly state: 'available' | 'taken' | 'dying' | 'counted' | 'dead';
-  readonly deliveries: number;
-  /** When a taken entry becomes available again, or a counted or dead one is removed. */
-  readonly until?: number | undefined;
-  /** The consumer of a taken entry. Absent during a redelivery delay. */
-  readonly consumer?: string | undefined;
-  /** A hash of the message's key, in a queue that orders by key. */
-  readonly key?: number | undefined;
-  /** This is the message's last delivery. */
-  readonly isLast?: boolean | undefined;
-  readonly reason?: DeadReason | undefined;
-  /** Why a dispatcher holds an available entry instead of delivering it. Earlier releases deliver it again. */
-  readonly heldFor?: string | undefined;
-}
+/** Limits the records of one step when many deadlines pass together. */
+const EXPIRED_PAGES_PER_STEP = 50;
 
 /** The deliverable messages in the log from `from` up to `to`. Other offsets in that range have nothing to deliver. */
 export interface DeliverableRange {
@@ -49,6 +35,8 @@ export interface TakeOptions {
   readonly max: number;
   readonly until: number;
   readonly maxDeliveries: number;
+  /** The entries that the shared budget has left for this queue. */
+  readonly spare: number;
 }
 
 export interface Taken {
@@ -89,7 +77,8 @@ export class Window {
   next: number;
   /** Pages whose entries have changed and need to be stored. */
   readonly changedPages: Set<number> = new Set();
-  readonly #entries = new Map<number, Entry>();
+  readonly #entries = new Entries();
+  #wasLastTakeNew = false;
 
   constructor(next: number) {
     this.next = next;
@@ -101,16 +90,20 @@ export class Window {
 
   /** The ack floor: everything below it is done. */
   get floor(): number {
-    let floor = this.next;
-    for (const offset of this.#entries.keys()) if (offset < floor) floor = offset;
-    return floor;
+    return Math.min(this.next, this.#entries.firstOffset);
   }
 
   /** When to call {@link expire} next. */
   get due(): number {
-    let due = Number.POSITIVE_INFINITY;
-    for (const { until } of this.#entries.values()) if (until !== undefined && until < due) due = until;
-    return due;
+    return this.#entries.firstDeadline;
+  }
+
+  get counts(): Readonly<Entries['counts']> {
+    return this.#entries.counts;
+  }
+
+  get dyingOffsets(): ReadonlySet<number> {
+    return this.#entries.dying;
   }
 
   get(offset: number): Entry | undefined {
@@ -118,30 +111,35 @@ export class Window {
   }
 
   /** Returns the entries in ascending offset order. */
-  entries(state?: Entry['state']): Entry[] {
-    const found: Entry[] = [];
-    for (const entry of this.#entries.values()) if (state === undefined || entry.state === state) found.push(entry);
-    return found.sort((a, b) => a.offset - b.offset);
+  entries(state?: Entry['state'], limit: number = this.size): Entry[] {
+    if (state === undefined) return this.#entries.filter(() => true, limit);
+    return this.#entries.filter((entry) => entry.state === state, Math.min(limit, this.counts[state]));
   }
 
-  page(page: number): Entry[] {
-    const found: Entry[] = [];
-    for (let offset = page * PAGE; offset < (page + 1) * PAGE; offset++) {
-      const entry = this.#entries.get(offset);
-      if (entry !== undefined) found.push(entry);
-    }
-    return found;
+  page(page: number): readonly Entry[] {
+    return this.#entries.page(page);
   }
 
   restore(page: number, entries: readonly Entry[]): void {
-    for (const { offset } of this.page(page)) this.#entries.delete(offset);
-    for (const entry of entries) this.#entries.set(entry.offset, entry);
+    this.#entries.replacePage(page, entries);
+  }
+
+  /** The number of entries that can be added. */
+  room(spare: number): number {
+    return Math.max(WINDOW_SIZE - this.size, spare, 0);
   }
 
   /** The offset to read from for {@link take}. Undefined while nothing can be taken, whatever the log holds. */
-  wanted(): number | undefined {
-    for (const { offset } of this.#deliverable()) return offset;
-    return this.size < WINDOW_SIZE ? this.next : undefined;
+  wanted(spare: number, consumer = ''): number | undefined {
+    if (this.#entries.countHeldBy(consumer) >= WINDOW_SIZE) return undefined;
+    const { firstDeliverable } = this.#entries;
+    if (this.room(spare) > 0) return Math.min(firstDeliverable, this.next);
+    return Number.isFinite(firstDeliverable) ? firstDeliverable : undefined;
+  }
+
+  /** While many retries are due, they take turns with new messages, which they would otherwise starve. */
+  prefersNew(spare: number): boolean {
+    return this.#entries.dueRetries > WINDOW_SIZE && !this.#wasLastTakeNew && this.room(spare) > 0;
   }
 
   /** Assigns the range's available messages to the consumer, oldest first. */
@@ -151,8 +149,11 @@ export class Window {
   ): { readonly taken: readonly Taken[]; readonly expired: number } {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));
     let expired = 0;
-    for (const { offset, state } of this.#entries.values()) {
-      if (state !== 'available' || offset < from || offset >= to) continue;
+    const max = Math.min(terms.max, WINDOW_SIZE - this.#entries.countHeldBy(terms.consumer));
+    const maxSize = this.size + this.room(terms.spare);
+    const available = this.#entries.availableIn(from, to);
+    this.#wasLastTakeNew = available.length === 0;
+    for (const { offset } of available.toReversed()) {
       const message = byOffset.get(offset);
       if (message?.isExpired === true) expired++;
       if (message === undefined || message.isExpired === true) this.remove(offset);
@@ -164,21 +165,20 @@ export class Window {
       this.#put({ ...entry, state: 'taken', deliveries, until: terms.until, consumer: terms.consumer, isLast });
       taken.push({ offset: entry.offset, deliveries });
     };
-    for (const entry of this.#deliverable()) if (taken.length < terms.max && byOffset.has(entry.offset)) assign(entry);
+    for (const entry of this.#entries.availableIn(from, to))
+      if (taken.length < max && this.#entries.isDeliverable(entry)) assign(entry);
     // the window was rewound after this range was read
     if (from > this.next) return { taken, expired };
-    const busy = new Set<number | undefined>([...this.#entries.values()].map(({ key }) => key));
     for (const { offset, key, isExpired } of messages) {
       if (offset < this.next) continue;
-      if (taken.length === terms.max || this.size === WINDOW_SIZE) return { taken, expired };
+      if (taken.length >= max || this.size >= maxSize) return { taken, expired };
       this.next = offset + 1;
+      // left by a divisible step that a crash cut short
+      if (this.get(offset) !== undefined) continue;
       const entry: Entry = { offset, state: 'available', deliveries: 0, key };
       if (isExpired === true) expired++;
-      else if (key !== undefined && busy.has(key)) this.#put(entry);
-      else {
-        assign(entry);
-        busy.add(key);
-      }
+      else if (this.#entries.isDeliverable(entry)) assign(entry);
+      else this.#put(entry);
     }
     this.next = Math.max(this.next, to);
     return { taken, expired };
@@ -209,8 +209,7 @@ export class Window {
     if (from < this.next) {
       // another dispatcher got further, and left entries for messages that this one implicitly reports as done
       const named = new Set(changes.map(([offset]) => offset));
-      for (const { offset } of this.entries('available'))
-        if (offset >= from && offset < next && !named.has(offset)) this.remove(offset);
+      for (const { offset } of this.#entries.availableIn(from, next)) if (!named.has(offset)) this.remove(offset);
     }
     for (const [offset, deliveries, reason] of changes) {
       if (offset < this.next && this.#entries.get(offset)?.state !== 'available') continue;
@@ -222,12 +221,13 @@ export class Window {
   }
 
   releaseAll(consumer: string): void {
-    for (const entry of this.#entries.values()) if (entry.consumer === consumer) this.#release(entry, 'consumer-gone');
+    const held = this.#entries.filter((entry) => entry.consumer === consumer, this.#entries.countHeldBy(consumer));
+    for (const entry of held) this.#release(entry, 'consumer-gone');
   }
 
+  /** What does not fit in one step stays {@link due}. */
   expire(now: number): void {
-    for (const entry of this.#entries.values()) {
-      if (entry.until === undefined || entry.until > now) continue;
+    for (const entry of this.#entries.overdue(now, EXPIRED_PAGES_PER_STEP)) {
       if (entry.state === 'taken') this.#release(entry, 'timed-out');
       else this.remove(entry.offset);
     }
@@ -265,17 +265,12 @@ export class Window {
   }
 
   remove(offset: number): void {
-    if (this.#entries.delete(offset)) this.changedPages.add(Math.floor(offset / PAGE));
+    if (this.#entries.delete(offset)) this.changedPages.add(pageOf(offset));
   }
 
-  /** Yields the available entries that have no older entry with the same key. */
-  *#deliverable(): Generator<Entry> {
-    const busy = new Set<number>();
-    for (const entry of this.entries()) {
-      const { state, key } = entry;
-      if (state === 'available' && (key === undefined || !busy.has(key))) yield entry;
-      if (key !== undefined) busy.add(key);
-    }
+  /** Removes the newest first, which is the cheap end of a key's offsets. */
+  removeAll(entries: readonly Entry[]): void {
+    for (const { offset } of entries.toReversed()) this.remove(offset);
   }
 
   #release(entry: Entry, reason: DeadReason): void {
@@ -289,7 +284,7 @@ export class Window {
   }
 
   #put(entry: Entry): void {
-    this.#entries.set(entry.offset, entry);
-    this.changedPages.add(Math.floor(entry.offset / PAGE));
+    this.#entries.set(entry);
+    this.changedPages.add(pageOf(entry.offset));
   }
 }

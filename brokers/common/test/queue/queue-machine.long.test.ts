@@ -1,18 +1,26 @@
 import { RobustError } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { EntryBudget } from '../../src/queue/entry-budget.ts';
 import { queueMachine } from '../../src/queue/queue-machine.ts';
 import { WINDOW_SIZE } from '../../src/queue/window.ts';
+import { bytesOf } from '../../src/state/step-queue.ts';
 
 const SOURCE = { topicId: 't', shard: 0 };
 
 /** Drives the queue state machine, and holds its log and the publications whose outcome is still pending. */
 class MachineDriver {
   now = 1000;
-  readonly log = new Map();
+  log = new Map();
   dying = [];
   publications = [];
-  readonly machine = queueMachine({ host: { answered: (told) => this.dying.push(told) }, shardAt: () => ({}) });
-  state = this.machine.create();
+  readonly machine;
+  state;
+
+  constructor(budget = new EntryBudget()) {
+    this.machine = queueMachine({ budget, host: { answered: (told) => this.dying.push(told) }, shardAt: () => ({}) });
+    this.state = this.machine.create();
+    this.machine.loaded(this.state);
+  }
 
   ask(type, request = {}, queue = 'queue:q') {
     let answer: unknown;
@@ -21,7 +29,9 @@ class MachineDriver {
     return answer;
   }
 
-  step({ records, out, publish }) {
+  step({ records, out, publish, isDivisible }) {
+    if (!isDivisible && records.reduce((sum, record) => sum + bytesOf(record), 0) > 1_000_000)
+      throw new Error('the step does not fit in a batch');
     for (const record of records) {
       this.log.delete(record.key);
       if (record.value !== null) this.log.set(record.key, record.value);
@@ -44,7 +54,7 @@ class MachineDriver {
   }
 
   take(consumer, max, messages, maxDeliveries = 3) {
-    const from = this.ask('look', { sources: [SOURCE] }).windows[0].wanted;
+    const from = this.ask('look', { sources: [SOURCE], consumer }).windows[0].wanted;
     if (from === null) return [];
     const rest = messages.filter(({ offset }) => offset >= from).slice(0, 300);
     const stretch = { from, to: (rest.at(-1)?.offset ?? from - 1) + 1, messages: rest };
@@ -52,8 +62,8 @@ class MachineDriver {
   }
 }
 
-function startedDriver() {
-  const run = new MachineDriver();
+function startedDriver(budget = undefined) {
+  const run = new MachineDriver(budget);
   run.ask('begin', { starts: [0] });
   return run;
 }
@@ -135,7 +145,7 @@ test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered o
   expect([run.log.size, run.state.queues.size]).toEqual([0, 0]);
 });
 
-test('a stuck message blocks no others, and a full window stops deliveries', () => {
+test('a stuck message blocks no others, and a consumer that holds its maximum gets no more', () => {
   const messages = Array.from({ length: 3 * WINDOW_SIZE }, (_, offset) => ({ offset }));
   const run = startedDriver();
   run.take('stuck', 1, messages);
@@ -144,7 +154,51 @@ test('a stuck message blocks no others, and a full window stops deliveries', () 
     run.ask('settle', { consumer: 'c', settlements: run.take('c', 300, messages).map(accept) });
   expect(run.ask('describe').positions).toMatchObject([{ floor: 0, next: 3001, taken: 1 }]);
   while (run.take('c', 300, messages).length > 0);
-  expect(run.ask('describe').positions).toMatchObject([{ taken: WINDOW_SIZE }]);
+  expect(run.ask('describe').positions).toMatchObject([{ taken: 1 + WINDOW_SIZE }]);
+  expect(run.ask('look', { sources: [SOURCE], consumer: 'c' }).windows[0].wanted).toBe(null);
+  expect(run.take('other', 5, messages)).toHaveLength(5);
+});
+
+/** Takes from an endless log, as a new consumer. */
+function takeMore(run, max, keyOf = () => undefined) {
+  const from = run.ask('look', { sources: [SOURCE] }).windows[0].wanted;
+  if (from === null) return [];
+  const messages = Array.from({ length: max }, (_, at) => ({ offset: from + at, key: keyOf(from + at) }));
+  const stretch = { from, to: from + max, messages };
+  return run.ask('take', { consumer: `c${from}`, max, maxDeliveries: 9, stretch }).taken;
+}
+
+test('200,000 waiting messages hold back no others after a replay, and can all time out at once', () => {
+  const run = startedDriver();
+  for (let at = 0; at < 100; at++) expect(takeMore(run, 2000)).toHaveLength(2000);
+  run.state = run.replayed();
+  expect(takeMore(run, 1)).toEqual([{ offset: 200_000, deliveries: 1 }]);
+  run.advanceTime(30_000);
+  expect(run.ask('describe').positions).toMatchObject([{ taken: 0, available: 200_001 }]);
+  expect(takeMore(run, 1)).toEqual([{ offset: 0, deliveries: 2 }]);
+  run.ask('reset', { offset: 5 });
+  expect(stored(run.replayed())).toEqual([[5, []]]);
+});
+
+test('20,000 messages behind a waiting one keep their order, and hold back no other key', () => {
+  const run = startedDriver();
+  const take = (max) => takeMore(run, max, (offset) => Number(offset >= 20_000)).map(({ offset }) => offset);
+  expect(Array.from({ length: 11 }, () => take(2000)).flat()).toEqual([0, 20_000]);
+  run.log = new Map([...run.log].reverse());
+  run.state = run.replayed();
+  for (let offset = 0; offset < 200; offset++) {
+    run.ask('settle', { consumer: `c${offset}`, settlements: [{ offset, outcome: 'accept' }] });
+    expect(take(100)).toEqual([offset + 1]);
+  }
+});
+
+test("a node's queues share one budget, which a discarded shard leaves", () => {
+  const budget = new EntryBudget(8000);
+  const [first, second] = [startedDriver(budget), startedDriver(budget)];
+  const fill = (run) => Array.from({ length: 12 }, () => takeMore(run, 700)).flat().length;
+  expect([fill(first), fill(second)]).toEqual([WINDOW_SIZE + 4000, WINDOW_SIZE + 2000]);
+  first.machine.owed(first.state);
+  expect(fill(second)).toBe(2000);
 });
 
 test('a message released by a consumer group is counted across a restart, dead-lettered once, then forgotten', () => {
