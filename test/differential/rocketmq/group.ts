@@ -22,6 +22,8 @@ export class GroupPlayer {
   retries = 1;
   /** How many of the topic's messages the group has finished. */
   finished = 0;
+  deadLetters = 0;
+  hasRetriedOverGrpc = false;
   readonly #scene: Scene;
 
   constructor(scene: Scene, name: string, isOrdered: boolean) {
@@ -49,13 +51,20 @@ export class GroupPlayer {
         // an ordered consumer asks for the dead letter itself
         const rejects = how === 'reject' || (this.isOrdered && failed > this.retries);
         scene.note(`${id} settled`, await this.grpc[fails ? (rejects ? 'reject' : 'retry') : 'ack'](system));
+        this.hasRetriedOverGrpc ||= fails && !rejects;
         if (!fails) open.delete(id);
         else isDying = rejects || failed > this.retries;
       }
       // Apache's proxy writes a dead letter only while a consumer polls
       const letter = isDying && (await scene.next(`%DLQ%${this.name}`));
-      if (letter) scene.note('dead letter', pulled(letter));
-      if (letter) open.delete(letter.body);
+      if (letter) {
+        // After retries, Apache names its hidden retry topic, and its count depends on the kind of group.
+        const RETRY_TOPIC = letter.properties.RETRY_TOPIC.replace(`%RETRY%${this.name}_`, '');
+        const retries = how === 'reject' ? letter.retries : letter.retries > 0;
+        scene.note('dead letter', { ...pulled(letter), RETRY_TOPIC, retries });
+        open.delete(letter.body);
+        this.deadLetters++;
+      }
       return open.size === 0;
     });
   }
@@ -96,5 +105,6 @@ export class GroupPlayer {
     const copy = await eventually(async () => (await scene.next(retryTopic)) ?? scene.next(`%DLQ%${this.name}`));
     scene.note('copy', pulled(copy));
     if (copy.topic === retryTopic) await this.#fail(copy, { failures: failures - 1, how: 'retry' });
+    else this.deadLetters++;
   }
 }

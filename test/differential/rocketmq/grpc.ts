@@ -2,9 +2,7 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import { MessagingService } from '../../support/rocketmq-protos.ts';
-import type { Send } from './generate.ts';
-
-const ALL = { type: 'TAG', expression: '*' };
+import { FILTERS, type Send } from './generate.ts';
 
 /** The calls of a version 5 client, on one topic and in one group. */
 export class GrpcClient {
@@ -26,7 +24,7 @@ export class GrpcClient {
   /** Registers the consumer, and returns the settings that the broker gives it. */
   async subscribe() {
     const { topic, group } = this.#names;
-    const subscription = { group, subscriptions: [{ topic, expression: ALL }] };
+    const subscription = { group, subscriptions: [{ topic, expression: FILTERS.all }] };
     this.#telemetry ??= this.#stub.Telemetry(this.#metadata).on('error', () => {});
     this.#telemetry.write({ settings: { clientType: 'SIMPLE_CONSUMER', subscription } });
     const [{ settings }] = await once(this.#telemetry, 'data');
@@ -48,11 +46,11 @@ export class GrpcClient {
     return this.#call('SendMessage', { messages: [message] });
   }
 
-  async receive() {
+  async receive(filterExpression = FILTERS.all) {
     const request = {
       group: this.#names.group,
       messageQueue: { topic: this.#names.topic, id: -1, broker: { name: this.#brokerName } },
-      filterExpression: ALL,
+      filterExpression,
       batchSize: 32,
       invisibleDuration: { seconds: 600 },
       longPollingTimeout: { nanos: 300e6 },

@@ -2,7 +2,8 @@
 import type { Pulled } from './remoting.ts';
 
 /** Bookkeeping of Apache's timer, retry queues and proxy, and the history that our dead letters have in addition. */
-const INTERNAL = /^(robust\.dead\.|TIMER_|REAL_|__BORNHOST$|BORN_TIMESTAMP$|1ST_POP_TIME$|WAIT$|DELAY$)/;
+const INTERNAL =
+  /^(robust\.dead\.|TIMER_|REAL_|__BORNHOST$|BORN_TIMESTAMP$|1ST_POP_TIME$|PGROUP$|RECONSUME_TIME$|WAIT$|DELAY$)/;
 
 export function pulled({ body, topic, flag, retries, properties }: Pulled): object {
   const { ORIGIN_MESSAGE_ID, ...others } = properties;
@@ -22,6 +23,8 @@ export function received({ body, topic, userProperties = {}, systemProperties })
     deliveryAttempt,
     deadLetterQueue,
     ...visible(userProperties),
+    // Apache repeats the message group here
+    __SHARDINGKEY: undefined,
   };
 }
 

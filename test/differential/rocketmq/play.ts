@@ -1,10 +1,12 @@
 import { CODES, RemotingWire } from '../../support/remoting-wire.ts';
 import { eventually } from '../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
-import { GROUPS, POLICIES, type Send, type Step } from './generate.ts';
+import { FILTERS, GROUPS, POLICIES, type Send, type Step, type Via } from './generate.ts';
 import { GroupPlayer, type Scene } from './group.ts';
 import { GrpcClient } from './grpc.ts';
+import { received } from './observe.ts';
 import { type Pulled, RemotingClient } from './remoting.ts';
+import { REQUESTS } from './requests.ts';
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const player = new Player(broker);
@@ -46,6 +48,7 @@ class Player implements Scene {
     this.#step = `${at} ${[step.do, step.via, step.group].filter(Boolean).join(' ')}`;
     if (step.do === 'interrupt') return await this.#interrupt();
     if (step.do === 'send') return await this.#send(`M${at}`, step);
+    if (step.do === 'filter') return await this.#filter(at, step.via, FILTERS[step.filter]);
     const { remoting, topic } = this;
     const group = this.#groups[GROUPS.indexOf(step.group)];
     switch (step.do) {
@@ -64,7 +67,30 @@ class Player implements Scene {
         await group.consume({ via: step.via, failures: 0, how: 'retry' });
         return await this.#progress(group);
       }
+      case 'ask': {
+        const [name, fields] = REQUESTS[step.request];
+        const answer = await remoting.ask(name, {
+          topic,
+          queueId: 0,
+          group: group.name,
+          consumerGroup: group.name,
+          ...fields,
+        });
+        const numbers = `${answer.body}`.match(/"(\w+QueueNums|perm|minOffset)":\d+/g)?.sort();
+        return this.note(step.request, { status: answer.code, offset: answer.extFields?.offset, numbers });
+      }
+      case 'letters':
+        if (group.deadLetters === 0) return;
+        for (const letter of await this.#readAsNewGroup(
+          at,
+          `%DLQ%${group.name}`,
+          (all) => all.length >= group.deadLetters,
+        ))
+          this.note('letter', received(letter));
+        return;
       case 'recreate':
+        // Apache would replay finished retries from its hidden retry topic
+        if (step.cleanOffset && group.hasRetriedOverGrpc) return;
         await remoting.ask('DELETE_SUBSCRIPTIONGROUP', { groupName: group.name, cleanOffset: step.cleanOffset });
         if (step.cleanOffset) group.finished = 0;
         return await this.#configure(group, 1, 'standard');
@@ -140,6 +166,32 @@ class Player implements Scene {
     if (status !== 'OK' && status !== 0) throw new Error(`${this.#step} was answered with ${status}`);
     this.sent.push(id);
     await eventually(() => this.next(this.topic));
+  }
+
+  async #filter(at: number, via: Via, filter: typeof FILTERS.all): Promise<void> {
+    // every filter matches this message, so it marks the end
+    await this.#send(`M${at}`, { do: 'send', via, tag: 'old', keys: [], properties: {} });
+    const messages =
+      via === 'grpc'
+        ? await this.#readAsNewGroup(at, this.topic, (all) => `${all.at(-1)?.body}` === `M${at}`, filter)
+        : await this.remoting.pull('TOOLS_CONSUMER', this.topic, 0, filter);
+    for (const { body } of messages) this.note('matches', `${body}`);
+  }
+
+  async #readAsNewGroup(at: number, topic: string, isComplete: (messages) => boolean, filter = FILTERS.all) {
+    const groupName = `${this.#broker.prefix}reader${at}`;
+    await this.remoting.ask('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName });
+    const client = new GrpcClient(this.#broker.port(), this.remoting.brokerName, topic, groupName);
+    const messages = [];
+    try {
+      await client.subscribe();
+      return await eventually(async () => {
+        messages.push(...(await client.receive(filter)));
+        return messages;
+      }, isComplete);
+    } finally {
+      client.close();
+    }
   }
 
   async #configure(group: GroupPlayer, retries: number, policy: string): Promise<void> {

@@ -2,6 +2,7 @@ import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts
 import { messagesIn, properties } from '../../../brokers/rocketmq/test/remoting/wire.ts';
 import { type Command, RemotingWire } from '../../support/remoting-wire.ts';
 import { eventually } from '../../support/wait.ts';
+import { FILTERS } from './generate.ts';
 
 export type Pulled = ReturnType<typeof messagesIn>[number];
 
@@ -45,9 +46,19 @@ export class RemotingClient {
     return (await this.ask('SEND_MESSAGE', { ...route, ...message, ...more }, body)).code;
   }
 
-  async pull(consumerGroup: string, topic: string, queueOffset: number): Promise<Pulled[]> {
+  async pull(
+    consumerGroup: string,
+    topic: string,
+    queueOffset: number,
+    { type, expression } = FILTERS.all,
+  ): Promise<Pulled[]> {
     const place = { consumerGroup, topic, queueId: 0, queueOffset, commitOffset: 0 };
-    const filter = { sysFlag: 4, subscription: '*', subVersion: 0, expressionType: 'TAG' };
+    const filter = {
+      sysFlag: 4,
+      subscription: expression,
+      subVersion: 0,
+      expressionType: type === 'SQL' ? 'SQL92' : type,
+    };
     const { body } = await this.ask('PULL_MESSAGE', { ...place, ...filter, maxMsgNums: 32, suspendTimeoutMillis: 0 });
     return messagesIn(body);
   }

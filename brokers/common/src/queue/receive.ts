@@ -62,7 +62,7 @@ export interface ReceiveOptions {
    */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
   /** @internal Start offsets by shard, for a topic that the queue has not read yet. They override `from`. */
-  readonly startsIn?: (topic: Shard['topic']) => Promise<ReadonlyMap<number, number>>;
+  readonly startsIn?: ((topic: Shard['topic']) => Promise<ReadonlyMap<number, number>>) | undefined;
   readonly signal?: AbortSignal;
   /**
    * @internal Awaited before messages are read and taken, with a name for the engine instances involved. The function
@@ -106,15 +106,17 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
   const { signal } = options;
   const began = clock.monotonic();
   const pace = new Pace(clock);
-  for (;;) {
+  for (let isFirstRound = true; ; isFirstRound = false) {
     const { settings, windows } = await receiver.look(shards);
     const received: Received[] = [];
     const failed: Receipt['failed'][number][] = [];
     const left = { max: options.max, maxBytes: options.maxBytes };
     const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
+    const skipsRetries = isFirstRound && windows.some((window) => window?.prefersNew);
     const wanted = shards.flatMap((shard, at) => {
-      const from = windows[at]?.wanted ?? null;
+      const window = windows[at];
+      const from = skipsRetries && window?.prefersNew ? window.next : (window?.wanted ?? null);
       return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
     });
     const { positions, isMixed } = await withInstances(clock, wanted);
@@ -143,6 +145,7 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       }
     }
     if (received.length === 0) release?.();
+    if (skipsRetries && received.length + failed.length === 0) continue;
     const passedMs = clock.monotonic() - began;
     // an empty result would claim that the skipped shards have no messages
     const leftMs =

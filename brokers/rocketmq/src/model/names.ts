@@ -5,7 +5,7 @@
 import { RocketError } from '../errors.ts';
 
 const RETRY_PREFIX = '%RETRY%';
-const DLQ_PREFIX = '%DLQ%';
+export const DLQ_PREFIX = '%DLQ%';
 const TOPIC_PATTERN = /^[\w.-]{1,249}$/;
 const PLAIN_NAME_PATTERN = /^[\w-]+$/;
 

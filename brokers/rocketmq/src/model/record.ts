@@ -9,7 +9,7 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import { groupOfRetryTopic, quoted, rocketNameOf, toTopicName } from './names.ts';
+import { DLQ_PREFIX, groupOfRetryTopic, quoted, rocketNameOf, toTopicName } from './names.ts';
 import type { Message, StoredMessage } from './port.ts';
 
 /** RocketMQ's name for the tag, which SQL filters also use. */
@@ -106,7 +106,7 @@ export function toStored(record: StoredRecord, shard: Shard, topic: string): Sto
     bornHost: own.get(BORN_HOST),
     traceContext: own.get(TRACE),
     flag: int32(number(FLAG)),
-    retries: int32(number(RETRIES)),
+    retries: int32(number(RETRIES) ?? failuresOf(properties, topic)),
     deliverAt: number(DELIVER_AT),
     delayLevel: int32(number(DELAY_LEVEL)),
     producerGroup: own.get(PRODUCER_GROUP),
@@ -190,6 +190,11 @@ export function parseLocator(locator: bigint): { isRetry: boolean; queue: number
 export function offsetInId(shard: Shard, id: string): number | undefined {
   const offset = Number.parseInt(id.slice(-12), 16);
   return offset >= 0 && idAt(shard, offset) === id ? offset : undefined;
+}
+
+/** The dead letter of a gRPC consumer is written by its group's queue, which counts deliveries in its own header. */
+function failuresOf(properties: Map<string, string>, topic: string): number | undefined {
+  return topic.startsWith(DLQ_PREFIX) ? Number(properties.get('robust.dead.deliveries')) : undefined;
 }
 
 /** A client that sends a failed message to the retry topic itself names the original topic in a property. */

@@ -15,7 +15,7 @@ export const topicAdmin: Handlers = {
       throw malformed('perm must be 6: use access rules to keep clients from reading or writing a topic');
     // every topic accepts all message types
     if (fields.attributes?.split(',').some((each) => each.startsWith('+') && !each.startsWith('+message.type=')))
-      throw malformed('message.type is the only topic attribute: use robust-server topic set for other settings');
+      throw malformed('message.type is the only topic attribute: use robust-server topic alter for other settings');
     const topic = text(fields, 'topic');
     const [read, write] = [integer(fields, 'readQueueNums'), integer(fields, 'writeQueueNums')];
     if (write < read && (await model.route(caller, topic).catch(ignoreRefusals('TOPIC_NOT_FOUND')))?.queues === read)
