@@ -192,7 +192,7 @@ test('a retry waits for a reader with permission on its original topic', async (
   const { ask, send, pull } = await setUp('secret');
   const topic = '%RETRY%secret';
   const allow = (resource) =>
-    api('POST', 'rules', { effect: 'allow', user: 'eve', operation: 'read', resource, name: 'secret' });
+    api('POST', 'rules', { effect: 'allow', user: 'eve', operations: ['read'], resource, name: 'secret' });
   await api('PUT', 'users/eve', { role: 'none', password: 'a long password' });
   await allow('group');
   await ask('SEND_MESSAGE', { topic }, 'open');

@@ -28,6 +28,11 @@ export function received({ body, topic, userProperties = {}, systemProperties })
   };
 }
 
+/** Without the fields that README.md lists as accepted differences. */
+export function receivedLetter(message): object {
+  return { ...received(message), messageType: undefined, deliveryAttempt: undefined, deadLetterQueue: undefined };
+}
+
 function visible(properties: object): object {
   return Object.fromEntries(Object.entries(properties).filter(([name]) => !INTERNAL.test(name)));
 }

@@ -4,7 +4,7 @@ import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { FILTERS, GROUPS, POLICIES, type Send, type Step, type Via } from './generate.ts';
 import { GroupPlayer, type Scene } from './group.ts';
 import { GrpcClient } from './grpc.ts';
-import { received } from './observe.ts';
+import { receivedLetter } from './observe.ts';
 import { type Pulled, RemotingClient } from './remoting.ts';
 import { REQUESTS } from './requests.ts';
 
@@ -86,7 +86,7 @@ class Player implements Scene {
           `%DLQ%${group.name}`,
           (all) => all.length >= group.deadLetters,
         ))
-          this.note('letter', received(letter));
+          this.note('letter', receivedLetter(letter));
         return;
       case 'recreate':
         // Apache would replay finished retries from its hidden retry topic

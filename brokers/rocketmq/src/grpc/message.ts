@@ -65,7 +65,7 @@ export function wireMessage(
   return {
     topic: { name: topic },
     body,
-    userProperties: Object.fromEntries(message.properties),
+    userProperties: Object.fromEntries(userPropertiesOf(message)),
     systemProperties: {
       messageId: id,
       tag: message.tag,
@@ -87,6 +87,11 @@ export function wireMessage(
       deadLetterQueue: originalTopic === undefined ? undefined : { topic: originalTopic, messageId: id },
     },
   };
+}
+
+/** A remoting consumer that resends a failed message adds system properties, which are not the application's. */
+function userPropertiesOf({ properties, originalTopic }: StoredMessage): Iterable<[string, string]> {
+  return originalTopic === undefined ? properties : [...properties].filter(([name]) => !SYSTEM_PROPERTIES.has(name));
 }
 
 function checkText(code: CodeName, what: string, text: string): void {

@@ -53,13 +53,16 @@ export const groupHandlers: Handlers = {
   [Request.LOCK_BATCH_MQ]: async (request, caller, { model, signal, registrations }) => {
     const [group, clientId, queues] = lockIn(request);
     const held = await model.lock(caller, group, clientId, queues, signal);
-    if (held.length > 0) registrations.markOrderly(group);
+    registrations.setLocked(group, queues, false);
+    registrations.setLocked(group, held, true);
     return json({ lockOKMQSet: held.map(messageQueue) });
   },
 
-  [Request.UNLOCK_BATCH_MQ]: async (request, caller, { model, commits }) => {
+  [Request.UNLOCK_BATCH_MQ]: async (request, caller, { model, commits, registrations }) => {
     await commits.settled();
-    await model.unlock(caller, ...lockIn(request));
+    const [group, clientId, queues] = lockIn(request);
+    await model.unlock(caller, group, clientId, queues);
+    registrations.setLocked(group, queues, false);
     return EMPTY_SUCCESS;
   },
 };

@@ -1,4 +1,5 @@
-import type { Caller, Filter, Member, Membership, StoredMessage } from '../model/port.ts';
+import { lruSet } from '@robustmq/broker-common/internal';
+import type { Caller, Filter, Member, Membership, Queue, StoredMessage } from '../model/port.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { ignoreRefusals, malformed, RemotingRefusal, Request, Status } from './codes.ts';
 import { RETRY_PREFIX } from './names.ts';
@@ -8,6 +9,7 @@ import { encodeStored } from './stored.ts';
 /** Clients send a heartbeat every 30 s. */
 export const SESSION_TIMEOUT_MS = 120_000;
 const MAX_GROUPS = 10_000;
+const MAX_LOCKS = 10_000;
 const MAX_GROUP_NAME_LENGTH = 255;
 
 export interface Subscription {
@@ -64,7 +66,8 @@ export class Registrations {
   readonly #client: ClientConnection;
   readonly #consumers = new Map<string, Consumer>();
   readonly #producers = new Set<string>();
-  readonly #orderly = new Set<string>();
+  /** The queues that the client has locked, each with its group. */
+  readonly #locks = new Map<string, string>();
   #checkRegistration: { readonly caller: Caller; readonly end: () => void } | undefined;
 
   constructor(client: ClientConnection) {
@@ -90,13 +93,17 @@ export class Registrations {
     return this.#consumers.get(group)?.consumeFromWhere === 'CONSUME_FROM_TIMESTAMP';
   }
 
-  /** Records that the client locks queues for the group, as only orderly consumers do. */
-  markOrderly(group: string): void {
-    if (this.#orderly.size < MAX_GROUPS) this.#orderly.add(group);
+  setLocked(group: string, queues: readonly Queue[], isLocked: boolean): void {
+    for (const { topic, queue } of queues) {
+      const key = `${queue} ${topic} ${group}`;
+      if (isLocked) lruSet(this.#locks, key, group, MAX_LOCKS);
+      else this.#locks.delete(key);
+    }
   }
 
+  /** Only orderly consumers lock queues. */
   isOrderly(group: string): boolean {
-    return this.#orderly.has(group);
+    return [...this.#locks.values()].includes(group);
   }
 
   isProducerOf(group: string): boolean {
@@ -141,7 +148,6 @@ export class Registrations {
   async removeConsumer(group: string): Promise<void> {
     const consumer = this.#consumers.get(group);
     this.#consumers.delete(group);
-    this.#orderly.delete(group);
     await this.#client.commits.settled();
     await leave(consumer);
   }
