@@ -4,7 +4,7 @@ import { type Ask, idOf, type Resumed } from './commands.ts';
 import { sourceOf } from './receive.ts';
 import type { DispatcherEpoch } from './records.ts';
 import type { Advance } from './window.ts';
-import { PAGE } from './window.ts';
+import { PAGE } from './entries.ts';
 
 /**
  * Maximum pages that one `advance` or `forward` command may change, so that its step stays within the record limit and
