@@ -318,7 +318,11 @@ export class Queues {
     return reads;
   }
 
-  async #status(queue: string, shards: readonly Shard[], { defaults, consumer, startsIn }: Partial<ReceiveOptions> = {}): Promise<Outlook> {
+  async #status(
+    queue: string,
+    shards: readonly Shard[],
+    { defaults, consumer, startsIn }: Partial<ReceiveOptions> = {},
+  ): Promise<Outlook> {
     const { storage, clock } = this.#options;
     const sources = shards.map(sourceOf);
     const outlook = await this.#ask(queue, 'look', { sources, consumer });

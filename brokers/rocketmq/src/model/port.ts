@@ -55,8 +55,8 @@ export interface Model {
 
   pull(caller: Caller, request: PullRequest): Promise<PullResult>;
   bounds(caller: Caller, queue: Queue): Promise<CountedBounds>;
-  /** The number of messages from an offset on. Beyond a bounded read, markers count as messages. */
-  countFrom(caller: Caller, queue: Queue, offset: number): Promise<number>;
+  /** The number of messages from an offset on. Beyond the first `maxBytes`, markers count as messages. */
+  countFrom(caller: Caller, queue: Queue, offset: number, maxBytes: number): Promise<number>;
   /** The offset of the first message stored at or after `time`, or else the end offset. */
   offsetAt(caller: Caller, queue: Queue, time: number): Promise<number>;
   /**

@@ -30,7 +30,6 @@ const MAX_BYTES = 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** A read returns whole batches, which are often far larger than `READ_BYTES`. */
 const BYTES_PER_READ = 2 * 1024 * 1024;
-const MAX_COUNT_READS = 4;
 
 export class PullService {
   readonly #parts: ModelDependencies;
@@ -89,11 +88,11 @@ export class PullService {
     return { ...boundsOf(offsets), count, restoredStart: startAfterRestore(shard, offsets) };
   }
 
-  async countFrom(caller: Caller, queue: Queue, from: number): Promise<number> {
+  async countFrom(caller: Caller, queue: Queue, from: number, maxBytes: number): Promise<number> {
     const shard = this.#parts.topics.requireShard(caller, 'describe', queue);
     const offsets = await shard.offsets();
     let [count, next] = [0, from];
-    for (let reads = 0; reads < MAX_COUNT_READS && next < offsets.lastStable; reads++) {
+    for (let left = maxBytes; left > 0 && next < offsets.lastStable; left -= READ_BYTES) {
       const read = await readSkippingTrimmed(shard, next, { maxBytes: READ_BYTES, isolation: 'stable' });
       for (const { header } of batchesIn(read, next)) count += Math.min(header.recordCount, nextOffset(header) - next);
       next = read.next;

@@ -18,6 +18,10 @@ import {
 } from './request.ts';
 import { retryPolicyIn, wireRetryPolicy } from './retry-policy.ts';
 
+/** How much of each backlog is read to count it exactly, and for how long in all. Tools time out after seconds. */
+const COUNT_BYTES = 1_048_576;
+const COUNT_MS = 1000;
+
 export const groupAdmin: Handlers = {
   [Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]: async (request, caller, { model }) => {
     const body = jsonIn(request);
@@ -113,9 +117,10 @@ async function topicsOf(model: Model, caller: Caller, group: string): Promise<st
 }
 
 async function consumeStats({ fields }: Command, caller: Caller, client: Client): Promise<Response> {
-  const { model } = client;
+  const { model, ctx } = client;
   const group = text(fields, 'consumerGroup');
   const rows: [Queue, object][] = [];
+  let countingMs = 0;
   const named = fields.topicList || fields.topic;
   for (const topic of named ? new Set(named.split(';')) : await topicsOf(model, caller, group)) {
     const route = await model
@@ -128,7 +133,10 @@ async function consumeStats({ fields }: Command, caller: Caller, client: Client)
       const pullOffset = delivered?.next ?? offset;
       // tools subtract these offsets from each other, so the differences must be numbers of messages
       const consumerOffset = pullOffset - (delivered?.unfinished ?? 0);
-      const brokerOffset = pullOffset + (await model.countFrom(caller, queue, pullOffset));
+      const began = ctx.clock.monotonic();
+      const maxBytes = countingMs < COUNT_MS ? COUNT_BYTES : 0;
+      const brokerOffset = pullOffset + (await model.countFrom(caller, queue, pullOffset, maxBytes));
+      countingMs += ctx.clock.monotonic() - began;
       const lastTimestamp = await storedBefore(client, caller, queue, consumerOffset);
       rows.push([queue, { brokerOffset, consumerOffset, pullOffset, lastTimestamp }]);
     }
