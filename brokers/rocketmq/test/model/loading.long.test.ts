@@ -20,7 +20,9 @@ test('consumers that start while the state is loading wait for it', async () => 
   const shortPoll = await receive({ maxWaitMs: 3000 }).finally(loaded.resolve);
   expect(shortPoll).toEqual([]);
   // the long poll may already have taken its message
-  expect((await offsets).map(({ delivered: _, ...position }) => position)).toEqual([1, 0, 0, 0].map((offset, queue) => ({ topic: 't', queue, offset })));
+  expect((await offsets).map(({ delivered: _, ...position }) => position)).toEqual(
+    [1, 0, 0, 0].map((offset, queue) => ({ topic: 't', queue, offset })),
+  );
   expect((await longPoll).map(bodyOf)).toEqual(['second']);
 });
 
